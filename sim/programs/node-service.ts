@@ -38,6 +38,9 @@ const OLD_EVERY = 4;
 /** In one service of this many, answers come late, so that the node works between a handler's steps. */
 const SLOW_EVERY = 3;
 const SLOW_MICROS = 1500;
+/** One service in this many has so little memory for responses that its readers wait for it. */
+const TIGHT_EVERY = 5;
+const TIGHT_BYTES = 8192;
 const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
 /** The plan administers the cluster, so programs may call only the Admin methods for settings. */
 const FOR_OPERATORS = /^\/cairn\.v1\.Admin\/(?!\w+Settings$)/;
@@ -50,6 +53,7 @@ export const SERVICE_OPTIONS = {
   // Small, so that a reader that is behind needs several fetches.
   fetchBytesMax: 16_384,
   readBytesMax: MIB,
+  responseBytesMax: 64 * MIB,
   maxWaitMsMax: 60_000,
   produceWindowMax: 16,
   anonymousSubject: "root",
@@ -60,7 +64,6 @@ export const SERVICE_OPTIONS = {
 const BROKER_LIMITS: BrokerLimits = {
   requestBytesMax: MIB,
   arrivingBytesMax: 2 * MIB,
-  unreadBytesMax: 64 * MIB,
   runningBytesMax: MIB,
   pipelinedMax: 16,
   authenticationMsMax: Infinity,
@@ -97,7 +100,12 @@ export class NodeService {
     this.#loop = loop;
     const clock = { now: () => stage.now, wall: () => computer.wall };
     const service = new LogService(
-      { ...SERVICE_OPTIONS, recordBytesMax, batchBytesMax },
+      {
+        ...SERVICE_OPTIONS,
+        recordBytesMax,
+        batchBytesMax,
+        ...(nth % TIGHT_EVERY === 2 && { responseBytesMax: TIGHT_BYTES }),
+      },
       {
         authorizer: { allows: () => true },
         clock,

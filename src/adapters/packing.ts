@@ -2,13 +2,17 @@
 // exceed the limit before they use the memory.
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
+import { viewOf } from "../base/encoding/bytes.ts";
 import type { Packing } from "../ports/packing.ts";
 import { decodeZstdFrame } from "./zstd.ts";
 
 export const REAL_PACKING: Packing = {
   unpack(packed, bytesMax) {
     try {
-      return gunzipSync(packed, { maxOutputLength: Math.max(1, bytesMax) });
+      return gunzipSync(packed, {
+        chunkSize: chunkSizeOf(packed, bytesMax),
+        maxOutputLength: Math.max(1, bytesMax),
+      });
     } catch {
       return null;
     }
@@ -17,3 +21,13 @@ export const REAL_PACKING: Packing = {
   pack: (plain) => gzipSync(plain, { level: constants.Z_BEST_SPEED }),
   decodeZstdFrame,
 };
+
+/** Deflate shrinks data at most by this factor. */
+const RATIO_MAX = 1032;
+
+/** A gzip stream ends with its length. A result that fits one chunk needs no second copy. */
+function chunkSizeOf(packed: Uint8Array, bytesMax: number): number {
+  const declared = viewOf(packed).getUint32(packed.length - 4, true);
+  const likely = Math.min(declared, bytesMax, RATIO_MAX * packed.length);
+  return Math.max(constants.Z_DEFAULT_CHUNK, likely + 1);
+}

@@ -50,10 +50,11 @@ export class KafkaListener {
       {
         ...parts,
         users: usersFile === null ? null : () => this.#users,
+        threadsMax: settings.memory.checkThreadsMax,
         limits: {
           requestBytesMax: limits["kafka-request-bytes"],
           receiveMsMax: limits["kafka-request-ms"],
-          unreadBytesMax: 4 * limits["unread-bytes"],
+          aheadBytesMax: settings.memory.readAheadBytes,
           arrivingBytesMax: limits["kafka-arriving-bytes"],
           // Clients are slowed down before their appends would be refused.
           runningBytesMax: limits["append-bytes"] / 2,

@@ -1,7 +1,7 @@
 // The records of an entry, whichever codec its body has. A body is stored as it came, and converted
 // only for a reader of the other API. record-batch.ts and kafka-batch.ts have the two formats.
 
-import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
+import { viewOf as dataViewOf, EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
 import { allocateInSlab } from "../base/encoding/slab.ts";
 import { KAFKA_LEVEL } from "../base/features.ts";
@@ -18,6 +18,7 @@ import {
 } from "./entry.ts";
 import {
   type CheckedKafkaBatch,
+  COMPRESSION,
   type Codecs,
   encodeKafkaBody,
   filterKafkaBody,
@@ -43,6 +44,18 @@ const REMAINS_BYTES_MAX = 256 * 1024 * 1024;
 
 function rawBytesMax({ isCompacted, rawLength }: EntryHead): number {
   return isCompacted === true ? REMAINS_BYTES_MAX : rawLength;
+}
+
+/** About how long the body is without compression. The work on its records grows with this. */
+export function unpackedLengthOf(entry: Entry): number {
+  const { codec, bodyLength, rawLength } = entry;
+  if (entry.isCompacted !== true || codec === 0 || bodyLength === 0)
+    return Math.max(bodyLength, rawLength);
+  const body = bodyOf(entry);
+  if (codec === KAFKA_CODEC && readKafkaHead(body).compression === COMPRESSION.none)
+    return bodyLength;
+  // Compaction compresses with gzip, whose stream ends with its decompressed length.
+  return Math.max(bodyLength, dataViewOf(body).getUint32(bodyLength - 4, true));
 }
 
 /**

@@ -119,6 +119,8 @@ export type ClientRequest =
       readonly parts: readonly FetchPart[];
       /** For all parts. The first entry of the answer may be larger. */
       readonly bytesMax: number;
+      /** The reader decompresses Kafka's batches, so they count with that size against further parts. */
+      readonly convertsKafka?: boolean;
       /** The node goes on watching the parts after the answer, until it is continued or cancelled. */
       readonly isKept?: boolean;
       /** A kept fetch. Parts that are the same object in the same place cost nothing again. */

@@ -2,6 +2,7 @@
 // client waits, and whether it has gone away. The gRPC and REST servers create one for each call.
 
 import type { Micros } from "../base/ids.ts";
+import type { Responses } from "./memory/responses.ts";
 
 /** Where a call came from, for the audit log. */
 export interface CallOrigin {
@@ -40,6 +41,8 @@ export class Caller {
   readonly origin: CallOrigin;
   /** How long the client waits for the answer; null if it did not say. */
   readonly timeout: Micros | null;
+  /** Holds the memory of the records that this call reads. Null: they are not kept for a client. */
+  responses: Responses | null = null;
   #gone = false;
   #onDisconnect: (() => void) | null = null;
 

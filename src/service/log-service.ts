@@ -64,6 +64,8 @@ export interface LogServiceOptions extends NodeBounds {
   readonly requestTimeout: Micros;
   /** The most bytes of one fetch of a stream. A larger single entry is fetched, too. */
   readonly fetchBytesMax: number;
+  /** The memory of all responses that clients have not read. */
+  readonly responseBytesMax: number;
   /** The most that a Read may ask for. */
   readonly readBytesMax: number;
   /** The longest that a Read may wait at the end of the log. */
@@ -242,18 +244,21 @@ export class LogService implements Clients {
 
   /** Requests without an answer. */
   get inFlight(): number {
-    return this.#node.inFlight.size;
+    return this.#node.inFlight.size + this.#node.reads.size;
   }
 
   /** Answers requests whose deadline has passed. Call it several times a second. */
   expire(): void {
-    this.#node.inFlight.expire(this.#clock.now());
+    const now = this.#clock.now();
+    this.#node.inFlight.expire(now);
+    this.#node.reads.expire(now);
   }
 
   /** Refuses new requests and ends the consume streams; appends in flight continue. */
   close(): void {
     this.#gathered.append();
     this.#node.inFlight.close();
+    this.#node.reads.close();
     for (const stream of this.#streams.open) stream.end({ code: "not-serving", state: "stopping" });
   }
 
@@ -435,7 +440,8 @@ export class LogService implements Clients {
     const { fetchBytesMax } = this.#options;
     let from = offset;
     let left = limit ?? Number.POSITIVE_INFINITY;
-    while (!caller.isGone) {
+    // A function of its own, so that no variable keeps an answer while the next fetch waits.
+    const sendMore = async (): Promise<Fault | null | "more"> => {
       if (left === 0) return null;
       if (limit !== null) {
         const end = await this.#node.bounds(caller, place);
@@ -457,6 +463,11 @@ export class LogService implements Clients {
       const last = answer.entries.at(-1);
       if (last === undefined) return null;
       from = answer.nextOffset ?? endOf(last);
+      return "more";
+    };
+    while (!caller.isGone) {
+      const end = await sendMore();
+      if (end !== "more") return end;
     }
     return { code: "cancelled" };
   }

@@ -28,6 +28,8 @@ import { type Access, needFor } from "./access.ts";
 import { isDraft } from "./appends/batch-admission.ts";
 import type { Caller, CallSpan } from "./caller.ts";
 import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
+import { ChargedReads } from "./memory/charged-reads.ts";
+import { ResponseMemory } from "./memory/responses.ts";
 
 export type Done = { readonly kind: "done" };
 export type Faulted = { readonly kind: "fault"; readonly fault: Fault };
@@ -64,6 +66,8 @@ const ABSENT: ReadonlySet<Fault["code"]> = new Set([
 
 export class NodeRequests {
   readonly inFlight: InFlight;
+  readonly memory: ResponseMemory;
+  readonly reads: ChargedReads;
   readonly #clock: Pick<Clock, "now" | "wall">;
   readonly #access: Access;
   /** The timeout of requests without one of their own. */
@@ -71,12 +75,14 @@ export class NodeRequests {
   #host: NodeHost | null = null;
 
   constructor(
-    bounds: InFlightBounds,
+    bounds: InFlightBounds & { readonly responseBytesMax: number },
     clock: Pick<Clock, "now" | "wall">,
     access: Access,
     timeout: Micros,
   ) {
     this.inFlight = new InFlight(bounds);
+    this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
+    this.reads = new ChargedReads(this.inFlight, this.memory);
     this.#clock = clock;
     this.#access = access;
     this.timeout = timeout;
@@ -246,6 +252,8 @@ export class NodeRequests {
   async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
     const part = { ...request, topic: request.topic ?? DEFAULT_PLACE };
     const usual = request.wait ? NO_TIMEOUT : this.timeout;
+    // The client has got all that it wanted of the previous answer.
+    caller.responses?.complete();
     const result = await this.read(caller, part, timeout ?? usual);
     if ("code" in result) return { kind: "fault", fault: result };
     // The policy may have changed since the request was made.
@@ -318,12 +326,15 @@ export class NodeRequests {
       respond({ kind: "fault", requestId: request.requestId, fault: { code: "cancelled" } });
       return;
     }
-    caller.whenDisconnected(() => this.inFlight.cancel(request.requestId, { code: "cancelled" }));
-    this.inFlight.ask(request, deadline, (answer) => {
+    caller.whenDisconnected(() => this.reads.cancel(request.requestId, { code: "cancelled" }));
+    const answered: Respond = (answer) => {
       caller.whenDisconnected(null);
       traceAppend(caller.origin.span, answer, this.#clock);
       respond(answer);
-    });
+    };
+    if (request.kind === "fetch-partitions" && caller.responses !== null)
+      this.reads.ask(request, deadline, caller.responses, answered);
+    else this.inFlight.ask(request, deadline, answered);
   }
 }
 

@@ -57,7 +57,7 @@ let port: number;
 let client: InstanceType<typeof Client>;
 
 beforeAll(async () => {
-  widenWindows(server);
+  widenWindows(server, 256 * 1024 * 1024);
   server.addService(
     { count: COUNT, echo: ECHO },
     {

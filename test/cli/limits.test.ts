@@ -6,6 +6,7 @@ import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { DEFAULT_LIMITS } from "../../src/agent/config/limits.ts";
+import { doubtOfMemory, limitsWithin, shareMemory } from "../../src/agent/config/memory-shares.ts";
 import {
   grpcBoundsOf,
   restBoundsOf,
@@ -16,7 +17,7 @@ import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();
 const load = (flags: Record<string, unknown>) =>
-  loadAgentConfig({ "node-name": "n1", bootstrap: true, ...flags }, {});
+  loadAgentConfig({ "node-name": "n1", bootstrap: true, "memory-bytes": 2 ** 32, ...flags }, {});
 
 function complaintOf(flags: Record<string, unknown>): string {
   try {
@@ -96,5 +97,27 @@ describe("the address of REST", () => {
     for (const wrong of ["8402", ":8402", "h:0", "h:99999", 8402]) {
       expect(complaintOf({ "rest-addr": wrong })).toContain("rest-addr: expected host:port");
     }
+  });
+});
+
+describe("memory", () => {
+  const MIB = 2 ** 20;
+  const pod = (mib: number) => ({ bytes: mib * MIB, heapBytes: (mib / 2) * MIB });
+
+  test("sizes the pools that are not given", () => {
+    const { limits } = load({ "memory-bytes": 512 * MIB, limits: "append-bytes=70000" });
+    expect(limits).toMatchObject({ "response-bytes": 64 * MIB, "append-bytes": 70_000 });
+    expect(shareMemory(null, pod(512))).toEqual(shareMemory(512 * MIB, pod(9000)));
+  });
+
+  test.each([
+    [1024, null, {}, null],
+    [512, null, {}, null],
+    [256, null, {}, expect.stringMatching(/but has 256 MiB: give it more memory$/)],
+    [1024, 2048 * MIB, {}, expect.stringContaining("may use only 1024 MiB")],
+    [1024, null, { "append-bytes": 900 * MIB }, expect.stringContaining("lower append-bytes in")],
+  ])("of %i MiB, set to %s, with %j, is judged at the start", (mib, set, given, doubt) => {
+    const shares = shareMemory(set, pod(mib));
+    expect(doubtOfMemory(shares, limitsWithin(shares, given, MIB), pod(mib))).toEqual(doubt);
   });
 });

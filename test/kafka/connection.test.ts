@@ -3,6 +3,7 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { concat, readU32 } from "../../src/base/encoding/bytes.ts";
+import type { Instant } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { Broker } from "../../src/kafka/broker/broker.ts";
 import { type BrokerContext, type Call, serve } from "../../src/kafka/broker/handler.ts";
@@ -12,12 +13,12 @@ import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { decodeResponse, encodeRequest } from "../../src/kafka/protocol/messages.ts";
 import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import type { Api } from "../../src/kafka/protocol/schema.ts";
+import { ResponseMemory } from "../../src/service/memory/responses.ts";
 
 const LIMITS = {
   requestBytesMax: 100_000,
   arrivingBytesMax: 400_000,
   runningBytesMax: 60_000,
-  unreadBytesMax: 1500,
   pipelinedMax: 3,
   authenticationMsMax: 10,
   receiveMsMax: 20,
@@ -39,9 +40,10 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     );
   let now = 0;
   const inFlight = { isCrowded: false };
+  const memory = new ResponseMemory(320_000, { now: () => now as Instant });
   const broker = new Broker(
     {
-      service: { node: { inFlight }, status: () => null },
+      service: { node: { inFlight, memory }, status: () => null },
       clock: { now: () => now + 1000 * handlerMs * calls.size },
       after: (_: number, task: () => void) => timers.push(task),
     } as unknown as BrokerContext,
@@ -58,6 +60,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     calls,
     timers,
     inFlight,
+    memory,
     begun: () => [...calls.keys()],
     complete(id: number, reply: object | null = {}) {
       calls.get(id)?.resolve(reply);
@@ -113,19 +116,18 @@ test("no request begins while the client does not read", async () => {
 });
 
 test("unread responses shorten those of others, until enough of their clients are closed", async () => {
-  const { open, calls, complete, expireAt } = setUp(0, { idleMsMax: 1000 });
-  const response = { responses: [{ partitions: [{ records: [new Uint8Array(1000)] }] }] };
+  const { open, memory, complete, expireAt } = setUp(0, { idleMsMax: 1000 });
+  const response = { responses: [{ partitions: [{ records: [new Uint8Array(100_000)] }] }] };
   const deaf = [1, 2].map((id) => Object.assign(open([frameOf(Fetch, id)]), { hasRoom: false }));
   await complete(1, response);
   expireAt(21);
-  open([frameOf(Fetch, 3)]);
+  expect(memory.isShort).toBe(false);
   await complete(2, response);
-  open([frameOf(Fetch, 4)]);
+  expect(memory.isShort).toBe(true);
   expect(deaf.map(({ isClosed }) => isClosed)).toEqual([false, false]);
   expireAt(50);
-  open([frameOf(Fetch, 5)]);
   expect(deaf.map(({ isClosed }) => isClosed)).toEqual([true, false]);
-  expect([3, 4, 5].map((id) => calls.get(id)?.isMemoryShort)).toEqual([false, true, false]);
+  expect(memory.isShort).toBe(false);
 });
 
 test("slow requests leave the event loop to others in between", () => {

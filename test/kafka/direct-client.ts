@@ -22,6 +22,7 @@ import {
 import type { Api, GivenOf } from "../../src/kafka/protocol/schema.ts";
 import { Reader } from "../../src/kafka/protocol/wire.ts";
 import { Caller } from "../../src/service/caller.ts";
+import { Responses } from "../../src/service/memory/responses.ts";
 import type { loneService } from "../service/lone-service.ts";
 
 type Lone = ReturnType<typeof loneService>;
@@ -72,10 +73,12 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
       reads,
       software: "",
       history: new StatusHistory(context),
+      responses: new Responses(service.node.memory, "kafka", () => undefined),
       unstored: new UnstoredBatches(),
     };
     const handler = HANDLERS.find((each) => each.api === api);
     const reply = await run(handler?.handle(readRequest(reader, api, version), call as Call));
+    call.responses?.release();
     if (reply instanceof Disconnect) throw new Disconnected(reply.why);
     return decodeResponse(api, version, unframed(encodeResponse(api, header, reply))).response;
   };

@@ -12,6 +12,7 @@ import { FETCH_HANDLERS } from "../../src/kafka/broker/records/fetch.ts";
 import type { Fetch } from "../../src/kafka/protocol/record-apis.ts";
 import type { ResponseOf } from "../../src/kafka/protocol/schema.ts";
 import { Caller } from "../../src/service/caller.ts";
+import { Responses } from "../../src/service/memory/responses.ts";
 import { Servers } from "../client/servers.ts";
 
 const servers = new Servers();
@@ -50,6 +51,7 @@ test.each([
   const call = {
     service,
     reads,
+    responses: new Responses(service.node.memory, "kafka", () => undefined),
     version: 12,
     caller: new Caller("root"),
     packing: REAL_PACKING,

@@ -55,6 +55,7 @@ export class TestServer {
     this.grpc = new GrpcServer(this.service, {
       tls: null,
       messageBytesMax: 8 * 1024 * 1024,
+      arrivingBytesMax: 256 * 1024 * 1024,
       connectionsMax: 100,
       callsMax: 1000,
       handshakeMsMax: 10_000,

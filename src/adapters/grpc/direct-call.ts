@@ -12,6 +12,7 @@ import { Metadata, status as Status } from "@grpc/grpc-js";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
+import type { Arrivals, ArrivingCall } from "./arrivals.ts";
 import { callerOf } from "./grpc-gate.ts";
 import {
   beginWatches,
@@ -31,6 +32,7 @@ export interface CallParts {
   readonly guard: CallGuard;
   readonly watchers: readonly CallWatcher[];
   readonly messageBytesMax: number;
+  readonly arrivals: Arrivals;
 }
 
 /** A stream whose headers have arrived. */
@@ -46,7 +48,7 @@ const WITH_TRAILERS = { waitForTrailers: true };
 const WITHOUT_BODY = { endStream: true };
 const OK = { "grpc-status": "0", "grpc-message": "OK" };
 
-export abstract class DirectCall {
+export abstract class DirectCall implements ArrivingCall {
   protected readonly stream: ServerHttp2Stream;
   protected readonly path: string;
   protected readonly decoder: MessageDecoder = new MessageDecoder();
@@ -59,6 +61,7 @@ export abstract class DirectCall {
   #timer: NodeJS.Timeout | undefined = undefined;
   #caller: Caller | null = null;
   #raisedBytesMax = 0;
+  #isDiscarding = false;
   #hasEnded = false;
 
   constructor(parts: CallParts, { stream, session, headers, timeoutMs }: OpenedStream) {
@@ -76,13 +79,32 @@ export abstract class DirectCall {
   /** The client has sent its last byte. */
   protected abstract requestsEnded(): void;
 
+  abstract refuse(): void;
+
+  get heldBytes(): number {
+    return this.#isDiscarding ? 0 : this.decoder.bytes + this.stream.readableLength;
+  }
+
+  /** Call it when `heldBytes` may have changed. */
+  protected charge(): void {
+    this.#parts.arrivals.update(this);
+  }
+
+  /** Drops all request bytes from now on. Unread ones would keep the stream open. */
+  protected discard(): void {
+    this.#isDiscarding = true;
+    this.decoder.clear();
+    this.#parts.arrivals.remove(this);
+    this.stream.resume();
+  }
+
   begin(): void {
     const { stream } = this;
     // "close" follows every error.
     stream.on("error", ignore);
     stream.on("close", () => this.#end(Status.CANCELLED));
     stream.on("data", (chunk: Buffer) => {
-      if (this.#hasEnded) return;
+      if (this.#isDiscarding) return;
       this.decoder.push(chunk);
       this.received();
     });
@@ -173,9 +195,7 @@ export abstract class DirectCall {
   #end(code: number): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.decoder.clear();
-    // Requests that are not read would keep the stream open.
-    this.stream.resume();
+    this.discard();
     clearTimeout(this.#timer);
     for (const watch of this.watches) watch.ended(code);
     this.#caller?.leave();

@@ -1,8 +1,10 @@
 // A stream of requests and responses, on its HTTP/2 stream. All requests of a chunk are passed on
 // at once, and all responses of one tick leave in one write.
 
+import { afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import { type CallParts, DirectCall, type OpenedStream } from "./direct-call.ts";
 import { frameAll, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
+import { resetStream } from "./gathered-writes.ts";
 import type { DuplexCall, DuplexListener, DuplexMethod } from "./grpc-gate.ts";
 import { within } from "./grpc-interceptor.ts";
 import type { SentStatus } from "./grpc-status.ts";
@@ -18,6 +20,7 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
   #isEndDue = false;
   /** The responses of this tick. */
   #responses: Buffer[] = [];
+  readonly #whenSent: (() => void)[] = [];
   /** Taken from the method, and not yet by the socket. */
   #unsentBytes = 0;
   #isDrainDue = false;
@@ -30,14 +33,26 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
   override begin(): void {
     super.begin();
     if (this.isOver) return;
+    afterEachChunk(this.stream, () => this.#isPaused && this.charge());
+    this.stream.on("close", () => this.#listener?.closed?.());
     within(this.watches, () => {
       const caller = this.admit();
       if (caller !== null) this.#listener = this.#method.serve(caller, this);
     });
   }
 
-  write(response: Buffer): boolean {
+  refuse(): void {
+    this.discard();
+    this.#listener?.refused(TOO_MUCH_ARRIVES);
+  }
+
+  abort(): void {
+    resetStream(this.stream);
+  }
+
+  write(response: Buffer, sent?: () => void): boolean {
     if (this.isOver) return true;
+    if (sent !== undefined) this.#whenSent.push(sent);
     for (const watch of this.watches) watch.sent?.(1);
     if (this.#responses.push(response) === 1) process.nextTick(this.#flush);
     this.#unsentBytes += MESSAGE_HEADER_BYTES + response.length;
@@ -69,6 +84,7 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
 
   protected received(): void {
     within(this.watches, this.#deliver);
+    this.charge();
   }
 
   protected requestsEnded(): void {
@@ -101,9 +117,14 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
     // PERF: a long response is not copied.
     const isLong = responses.length === 1 && first.length >= UNSENT_BYTES_MAX;
     this.stream.cork();
-    for (const bytes of isLong ? [headerOf(first), first] : [frameAll(responses)]) {
-      this.stream.write(bytes, () => this.#sent(bytes.length));
-    }
+    const whenSent = this.#whenSent.splice(0);
+    const body = isLong ? first : frameAll(responses);
+    const bytes = body.length + (isLong ? MESSAGE_HEADER_BYTES : 0);
+    if (isLong) this.stream.write(headerOf(first));
+    this.stream.write(body, () => {
+      for (const sent of whenSent) sent();
+      this.#sent(bytes);
+    });
     this.stream.uncork();
   };
 

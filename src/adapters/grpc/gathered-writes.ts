@@ -6,7 +6,12 @@
 // loop leave in one write. If a later grpc-js keeps its streams elsewhere, nothing changes for
 // callers: messages leave one by one again (test/adapters/gathered-writes.test.ts notices).
 
-import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
+import {
+  constants,
+  type Http2Server,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from "node:http2";
 
 /** More unsent bytes than this stop the sender, as a full socket does. */
 const UNSENT_BYTES_MAX = 256 * 1024;
@@ -17,10 +22,21 @@ type Done = (error?: Error | null) => void;
 /** How grpc-js writes to its streams. */
 type Write = (message: Buffer, done: Done) => boolean;
 
-/** Makes the messages of a stream leave together. Call it before the first one is written. */
-export function gatherWrites(call: object): void {
+/**
+ * Makes the messages of a stream leave together. Call it before the first one is written. The
+ * callback of a write may then come early; the result runs a function once those writes have left.
+ */
+export function gatherWrites(call: object): (sent: () => void) => void {
   const stream = streamOf(call);
-  if (stream !== null) new GatheredWrites(stream);
+  return stream === null ? (sent) => sent() : new GatheredWrites(stream).whenSent;
+}
+
+/** Drops what a stream of reads has not sent. Its client sees UNAVAILABLE. */
+export function resetStream(stream: ServerHttp2Stream): void {
+  // direct-calls.ts would destroy the stream before its reset is sent.
+  stream.removeAllListeners("aborted").on("error", ignore);
+  stream.close(constants.NGHTTP2_REFUSED_STREAM);
+  stream.destroy();
 }
 
 /** What grpc-js uses to put a message together from the chunks that it came in. */
@@ -75,6 +91,8 @@ class GatheredWrites {
   #unsentBytes = 0;
   /** Senders that wait, since too much is unsent. */
   #waiting: Done[] = [];
+  #sentBytes = 0;
+  readonly #marks: { readonly bytes: number; readonly sent: () => void }[] = [];
 
   constructor(stream: ServerHttp2Stream) {
     this.#stream = stream;
@@ -89,6 +107,11 @@ class GatheredWrites {
       },
     });
   }
+
+  readonly whenSent = (sent: () => void): void => {
+    if (this.#unsentBytes === 0) sent();
+    else this.#marks.push({ bytes: this.#sentBytes + this.#unsentBytes, sent });
+  };
 
   #take(message: Buffer, done: Done): boolean {
     if (this.#messages.length === 0) queueMicrotask(() => this.#flush());
@@ -119,6 +142,8 @@ class GatheredWrites {
 
   #sent(bytes: number, error?: Error | null): void {
     this.#unsentBytes -= bytes;
+    this.#sentBytes += bytes;
+    while ((this.#marks[0]?.bytes ?? Infinity) <= this.#sentBytes) this.#marks.shift()?.sent();
     if (this.#unsentBytes >= UNSENT_BYTES_MAX) return;
     for (const done of this.#waiting.splice(0)) done(error);
   }
@@ -150,20 +175,16 @@ function joined(messages: readonly Buffer[]): readonly Buffer[] {
 
 // ---- windows ----
 
-/**
- * What all clients together may send before it is read, in addition to WINDOW_BYTES_MIN for each.
- */
-const WINDOWS_BYTES_MAX = 256 * 1024 * 1024;
 /** What HTTP/2 allows without a setting. */
 const WINDOW_BYTES_MIN = 65_535;
-/** A new connection gets this part of what is left: 8 MiB if it is the first. */
+/** A new connection gets this part of what is left. */
 const SHARES = 32;
 
 /**
  * Lets clients send more before they must wait for the server. The connections share a budget, so a
- * thousand clients need hardly more memory than a hundred.
+ * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
  */
-export function widenWindows(server: object): void {
+export function widenWindows(server: object, bytesMax: number): void {
   const holder = server as { createHttp2Server?: (...args: unknown[]) => Http2Server };
   const make = holder.createHttp2Server;
   if (typeof make !== "function") return;
@@ -171,7 +192,7 @@ export function widenWindows(server: object): void {
   holder.createHttp2Server = function (...args) {
     const made = make.apply(this, args);
     made.prependListener("session", (session: ServerHttp2Session) => {
-      const bytes = Math.floor((WINDOWS_BYTES_MAX - given) / SHARES);
+      const bytes = Math.floor((bytesMax - given) / SHARES);
       if (bytes <= WINDOW_BYTES_MIN) return;
       given += bytes;
       session.once("close", () => {

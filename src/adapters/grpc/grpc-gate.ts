@@ -1,5 +1,5 @@
-// Adds methods to the gRPC server so that each call is checked against the access table before its
-// method runs. It also determines the client's subject and the id of the request.
+// Adds methods to the gRPC server, and checks each call against the access table when its headers
+// arrive. It also determines the client's subject and the id of the request.
 
 import { randomBytes } from "node:crypto";
 import type {
@@ -14,12 +14,14 @@ import type {
 } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
 import { assert } from "../../base/assert.ts";
+import type { Fault } from "../../base/faults.ts";
 import { millis } from "../../base/ids.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
+import { NO_MEMORY } from "../../service/memory/charged-reads.ts";
 import { subjectOf } from "../tls/subject.ts";
-import { gatherWrites } from "./gathered-writes.ts";
+import { gatherWrites, resetStream, streamOf } from "./gathered-writes.ts";
 import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";
 import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";
 
@@ -52,8 +54,10 @@ type DuplexStream = ServerDuplexStream<Buffer, Buffer>;
 
 /** A stream of requests and responses, as its method sees it. */
 export interface DuplexCall {
-  /** False if no more should be written until `drained`. */
-  write(response: Buffer): boolean;
+  /** False if no more should be written until `drained`. `sent` is called when it has left. */
+  write(response: Buffer, sent?: () => void): boolean;
+  /** Ends the call at once, and drops what it has not sent. */
+  abort(): void;
   /** No request comes until `resume`. */
   pause(): void;
   resume(): void;
@@ -67,6 +71,10 @@ export interface DuplexListener {
   /** The client has sent its last request. */
   ended(): void;
   drained(): void;
+  /** The next request and all later ones were dropped. */
+  refused(fault: Fault): void;
+  /** Nothing more will be sent. */
+  closed?(): void;
 }
 
 /** Ends a unary call with a status, or with null and the answer. */
@@ -96,14 +104,14 @@ export type ServedMethod =
 export type ServedMethods = Readonly<Record<string, ServedMethod>>;
 
 /** Adds the methods to the server; each needs a row in the access table. */
-export function serveMethods(server: Server, service: LogService, methods: ServedMethods): void {
+export function serveMethods(server: Server, methods: ServedMethods): void {
   const definition: Record<string, MethodDefinition<unknown, Buffer>> = {};
-  const gated: Record<string, UntypedHandleCall> = {};
+  const handlers: Record<string, UntypedHandleCall> = {};
   for (const [path, method] of Object.entries(methods)) {
     definition[path] = definitionOf(path, method);
-    gated[path] = gate(service, path, method);
+    handlers[path] = handlerOf(path, method);
   }
-  server.addService(definition, gated);
+  server.addService(definition, handlers);
 }
 
 /** Messages pass grpc-js as bytes, so that malformed ones are answered with our own error. */
@@ -120,31 +128,23 @@ function definitionOf(path: string, { kind }: ServedMethod): MethodDefinition<un
   };
 }
 
-function gate(service: LogService, path: string, method: ServedMethod): UntypedHandleCall {
+function handlerOf(path: string, method: ServedMethod): UntypedHandleCall {
   const handle = (call: UnaryCall | WritableCall | DuplexStream, respond: Respond) => {
     const caller = callerOf(call, call.metadata, path, Number(call.getDeadline()));
     (call as UnaryCall).on("cancelled", () => caller.leave());
-    const refused = service.refusal(caller, path);
-    if (refused === null) {
-      if (method.kind === "unary") method.serve(caller, (call as UnaryCall).request, respond);
-      else if (method.kind === "duplex") serveDuplex(method, caller, call as DuplexStream);
-      else method.serve(caller, call as WritableCall);
-      return;
-    }
-    const status = grpcStatusOf(refused, caller.origin.requestId);
-    if (method.kind === "unary") respond(status);
-    else call.emit("error", status);
-    // Requests that are not read would keep the stream open.
-    if (method.kind === "duplex") (call as DuplexStream).resume();
+    if (method.kind === "unary") method.serve(caller, (call as UnaryCall).request, respond);
+    else if (method.kind === "duplex") serveDuplex(method, caller, call as DuplexStream);
+    else method.serve(caller, call as WritableCall);
   };
   return handle as UntypedHandleCall;
 }
 
 /** Serves a method on a stream of grpc-js. */
 export function serveDuplex(method: DuplexMethod, caller: Caller, stream: DuplexStream): void {
-  gatherWrites(stream);
+  const whenSent = gatherWrites(stream);
   const listener = method.serve(caller, {
-    write: (response) => stream.write(response),
+    write: (response, sent) => stream.write(response, sent && (() => whenSent(sent))),
+    abort: () => abortCall(stream),
     pause: () => stream.pause(),
     resume: () => stream.resume(),
     end: (status) => (status === null ? stream.end() : stream.emit("error", status)),
@@ -152,6 +152,14 @@ export function serveDuplex(method: DuplexMethod, caller: Caller, stream: Duplex
   stream.on("drain", () => listener?.drained());
   stream.on("data", (bytes: Buffer) => listener?.request(bytes, 0));
   stream.on("end", () => listener?.ended());
+  stream.on("cancelled", () => listener?.closed?.());
+}
+
+/** Ends a call of grpc-js whose client reads too slowly. */
+export function abortCall(call: WritableCall | DuplexStream): void {
+  const stream = streamOf(call);
+  if (stream === null) call.emit("error", grpcStatusOf(NO_MEMORY));
+  else resetStream(stream);
 }
 
 /** Refuses calls that are for another cluster. */
@@ -164,11 +172,9 @@ export function clusterGuardOf(service: LogService): CallGuard {
   };
 }
 
-/** Checks the access table for the methods of services from libraries. */
-export function guardOf(service: LogService, paths: readonly string[]): CallGuard {
-  const guarded = new Set(paths);
+/** Checks the access table for the calls that grpc-js serves, before their requests are read. */
+export function guardOf(service: LogService): CallGuard {
   return ({ path, metadata, call }: BegunCall) => {
-    if (!guarded.has(path)) return null;
     const caller = callerOf(call, metadata, path, Number.POSITIVE_INFINITY);
     const refused = service.refusal(caller, path);
     return refused === null ? null : grpcStatusOf(refused, caller.origin.requestId);

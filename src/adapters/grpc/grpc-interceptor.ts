@@ -1,6 +1,5 @@
 // A gRPC interceptor that reports each call from its beginning to its status to the watchers in
-// call-watchers.ts: metrics, tracing and the debug log. Its guard also protects services from
-// libraries (health, reflection), which do not pass grpc-gate.ts.
+// call-watchers.ts: metrics, tracing and the debug log. Its guard refuses calls at their headers.
 
 import {
   Metadata,

@@ -33,6 +33,7 @@ import type { AppendRequest, ReadResponse } from "../../proto/rpc-messages.ts";
 import { GET_SERVER_PATH, RPC } from "../../proto/rpcs.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
+import { Responses } from "../../service/memory/responses.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import type { ConsumedRecord } from "../../service/reads/records.ts";
 import type { AdminRequests } from "../../service/requests/admin.ts";
@@ -41,6 +42,7 @@ import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed
 import type { DuplexCall, DuplexListener, ServedMethod, ServedMethods } from "./grpc-gate.ts";
 import { failureOf, grpcStatusOf } from "./grpc-status.ts";
 import {
+  charged,
   inOrder,
   isFaulted,
   large,
@@ -112,20 +114,29 @@ function logV1Methods(
   forLoghouse: boolean,
 ): Methods<Of<"log.v1.Log">> {
   const frame = frameConsumed(forLoghouse);
+  const { memory } = service.node;
   return {
     Produce: unary(
       decodeProduceRequest,
       (caller, value) => service.produce(caller, value),
       ({ offset }) => encodeProduceResponse(offset),
     ),
-    Consume: large(
-      unread,
-      decodeConsumeRequest,
-      (caller, offset) => service.consume(caller, offset),
-      ({ record }) => frame([record], 0),
+    Consume: charged(
+      memory,
+      "records",
+      large(
+        unread,
+        decodeConsumeRequest,
+        (caller, offset) => service.consume(caller, offset),
+        ({ record }) => frame([record], 0),
+      ),
     ),
-    ConsumeStream: serverStream(decodeConsumeRequest, (caller, offset, call) =>
-      service.consumeStream(caller, offset, new StreamWriter(call, frame)),
+    ConsumeStream: charged(
+      memory,
+      "records",
+      serverStream(decodeConsumeRequest, (caller, offset, call) =>
+        service.consumeStream(caller, offset, new StreamWriter(call, frame, caller.responses)),
+      ),
     ),
     ProduceStream: inOrder(
       (caller, sink) => service.produceStream(caller, sink),
@@ -164,6 +175,7 @@ function frameConsumed(forLoghouse: boolean): Frame<ConsumedRecord> {
 
 function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cairn.v1.Log">> {
   const { cursors } = service;
+  const { memory } = service.node;
   return {
     Append: unary(
       decodeAppendInPlace,
@@ -183,16 +195,24 @@ function logMethods(service: LogService, unread: UnreadAnswers): Methods<Of<"cai
           results.map((one) => (isFaulted(one) ? failureOf(one.fault) : one)),
         ),
     ),
-    Read: large(
-      unread,
-      decodeReadRequest,
-      (caller, request) => service.read(caller, request),
-      frameRead,
+    Read: charged(
+      memory,
+      "batches",
+      large(
+        unread,
+        decodeReadRequest,
+        (caller, request) => service.read(caller, request),
+        frameRead,
+      ),
     ),
-    ReadStream: serverStream(decodeReadRequest, (caller, request, call) => {
-      const writer = new StreamWriter(call, frameOne(frameRead));
-      return service.readStream(caller, request, { write: (batches) => writer.write([batches]) });
-    }),
+    ReadStream: charged(
+      memory,
+      "batches",
+      serverStream(decodeReadRequest, (caller, request, call) => {
+        const writer = new StreamWriter(call, frameOne(frameRead), caller.responses);
+        return service.readStream(caller, request, { write: (batches) => writer.write([batches]) });
+      }),
+    ),
     Fetch: { kind: "duplex", serve: (...call) => serveFetch(service, ...call) },
     CheckTail: (caller, { topic, partition }) =>
       service.checkTail(caller, targetOf(topic, partition)),
@@ -228,6 +248,8 @@ function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest 
 
 function serveFetch(service: LogService, caller: Caller, call: DuplexCall): DuplexListener {
   let isFull = false;
+  const responses = new Responses(service.node.memory, "batches", () => call.abort());
+  caller.responses = responses;
   const stream = service.fetchStream(caller, {
     write: (results) => {
       const response = encodeFetchResponse(
@@ -236,7 +258,8 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
           result: "code" in result ? failureOf(result) : result,
         })),
       );
-      isFull = !call.write(response);
+      responses.writing();
+      isFull = !call.write(response, responses.sent);
       return { bytes: response.length, isFull };
     },
     ended: (fault) => call.end(fault === null ? null : grpcStatusOf(fault)),
@@ -249,6 +272,8 @@ function serveFetch(service: LogService, caller: Caller, call: DuplexCall): Dupl
       // Refusals are written without credit, so a client that does not read must not go on asking.
       if (isFull) call.pause();
     },
+    refused: (fault) => stream.end(fault),
+    closed: responses.close,
     ended: () => stream.end(null),
     drained: () => {
       isFull = false;

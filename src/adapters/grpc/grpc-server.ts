@@ -11,12 +11,14 @@ import { SharedInterval } from "../shared-interval.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
+import { Arrivals } from "./arrivals.ts";
 import { serveDirectly } from "./direct-calls.ts";
 import { widenWindows } from "./gathered-writes.ts";
 import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";
 import { type CallGuard, type CallWatcher, watchCalls } from "./grpc-interceptor.ts";
 import { grpcMethods } from "./grpc-methods.ts";
 import { STANDARD_PATHS, StandardServices } from "./grpc-standard.ts";
+import { withArrivals } from "./library-arrivals.ts";
 import { UnreadAnswers } from "./method-kinds.ts";
 
 export interface GrpcServerOptions {
@@ -24,6 +26,8 @@ export interface GrpcServerOptions {
   readonly tls: ServerTls | null;
   /** Larger requests are refused with RESOURCE_EXHAUSTED before they are read. */
   readonly messageBytesMax: number;
+  /** The requests of all calls that have not begun yet. */
+  readonly arrivingBytesMax: number;
   readonly connectionsMax: number;
   /** Concurrent calls of one connection. */
   readonly callsMax: number;
@@ -64,6 +68,7 @@ export class GrpcServer {
   readonly methods: readonly string[];
   /** Kafka's listeners share it. */
   readonly table: ConnectionTable;
+  readonly arrivals: Arrivals;
   readonly #service: LogService;
   readonly #server: Server;
   readonly #injector: ConnectionInjector;
@@ -79,8 +84,10 @@ export class GrpcServer {
 
   constructor(service: LogService, options: GrpcServerOptions) {
     this.#service = service;
-    const [isOurs, mayCome] = [clusterGuardOf(service), guardOf(service, STANDARD_PATHS)];
+    const [isOurs, mayCome] = [clusterGuardOf(service), guardOf(service)];
     const guard: CallGuard = (call) => isOurs(call) ?? mayCome(call);
+    const arrivals = new Arrivals(options.arrivingBytesMax);
+    this.arrivals = arrivals;
     this.#server = new Server({
       "grpc.max_receive_message_length": options.messageBytesMax,
       "grpc.max_send_message_length": -1,
@@ -95,18 +102,29 @@ export class GrpcServer {
             "grpc.max_connection_age_grace_ms": AGE_GRACE_MS,
           }),
       "grpc.enable_channelz": 0,
-      interceptors: [watchCalls(options.watchers ?? [], guard, () => service.cluster)],
+      interceptors: [
+        withArrivals(
+          arrivals,
+          watchCalls(options.watchers ?? [], guard, () => service.cluster),
+        ),
+      ],
     });
     this.#unread = new UnreadAnswers(options.unreadBytesMax);
     const methods = grpcMethods(service, this.#unread, options.forLoghouse ?? false);
-    serveMethods(this.#server, service, methods);
+    serveMethods(this.#server, methods);
     const { watchers = [], messageBytesMax } = options;
-    serveDirectly(this.#server, methods, { service, guard: isOurs, watchers, messageBytesMax });
+    serveDirectly(this.#server, methods, {
+      service,
+      guard: isOurs,
+      watchers,
+      messageBytesMax,
+      arrivals,
+    });
     this.#standard = new StandardServices(this.#server, service);
     this.methods = [...Object.keys(methods), ...STANDARD_PATHS];
     // TlsAcceptor does the TLS handshake before grpc-js gets the connection; `getAuthContext` works
     // nevertheless.
-    widenWindows(this.#server);
+    widenWindows(this.#server, options.arrivingBytesMax);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     const { tls, handshakeMsMax } = options;
     const opened = (socket: Duplex) => this.#injector.injectConnection(socket);

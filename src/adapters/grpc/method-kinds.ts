@@ -6,6 +6,11 @@ import { Malformed } from "../../proto/fields.ts";
 import { type ProduceSink, ProduceStream } from "../../service/appends/produce-stream.ts";
 import type { Caller } from "../../service/caller.ts";
 import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import {
+  type ResponseFormat,
+  type ResponseMemory,
+  Responses,
+} from "../../service/memory/responses.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import type { FramedMessages } from "./framed-messages.ts";
 import type {
@@ -16,8 +21,11 @@ import type {
   UnaryRequest,
   WritableCall,
 } from "./grpc-gate.ts";
+import { abortCall } from "./grpc-gate.ts";
 import { grpcStatusOf } from "./grpc-status.ts";
 import { writeFramed } from "./stream-writer.ts";
+
+type StreamMethod = Extract<ServedMethod, { kind: "server-stream" }>;
 
 export function malformed({ what }: Malformed): Fault {
   return { code: "malformed", what };
@@ -61,7 +69,7 @@ export function large<Request, Answer>(
   decode: (bytes: Buffer) => Request | Malformed,
   run: (caller: Caller, request: Request) => Promise<Answer | Faulted>,
   frame: (answer: Answer) => FramedMessages,
-): ServedMethod {
+): StreamMethod {
   return serverStream(decode, async (caller, request, call) => {
     const answer = await run(caller, request);
     if (isFaulted(answer)) return answer.fault;
@@ -78,7 +86,11 @@ export function large<Request, Answer>(
       isUnread = false;
     };
     call.once("cancelled", sent);
-    writeFramed(call, framed, sent);
+    caller.responses?.writing();
+    writeFramed(call, framed, () => {
+      sent();
+      caller.responses?.sent();
+    });
     return null;
   });
 }
@@ -87,16 +99,33 @@ export function large<Request, Answer>(
 export function serverStream<Request>(
   decode: (bytes: Buffer) => Request | Malformed,
   run: (caller: Caller, request: Request, call: WritableCall) => Promise<Fault | null>,
-): ServedMethod {
+): StreamMethod {
   const serve = async (caller: Caller, call: WritableCall) => {
     const request = decode(call.request);
     const fault =
       request instanceof Malformed ? malformed(request) : await run(caller, request, call);
+    caller.responses?.complete();
     if (call.cancelled) return;
     if (fault === null) call.end();
     else call.emit("error", grpcStatusOf(fault));
   };
   return { kind: "server-stream", serve: (...call) => void serve(...call) };
+}
+
+/** Makes the records that a `serverStream` or `large` method reads count against `memory`. */
+export function charged(
+  memory: ResponseMemory,
+  format: ResponseFormat,
+  { kind, serve }: StreamMethod,
+): StreamMethod {
+  return {
+    kind,
+    serve: (caller, call) => {
+      caller.responses = new Responses(memory, format, () => abortCall(call));
+      call.once("cancelled", caller.responses.close);
+      serve(caller, call);
+    },
+  };
 }
 
 /** A stream whose responses come in the order of its requests. */
@@ -121,6 +150,7 @@ export function inOrder<Request, Response>(
         if (request instanceof Malformed) opened.pushFault(malformed(request));
         else if (!opened.push(request)) call.pause();
       },
+      refused: (fault) => opened.pushFault(fault),
       ended: () => opened.finish(),
       drained: () => opened.drained(),
     };

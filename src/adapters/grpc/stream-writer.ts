@@ -1,5 +1,6 @@
 // Writes the messages of a server's stream to gRPC, and waits while too many are unsent.
 
+import type { Responses } from "../../service/memory/responses.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
 import { gatherWrites } from "./gathered-writes.ts";
 import type { WritableCall } from "./grpc-gate.ts";
@@ -36,11 +37,15 @@ const UNSENT_BYTES_MAX = 1024 * 1024;
 export class StreamWriter<Message> {
   readonly #call: WritableCall;
   readonly #frame: Frame<Message>;
+  readonly #responses: Responses | null;
+  readonly #written: (() => void) | undefined;
   #unsentBytes = 0;
   #resolve: (() => void) | null = null;
 
-  constructor(call: WritableCall, frame: Frame<Message>) {
-    gatherWrites(call);
+  constructor(call: WritableCall, frame: Frame<Message>, responses: Responses | null = null) {
+    const whenSent = gatherWrites(call);
+    this.#responses = responses;
+    if (responses !== null) this.#written = () => whenSent(responses.sent);
     this.#call = call;
     this.#frame = frame;
     const go = () => {
@@ -93,9 +98,12 @@ export class StreamWriter<Message> {
   /** False if too many are unsent. */
   #send(framed: FramedMessages): boolean {
     const { length } = framed.bytes;
-    if (length < LONG_MESSAGE_BYTES) return writeFramed(this.#call, framed) && !this.#isFull;
+    this.#responses?.writing();
+    if (length < LONG_MESSAGE_BYTES)
+      return writeFramed(this.#call, framed, this.#written) && !this.#isFull;
     this.#unsentBytes += length;
     writeFramed(this.#call, framed, () => {
+      this.#written?.();
       this.#unsentBytes -= length;
       const resolve = this.#resolve;
       this.#resolve = null;

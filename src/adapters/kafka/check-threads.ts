@@ -1,7 +1,6 @@
 // The threads that check compressed batches. One starts when a job finds all others behind with their
 // work, and it ends when it has been idle for a while. If one fails, its jobs run on the main thread.
 
-import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 import type { CheckJob, CheckThreads, Verdict } from "../../kafka/broker/records/batch-checks.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -37,7 +36,7 @@ export class CheckThreadPool implements CheckThreads {
   constructor(telemetry: Telemetry, options: Partial<CheckThreadOptions> = {}) {
     this.#telemetry = telemetry;
     this.#options = {
-      threadsMax: Math.max(1, Math.min(4, availableParallelism() - 1)),
+      threadsMax: 1,
       idleMs: 60_000,
       program: new URL("check-thread.js", import.meta.url),
       ...options,

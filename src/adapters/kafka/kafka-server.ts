@@ -2,6 +2,7 @@
 
 import { randomInt } from "node:crypto";
 import { createServer, type Server, type Socket } from "node:net";
+import { availableParallelism } from "node:os";
 import path from "node:path";
 import type { TLSSocket } from "node:tls";
 import { assert } from "../../base/assert.ts";
@@ -45,6 +46,8 @@ export interface KafkaServerOptions {
   readonly tls: ServerTls | null;
   readonly users: (() => Users) | null;
   readonly limits: BrokerLimits;
+  /** The most threads that check compressed batches. */
+  readonly threadsMax: number;
   /** The connections of all clients of the node. */
   readonly table: ConnectionTable;
   readonly telemetry: Telemetry;
@@ -71,7 +74,8 @@ export class KafkaServer {
     this.#options = options;
     this.#tls = tls;
     this.#refusals = new RefusalLog(telemetry);
-    this.#threads = new CheckThreadPool(telemetry);
+    const threadsMax = Math.max(1, Math.min(options.threadsMax, availableParallelism() - 1));
+    this.#threads = new CheckThreadPool(telemetry, { threadsMax });
     const context = {
       ...given,
       threads: this.#threads,

@@ -45,8 +45,9 @@ export class SocketTransport implements Transport {
     else this.#socket.resume();
   }
 
-  close(): void {
+  close(dropsUnsent = false): void {
     const socket = this.#socket;
+    if (dropsUnsent) socket.destroy();
     if (socket.destroyed) return;
     this.#isClosing = true;
     const timer = setTimeout(() => socket.destroy(), LINGER_MS);

@@ -11,6 +11,7 @@ import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import { Caller, type CallOrigin } from "../../service/caller.ts";
 import type { ConsumeSink, LogService } from "../../service/log-service.ts";
+import { Responses } from "../../service/memory/responses.ts";
 import type { ConsumedRecord } from "../../service/reads/records.ts";
 import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
@@ -216,13 +217,25 @@ export class RestServer {
       return;
     }
     const caller = callerOf(request, parsed.route, requestId);
-    response.once("close", () => caller.leave());
+    const { socket } = request;
+    const responses = new Responses(this.#service.node.memory, "records", () => socket.destroy());
+    caller.responses = responses;
+    // A response that waits behind another one reports no "close" when its connection ends.
+    const closed = (): void => {
+      socket.off("close", closed);
+      caller.leave();
+      responses.close();
+    };
+    socket.setMaxListeners(0).once("close", closed);
+    response.once("close", closed);
     const expected = textOf(request.headers[CLUSTER_METADATA]);
     const why =
       (expected === undefined ? null : this.#service.refusalOfCluster(expected)) ??
       this.#service.refusal(caller, parsed.route) ??
       (await this.#perform(caller, parsed, request, response));
     if (why !== null) answerError(request, response, why);
+    responses.writing();
+    responses.complete();
   }
 
   async #perform(
@@ -254,7 +267,7 @@ export class RestServer {
         if (isFault(query)) return query;
         const status = preconditionOf(request, null);
         if (status !== null) return answerPrecondition(response, status);
-        const lines = new RecordLines(response);
+        const lines = new RecordLines(response, caller);
         const from = query.from ?? this.#service.status()?.startOffset ?? 0;
         // One record shows whether the answer to GET would begin with an error.
         const limit = request.method === "HEAD" ? Math.min(query.limit, 1) : query.limit;
@@ -309,7 +322,7 @@ export class RestServer {
       return this.#consume(caller, offset, request, response, target);
     }
     if (status !== null) return answerPrecondition(response, status);
-    const lines = new RecordLines(response);
+    const lines = new RecordLines(response, caller);
     const limit = request.method === "HEAD" ? Math.min(span.limit, 1) : span.limit;
     const from = span.from ?? startOffset;
     const fault = await this.#service.consumeStream(caller, from, lines, limit, target);
@@ -404,15 +417,18 @@ function callerOf({ socket }: IncomingMessage, method: string, requestId: string
 /** Writes records as lines of JSON, as fast as the client reads. */
 class RecordLines implements ConsumeSink {
   readonly #response: ServerResponse;
+  readonly #responses: Responses | null;
 
-  constructor(response: ServerResponse) {
+  constructor(response: ServerResponse, { responses }: Caller) {
+    this.#responses = responses;
     this.#response = response;
   }
 
   write(records: readonly ConsumedRecord[]): Promise<void> | null {
     this.#begin();
     const text = records.map((record) => `${jsonOfRecord(record)}\n`).join("");
-    if (this.#response.write(text) || this.#response.destroyed) return null;
+    this.#responses?.writing();
+    if (this.#response.write(text, this.#responses?.sent) || this.#response.destroyed) return null;
     return new Promise((resolve) => {
       const go = () => {
         this.#response.off("drain", go);

@@ -11,7 +11,7 @@ import { type PodName, podNameOf } from "../stateful-set.ts";
 import { clusterIdOfLog, defaultDataDir } from "./data-dir.ts";
 import { GivenSettings } from "./given-settings.ts";
 import { buildKafka, type KafkaConfig } from "./kafka-config.ts";
-import { DEFAULT_LIMITS, type Limits } from "./limits.ts";
+import type { Limits } from "./limits.ts";
 import {
   bracketed,
   clusterIdOf,
@@ -19,6 +19,7 @@ import {
   isUnspecified,
   splitAddress,
 } from "./member-names.ts";
+import { hostMemory, limitsWithin, type MemoryShares, shareMemory } from "./memory-shares.ts";
 import type { BindAddress, PeerAddress } from "./setting-values.ts";
 import type { SettingValues } from "./settings.ts";
 
@@ -33,6 +34,7 @@ export interface AgentConfig extends Omit<SettingValues, keyof Place>, Place {
   readonly dataDir: string;
   readonly heartbeatMs: number;
   readonly limits: Limits;
+  readonly memory: MemoryShares;
   readonly serverTls: TlsFiles | null;
   readonly peerTls: TlsFiles | null;
   /** Null: no listener for Kafka clients. */
@@ -146,10 +148,12 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
     if (values.allowEveryone && settings.has(key))
       settings.refuse(key, "would have no effect with allow-everyone: remove one of the two");
   }
+  const memory = shareMemory(values.memoryBytes, hostMemory());
   const rest = {
     dataDir: path.resolve(values.dataDir ?? defaultDataDir()),
     heartbeatMs,
-    limits: values.limits ?? DEFAULT_LIMITS,
+    limits: limitsWithin(memory, values.limits ?? {}, values.recordBytesMax),
+    memory,
     kafka: buildKafka(settings, place?.address ?? "", serverTls !== null || securesLinks),
     ...firstSettingsOf(settings),
     backup: buildBackup(settings),

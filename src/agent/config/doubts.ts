@@ -8,6 +8,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { AgentConfig } from "./config.ts";
 import { doubtOfPlace } from "./data-dir.ts";
 import { isUnspecified, splitAddress } from "./member-names.ts";
+import { doubtOfMemory, hostMemory } from "./memory-shares.ts";
 
 export interface Doubt {
   /** The name of the event. */
@@ -23,6 +24,8 @@ export function doubtsOf(config: AgentConfig, cert: Buffer | undefined): Doubt[]
   const [ofPlace, ofAddress] = [doubtOfPlace(dataDir), doubtOfAddress(config)];
   if (ofPlace !== null) doubts.push({ what: "data-dir-temporary", dataDir, why: ofPlace });
   if (ofAddress !== null) doubts.push({ what: "address-not-reachable", why: ofAddress });
+  const ofMemory = doubtOfMemory(config.memory, config.limits, hostMemory());
+  if (ofMemory !== null) doubts.push({ what: "limits-exceed-memory", why: ofMemory });
   if (config.allowEveryone) {
     const why = "every client may read, change and delete everything (setting allow-everyone)";
     doubts.push({ what: "everyone-allowed", why });

@@ -36,14 +36,18 @@ export const LIMITS = {
   calls: { standard: 1024, low: 1, high: 65_536 },
   /** Requests in progress. As many readers again may wait for records. */
   requests: { standard: 8192, low: 1, high: 1_000_000 },
-  /** Size of the appends in progress. Those above 16 MiB may have as much again. */
+  /** Size of the appends in progress. Those above 16 MiB may have as much again. At most 1/16 of `memory-bytes` by default. */
   "append-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** Size of one batch, whatever topics allow. 0: 4 MiB, or the limit of a message + 1 MiB. */
   "batch-bytes": { standard: 0, low: 0, high: 64 * MIB },
   /** Size of one response to Read. */
   "read-bytes": { standard: 4 * MIB, low: 1024, high: 64 * MIB },
-  /** Size of the responses to Read and Consume that one connection has not read yet. Kafka's connections share four times as much. */
+  /** Size of the responses to Read and Consume that one connection has not read yet. */
   "unread-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
+  /** Memory of all responses with records that clients have not read, for every API. Further reads wait. At most 1/8 of `memory-bytes` by default. */
+  "response-bytes": { standard: 512 * MIB, low: 64 * KIB, high: 16 * GIB },
+  /** Size of all gRPC requests above 16 KiB that have not begun yet. Beyond it, slow and new calls are refused. At most 1/16 of `memory-bytes` by default. */
+  "grpc-arriving-bytes": { standard: 256 * MIB, low: 64 * KIB, high: 16 * GIB },
   /** How much a stream reads ahead of its consumer. A Fetch of one partition reads four times as much. */
   "read-ahead-bytes": { standard: 256 * KIB, low: 1024, high: 64 * MIB },
   /** Appends in progress per stream or Kafka connection. */
@@ -54,13 +58,13 @@ export const LIMITS = {
   "wait-ms": { standard: 60_000, low: 0, high: 600_000 },
   /** Connections to the REST port. New ones replace others in the same way. */
   "rest-connections": { standard: 256, low: 1, high: 65_536 },
-  /** Size of all REST request bodies that are being received. Slow ones give way to new ones. */
+  /** Size of all REST request bodies that are being received. Slow ones give way to new ones. At most 1/64 of `memory-bytes` by default. */
   "rest-body-bytes": { standard: 64 * MIB, low: 64 * KIB, high: 4 * GIB },
   /** How long a REST request may take to arrive. */
   "rest-request-ms": { standard: 30_000, low: 10, high: 600_000 },
   /** Size of one Kafka request. */
   "kafka-request-bytes": { standard: 100 * MIB, low: 64 * KIB, high: GIB },
-  /** Size of all Kafka requests above 16 KiB that have not begun yet. Half is for those above 2 MiB. */
+  /** Size of all Kafka requests above 16 KiB that have not begun yet. Half is for those above 2 MiB. At most 1/16 of `memory-bytes` by default. */
   "kafka-arriving-bytes": { standard: 256 * MIB, low: 128 * KIB, high: 16 * GIB },
   /** How long a Kafka request above 16 KiB may take to arrive, and a response to be read while memory is short. */
   "kafka-request-ms": { standard: 30_000, low: 10, high: 600_000 },
@@ -79,11 +83,11 @@ export const DEFAULT_LIMITS = Object.fromEntries(
 
 const RULE = "expected name=number,name=number,...";
 
-/** Takes the text of a flag or a map from names to numbers. Others keep their defaults. */
-export const limits = z.unknown().transform((value, context): Limits => {
+/** Takes the text of a flag or a map from names to numbers. memory-shares.ts adds the others. */
+export const limits = z.unknown().transform((value, context): Partial<Limits> => {
   const pairs = pairsOf(value);
   if (pairs === null) return refuse(context, RULE);
-  const given: Record<string, number> = { ...DEFAULT_LIMITS };
+  const given: Partial<Record<LimitName, number>> = {};
   const seen = new Set<string>();
   for (const [name, text] of pairs) {
     const limit = names.find((known) => known === name);
@@ -98,7 +102,7 @@ export const limits = z.unknown().transform((value, context): Limits => {
     }
     given[limit] = number;
   }
-  return given as Limits;
+  return given;
 });
 
 function pairsOf(value: unknown): [string, string][] | null {

@@ -69,7 +69,11 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     // Room for two of the largest batches, so that pending entries can be written to a full disk.
     reserveEntriesBytes: 2 * batchBytesMax(config),
     workBytes: 8 * MIB,
-    cacheBytesMax: 32 * MIB,
+    cacheBytesMax: config.memory.entryCacheBytes,
+    logSizes: {
+      keysBytesMax: config.memory.compactionBytes,
+      objectCacheBytes: config.memory.objectCacheBytes,
+    },
     recordBytesMax: config.recordBytesMax,
     batchBytesMax: batchBytesMax(config),
     // One call can bring a batch for each of thousands of partitions.
@@ -108,6 +112,7 @@ export function serviceBoundsOf(config: AgentConfig): ServiceBounds {
     proposedBytesMax: uncommittedBytesMaxOf(nodeOptionsOf(config)) - OWN_ENTRIES_BYTES,
     requestTimeout: millis(limits["request-ms"]),
     fetchBytesMax: limits["read-ahead-bytes"],
+    responseBytesMax: limits["response-bytes"],
     readBytesMax: limits["read-bytes"],
     maxWaitMsMax: limits["wait-ms"],
     produceWindowMax: limits["stream-window"],
@@ -120,6 +125,7 @@ export function grpcBoundsOf(config: AgentConfig): GrpcBounds {
   const { limits } = config;
   return {
     messageBytesMax: batchBytesMax(config) + MIB,
+    arrivingBytesMax: limits["grpc-arriving-bytes"],
     connectionsMax: limits.connections,
     callsMax: limits.calls,
     handshakeMsMax: limits["handshake-ms"],

@@ -12,6 +12,7 @@ import {
 } from "../../entries/cluster-settings.ts";
 import { listenerList, protocolMap } from "./kafka-listeners.ts";
 import { limits } from "./limits.ts";
+import { MEMORY_BYTES_MIN } from "./memory-shares.ts";
 import {
   ADDRESS,
   amount,
@@ -161,6 +162,10 @@ const TABLE = {
   rack: setting(RACK, "serve Kafka consumers with this client.rack", { option: "rack" }),
   loghouse: setting(BOOL, "answer as Loghouse's clients expect", OFF),
   "metrics-addr": setting(ADDRESS, "serve metrics and probes here [off]", EVERYDAY),
+  "memory-bytes": setting(
+    amount("BYTES", MEMORY_BYTES_MIN),
+    "sizes all pools [the container's limit]",
+  ),
   limits: setting(kind("LIST", limits), "connections=100,... (docs/reference.md)"),
   index: choice("KIND", ["auto", "mmap", "file"], "auto"),
   "direct-writes": setting(BOOL, "make small disk writes synchronously", ON),

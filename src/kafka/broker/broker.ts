@@ -36,9 +36,8 @@ export class Broker {
       uploads: new RequestUploads(limits),
       history: new StatusHistory(context),
       catchUps: new CatchUps(context),
-      readRoom: readRoom(),
+      readRoom: readRoom(limits.aheadBytesMax),
       connections: new Set(),
-      unreadBytes: 0,
     };
   }
 

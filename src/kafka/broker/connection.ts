@@ -4,6 +4,7 @@
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Instant, millis } from "../../base/ids.ts";
 import { Caller } from "../../service/caller.ts";
+import { Responses } from "../../service/memory/responses.ts";
 import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import { encodeResponse, readRequest, readRequestHeader } from "../protocol/messages.ts";
@@ -32,8 +33,8 @@ export interface ConnectionLimits {
   readonly authenticationMsMax: number;
   /** How long a client may take to send a large request, or to read while memory is short. */
   readonly receiveMsMax: number;
-  /** Memory is short while the large responses that all clients have not read exceed this. */
-  readonly unreadBytesMax: number;
+  /** The records that are read ahead for all consumers. */
+  readonly aheadBytesMax?: number;
   readonly idleMsMax: number;
   /** 0 for no limit. */
   readonly ageMsMax: number;
@@ -50,8 +51,8 @@ export interface Transport {
   /** After false, no request begins until `Connection.drained` is called. */
   write(parts: readonly Uint8Array[]): boolean;
   setPaused(isPaused: boolean): void;
-  /** Closes after what was written. */
-  close(): void;
+  /** Closes after what was written, or else at once. */
+  close(dropsUnsent?: boolean): void;
 }
 
 /** Called when a request begins. The result is called with its reply. */
@@ -77,7 +78,6 @@ export interface Shared extends BrokerPorts {
   readonly history: StatusHistory;
   readonly readRoom: ReadRoom;
   readonly connections: Set<Connection>;
-  unreadBytes: number;
 }
 
 type Outcome = readonly Uint8Array[] | Disconnect;
@@ -100,14 +100,15 @@ export class Connection {
   readonly #checks: BatchChecks;
   readonly #reads: ConnectionReads;
   readonly #rackReads: RackReads;
+  readonly #responses: Responses;
   readonly #openedAt: Instant;
   #activeAt: Instant;
   /** A complete request that waits for its turn. */
   #next: Uint8Array | null = null;
   /** The large request that arrives or waits. */
   #upload: Upload | null = null;
-  /** The responses that have filled the transport, and since when. */
-  #congestion: { bytes: number; readonly since: Instant } | null = null;
+  /** Since when responses fill the transport. */
+  #congestedAt: Instant | null = null;
   #isPaused = false;
   #isYielding = false;
   /** "ended": the client sends no more. "finishing": no more requests begin. */
@@ -123,6 +124,9 @@ export class Connection {
     this.#checks = new BatchChecks(shared.context, this.#advance);
     this.#rackReads = new RackReads(shared.catchUps);
     this.#reads = new ConnectionReads(shared.context, shared.readRoom);
+    this.#responses = new Responses(shared.context.service.node.memory, "kafka", () =>
+      this.close("a response was read slowly while others waited for memory (response-bytes)"),
+    );
     this.#openedAt = this.#activeAt = shared.context.clock.now();
     shared.connections.add(this);
   }
@@ -158,12 +162,13 @@ export class Connection {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#shared.connections.delete(this);
+    const dropsUnsent = why !== null && this.#congestedAt !== null;
     this.#endCongestion();
     this.#dropUpload();
     for (const { isPipelined, caller } of this.#running) if (!isPipelined) caller?.leave();
     this.#reads.close();
     if (why !== null) this.#shared.disconnected({ ...this.#client, subject }, why);
-    this.#transport.close();
+    this.#transport.close(dropsUnsent);
   }
 
   expire(now: Instant): void {
@@ -175,8 +180,8 @@ export class Connection {
     } else if ((this.#upload?.takenUntil(now) ?? 0) > millis(receiveMsMax)) {
       this.close(`a request did not arrive within ${receiveMsMax} ms (kafka-request-ms)`);
     } else if (
-      this.#isMemoryShort &&
-      now - (this.#congestion?.since ?? now) > millis(receiveMsMax)
+      now - (this.#congestedAt ?? now) > millis(receiveMsMax) &&
+      this.#shared.context.service.node.memory.isShort
     ) {
       this.close(`a response was not read within ${receiveMsMax} ms (kafka-request-ms)`);
     } else if (this.#session.isRevoked) this.close("the user was removed or has a new password");
@@ -197,7 +202,7 @@ export class Connection {
     const isPaused = this.#frames.hasBacklog;
     // A complete request waits for its client only while that does not read its responses.
     this.#upload?.setClientsTurn(
-      this.#next === null ? !isPaused : this.#congestion !== null,
+      this.#next === null ? !isPaused : this.#congestedAt !== null,
       clock.now(),
     );
     const isExhausted = this.#state === "ended" && this.#next === null && !isPaused;
@@ -245,7 +250,7 @@ export class Connection {
   #hasTurn(isPipelined: boolean): boolean {
     const { limits, context } = this.#shared;
     const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
-    if (this.#congestion !== null || this.#running.length >= runningMax) return false;
+    if (this.#congestedAt !== null || this.#running.length >= runningMax) return false;
     if (this.#checks.isFull) return false;
     // A refused batch would make the producer's later ones fail, too.
     if (!isPipelined || !context.service.node.inFlight.isCrowded) return true;
@@ -321,7 +326,7 @@ export class Connection {
         history: this.#shared.history,
         clientHost: host,
         listener: this.#listener,
-        isMemoryShort: this.#isMemoryShort,
+        responses: this.#responses,
         unstored: this.#unstored,
         checks: this.#checks,
         reads: this.#reads,
@@ -354,20 +359,18 @@ export class Connection {
     return errorCode === undefined ? writer.finish() : [];
   }
 
-  get #isMemoryShort(): boolean {
-    return this.#shared.unreadBytes > this.#shared.limits.unreadBytesMax;
-  }
-
   #congest(response: readonly Uint8Array[]): void {
-    const bytes = response.reduce((sum, part) => sum + part.length, 0);
-    this.#congestion ??= { bytes: 0, since: this.#activeAt };
-    this.#congestion.bytes += bytes;
-    this.#shared.unreadBytes += bytes;
+    this.#congestedAt ??= this.#activeAt;
+    if (!this.#responses.isGathering)
+      this.#responses.count(response.reduce((sum, part) => sum + part.length, 0));
+    this.#responses.writing();
+    this.#responses.complete();
   }
 
   #endCongestion(): void {
-    this.#shared.unreadBytes -= this.#congestion?.bytes ?? 0;
-    this.#congestion = null;
+    if (this.#congestedAt === null) return;
+    this.#congestedAt = null;
+    this.#responses.release();
   }
 
   #respond(): void {
@@ -377,7 +380,10 @@ export class Connection {
       if (outcome instanceof Disconnect) this.close(outcome.why);
       else if (outcome.length > 0 && !this.#transport.write(outcome)) this.#congest(outcome);
     }
-    if (this.#congestion === null) this.#reads.readAhead();
+    if (this.#congestedAt === null) {
+      this.#responses.release();
+      this.#reads.readAhead();
+    }
     const { failure } = this.#session;
     if (failure !== null) this.close(`authentication failed: ${failure.why}`, failure.user);
     this.#advance();

@@ -5,6 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
+import type { Responses } from "../../service/memory/responses.ts";
 import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
 import type { Listener } from "./listener.ts";
 import type { BatchChecks, CheckThreads } from "./records/batch-checks.ts";
@@ -54,8 +55,8 @@ export interface Call extends BrokerContext {
   /** It leaves when the connection closes, which cancels its latest request to the node. */
   readonly caller: Caller;
   readonly listener: Listener;
-  /** Other clients have left many bytes of responses unread, so this one should be short. */
-  readonly isMemoryShort: boolean;
+  /** Holds the memory of the records in the response. */
+  readonly responses: Responses;
 }
 
 /** Closes the connection in place of a response. Earlier responses are sent first. */

@@ -3,7 +3,7 @@
 // large requests have budgets of their own, so ordinary ones never wait for them.
 
 import { type Instant, millis } from "../../base/ids.ts";
-import { Budget, Share } from "./budget.ts";
+import { Budget, Share } from "../../service/memory/budget.ts";
 
 /** With their default settings, clients send requests of about 1 MiB at most. */
 const ORDINARY_BYTES_MAX = 2 * 1024 * 1024;

@@ -13,7 +13,7 @@ import { DEFAULT_PARTITION, type LogIndex } from "../../base/ids.ts";
 import { readKept } from "../archive/reads.ts";
 import { isLive } from "../archive/runs.ts";
 import type { Sees } from "../context.ts";
-import { DiskError, type Flow } from "../flow.ts";
+import { DiskError, type Flow, Gate, Mutex } from "../flow.ts";
 import type { LogEvent, ReadFrom } from "../protocol.ts";
 import type { DamageHandler } from "../repair/damage.ts";
 import { findExcess } from "../retention/excess.ts";
@@ -33,6 +33,8 @@ export const READS_IN_FLIGHT_MAX = 16;
  * Reads that may wait for a place among those in flight. Further reads are refused as overloaded.
  */
 export const READS_WAITING_MAX = 1024;
+/** Only a single large entry makes a read longer than this. */
+const LARGE_BYTES = 8 * 1024 * 1024;
 
 const OVERLOADED: Failed = {
   kind: "failed",
@@ -59,6 +61,7 @@ export class LogReader {
   readonly #partitions: LogPartitionReader;
   readonly #archived: ArchiveReader;
   readonly #waiting: ReadRequest[] = [];
+  readonly #largeReads = new Mutex();
   #inFlight = 0;
   /** How often entries or files were removed or replaced. */
   #changes = 0;
@@ -154,7 +157,9 @@ export class LogReader {
   }
 
   *#read(request: ReadRequest): Flow<void> {
-    this.#answer(request, yield* this.#persistently(() => this.#attempt(request)));
+    // Replication reads by index, and does not wait for clients.
+    const turns = request.from.kind === "index" ? null : this.#largeReads;
+    this.#answer(request, yield* this.#persistently(() => this.#attempt(request), turns));
     this.#inFlight--;
     const next = this.#waiting.shift();
     if (next !== undefined) this.#start(next);
@@ -194,9 +199,13 @@ export class LogReader {
 
   /**
    * Runs `work` to its end. It begins again if the log changes while it waits for the disk, if it
-   * returns null, and after a wrong index was rebuilt, which is tried once for each segment.
+   * returns null, and after a wrong index was rebuilt, which is tried once for each segment. With
+   * `turns`, it reads a large entry only while no other read does.
    */
-  *#persistently<Result>(work: () => Flow<Result | null>): Flow<Result | Failed> {
+  *#persistently<Result>(
+    work: () => Flow<Result | null>,
+    turns: Mutex | null = null,
+  ): Flow<Result | Failed> {
     for (const rebuilt: Segment[] = []; ; ) {
       const changes = this.#changes;
       const { generation } = this.#indexes;
@@ -204,7 +213,13 @@ export class LogReader {
         const flow = work();
         let next = flow.next([]);
         while (next.done !== true) {
-          const results = yield next.value;
+          const isLarge =
+            turns !== null &&
+            !(next.value instanceof Gate) &&
+            next.value.some((each) => each.kind === "read-at" && each.length > LARGE_BYTES);
+          if (isLarge) yield* turns.lock();
+          const results = isLarge && changes !== this.#changes ? [] : yield next.value;
+          if (isLarge) turns.unlock();
           if (changes !== this.#changes) break;
           next = flow.next(results);
         }

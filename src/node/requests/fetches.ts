@@ -13,7 +13,13 @@ import {
   type PartitionId,
   type RequestId,
 } from "../../base/ids.ts";
-import { type EntryHead, FRAME_HEADER_BYTES, partitionOf } from "../../entries/entry.ts";
+import {
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  KAFKA_CODEC,
+  partitionOf,
+} from "../../entries/entry.ts";
+import { unpackedLengthOf } from "../../entries/entry-records.ts";
 import type { ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { AnswerOutput } from "../output.ts";
@@ -26,6 +32,8 @@ export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 const READS_MAX = 512;
 /** On a slow disk, records that were found wait this long for those of further partitions. */
 const GATHER = millis(100);
+/** While unanswered fetches hold more than this together, each is answered with what it has. */
+const GATHERED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Fetch {
   request: FetchRequest;
@@ -63,6 +71,7 @@ export class Fetches {
   readonly #waiting = new Map<PartitionId, Set<Slot>>();
   /** Fetches with a partition that the current commit has changed. */
   readonly #woken = new Set<Fetch>();
+  #gatheredBytes = 0;
 
   constructor(
     source: FetchSource,
@@ -121,7 +130,7 @@ export class Fetches {
       };
     }
     this.#kept.delete(kept.request.requestId);
-    return Object.assign(kept, { request, bytes: 0, reads: 0, phase: "waiting" });
+    return Object.assign(kept, { request, reads: 0, phase: "waiting" });
   }
 
   /** Called for each committed entry, before `advanced`. */
@@ -170,7 +179,11 @@ export class Fetches {
   #serve(now: Instant, fetch: Fetch): void {
     const { request, reads, bytes } = fetch;
     const isFull =
-      reads > 0 && (bytes >= request.bytesMax || reads >= READS_MAX || now >= fetch.dueAt);
+      reads > 0 &&
+      (bytes >= request.bytesMax ||
+        reads >= READS_MAX ||
+        now >= fetch.dueAt ||
+        this.#gatheredBytes - bytes > GATHERED_BYTES_MAX);
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
       if (isFull && request.isKept === true) break;
@@ -197,7 +210,12 @@ export class Fetches {
     // It may have been refused meanwhile, because this node stops.
     if (fetch.phase === "answered") return;
     const entries = typeof result === "object" && "entries" in result ? result.entries : [];
-    for (const { bodyLength } of entries) fetch.bytes += FRAME_HEADER_BYTES + bodyLength;
+    for (const entry of entries) {
+      const isUnpacked = fetch.request.convertsKafka === true && entry.codec === KAFKA_CODEC;
+      const bytes = FRAME_HEADER_BYTES + (isUnpacked ? unpackedLengthOf(entry) : entry.bodyLength);
+      fetch.bytes += bytes;
+      this.#gatheredBytes += bytes;
+    }
     // Hidden entries were read, too.
     const hasRead = typeof result === "object" && "entries" in result && result.isHeld !== true;
     if (hasRead && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
@@ -260,6 +278,8 @@ export class Fetches {
     const { requestId } = fetch.request;
     fetch.phase = "answered";
     fetch.results = [];
+    this.#gatheredBytes -= fetch.bytes;
+    fetch.bytes = 0;
     if (!this.#open.delete(requestId)) this.#kept.delete(requestId);
     if (keeps) this.#kept.set(requestId, fetch);
     else for (const slot of fetch.slots) this.#drop(slot);

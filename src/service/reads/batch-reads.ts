@@ -96,8 +96,8 @@ export class BatchReads {
     const wait = endOffset === null || begun.bounds.startOffset < endOffset;
     let from = begun.offset;
     let time = timeOf(request.from);
-    while (!caller.isGone) {
-      if (endOffset !== null && from >= endOffset) return null;
+    // A function of its own, so that no variable keeps an answer while the next fetch waits.
+    const sendMore = async (): Promise<Fault | null> => {
       const what = { topic, ...time, from: from as Offset, bytesMax, wait };
       const answer = await this.#node.fetch(caller, what);
       if (answer.kind !== "fetched") return faultOf(answer);
@@ -107,6 +107,12 @@ export class BatchReads {
       from = offsetAfter(batches) ?? from;
       const stalled = sink.write(batches);
       if (stalled !== null) await stalled;
+      return null;
+    };
+    while (!caller.isGone) {
+      if (endOffset !== null && from >= endOffset) return null;
+      const fault = await sendMore();
+      if (fault !== null) return fault;
     }
     return { code: "cancelled" };
   }

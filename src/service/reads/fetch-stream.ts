@@ -92,6 +92,9 @@ export class FetchStream {
     this.#caller = caller;
     this.#sink = sink;
     shared.open.add(this);
+    // A client takes silence for a stalled server, and would give up its place in the queue.
+    if (caller.responses !== null)
+      caller.responses.stillWaiting = () => this.#isFull || this.#write([]);
     caller.whenDisconnected(() => this.#close());
   }
 
@@ -195,11 +198,11 @@ export class FetchStream {
 
   /** Takes the fetch back, because its parts are about to change. */
   #interrupt(): void {
-    const { inFlight } = this.#shared.node;
+    const { inFlight, reads } = this.#shared.node;
     const [open, kept] = [this.#open, this.#kept];
     this.#open = null;
     this.#kept = null;
-    if (open !== null) inFlight.cancel(open, { code: "cancelled" });
+    if (open !== null) reads.cancel(open, { code: "cancelled" });
     if (kept !== null) inFlight.release(kept);
   }
 
@@ -214,21 +217,27 @@ export class FetchStream {
     const requestId = node.inFlight.nextId();
     const session = { isKept: true, ...(this.#kept !== null && { continues: this.#kept }) };
     const request = {
+      kind: "fetch-partitions",
       requestId,
       parts: [...this.#parts],
       bytesMax: Math.min(this.#bytesMax, this.#creditBytes),
+      convertsKafka: true,
       ...session,
-    };
+    } as const;
     this.#open = requestId;
-    node.inFlight.ask({ kind: "fetch-partitions", ...request }, NEVER, (answer) => {
-      // The node is in the middle of its turn.
-      void Promise.resolve().then(() => this.#answered(answer));
-    });
+    // The node is in the middle of its turn.
+    const respond = (answer: Answer) => void Promise.resolve().then(() => this.#answered(answer));
+    const { responses } = this.#caller;
+    responses?.complete();
+    if (responses === null) node.inFlight.ask(request, NEVER, respond);
+    else node.reads.ask(request, NEVER, responses, respond);
   }
 
   #answered(answer: Answer): void {
     if (answer.requestId !== this.#open) {
-      if (answer.kind !== "fault") this.#shared.node.release(answer.requestId);
+      if (answer.kind === "fault") return;
+      this.#shared.node.release(answer.requestId);
+      this.#caller.responses?.complete();
       return;
     }
     this.#open = null;
@@ -246,6 +255,7 @@ export class FetchStream {
     for (const each of ended.map(({ nth }) => this.#active[nth] as Subscribed))
       this.#remove(each.asked.id);
     this.#write(results);
+    this.#caller.responses?.complete();
     if (doubted.length === 0) this.#fetch();
     else this.request({ add: doubted, remove: [], creditBytes: 0, consistency: "linearizable" });
   }

@@ -1,8 +1,8 @@
 // The records of committed entries, as clients read them.
 
 import type { Fault } from "../../base/faults.ts";
-import { type Entry, spanOf } from "../../entries/entry.ts";
-import { cairnBatchOf, recordsIn } from "../../entries/entry-records.ts";
+import { type Entry, KAFKA_CODEC, spanOf } from "../../entries/entry.ts";
+import { cairnBatchOf, recordsIn, unpackedLengthOf } from "../../entries/entry-records.ts";
 import {
   type ReadBatch,
   type RecordExtras,
@@ -44,6 +44,8 @@ export function recordsOf(entry: Entry, from: number, packing: Packing): Consume
 
 /** Records of short entries are passed on together up to this many bytes. */
 const PART_BYTES = 64 * 1024;
+/** The records of a longer entry are passed on in parts of about this size. */
+const LONG_PART_BYTES = 1024 * 1024;
 
 /**
  * The records of `entries` at offset `from` and after, in parts, of which only one is in memory. A
@@ -57,7 +59,7 @@ export function* recordsInParts(
   let part: ConsumedRecord[] = [];
   let bytes = 0;
   for (const entry of entries) {
-    const length = Math.max(entry.rawLength, entry.bodyLength);
+    const length = unpackedLengthOf(entry);
     if (bytes > 0 && bytes + length > PART_BYTES) {
       yield part;
       part = [];
@@ -68,6 +70,11 @@ export function* recordsInParts(
       if (part.length > 0) yield part;
       yield records;
       return;
+    }
+    if (length > LONG_PART_BYTES) {
+      const count = Math.ceil((records.length * LONG_PART_BYTES) / length);
+      for (let at = 0; at < records.length; at += count) yield records.slice(at, at + count);
+      continue;
     }
     if (part.length === 0) part = records;
     else for (const record of records) part.push(record);
@@ -88,6 +95,8 @@ export function batchesOf(
   const batches: ReadBatch[] = [];
   let growth = 0;
   for (const entry of entries) {
+    const unpacked = entry.codec === KAFKA_CODEC ? unpackedLengthOf(entry) - entry.bodyLength : 0;
+    if (growth + unpacked > growthMax && batches.length > 0) break;
     const batch = cairnBatchOf(entry, packing);
     if (batch === null) return batches.length > 0 ? batches : unreadable(entry);
     growth += batch.body.length - entry.bodyLength;

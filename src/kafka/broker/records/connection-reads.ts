@@ -11,19 +11,21 @@ import { after, type Instant, millis, type RequestId } from "../../../base/ids.t
 import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Caller } from "../../../service/caller.ts";
+import { sizeOf } from "../../../service/memory/charged-reads.ts";
 import { NO_TIMEOUT, type NodeRequests } from "../../../service/node-requests.ts";
 import { FetchSession, type SessionRoom } from "./fetch-session.ts";
 
 /** What is kept goes after this time. A consumer that takes longer would gain little. */
 const KEPT = millis(500);
+const SLACK_BYTES = 16 * 1024;
 
 /** What the connections of a broker may still keep. */
 export interface ReadRoom extends SessionRoom {
   aheadBytes: number;
 }
 
-export function readRoom(): ReadRoom {
-  return { partitions: 200_000, aheadBytes: 32 * 1024 * 1024 };
+export function readRoom(aheadBytes: number = 32 * 1024 * 1024): ReadRoom {
+  return { partitions: 200_000, aheadBytes };
 }
 
 interface Context {
@@ -54,7 +56,7 @@ export class ConnectionReads {
   #waitId: RequestId | null = null;
   #waitParts: readonly FetchPart[] = [];
   #plan: Plan | null = null;
-  #ahead: (Plan & { readonly answer: Promise<Answer> }) | null = null;
+  #ahead: (Plan & { readonly early: Promise<ReadEarly[]> }) | null = null;
 
   constructor(context: Context, room: ReadRoom) {
     this.#context = context;
@@ -69,15 +71,7 @@ export class ConnectionReads {
     this.#keptUntil = null;
     const ahead = this.#ahead;
     this.#dropAhead();
-    if (ahead === null) return null;
-    // The Fetch finds out about faults itself.
-    return ahead.answer.then((answer) =>
-      (answer.kind === "fetched-partitions" ? answer.parts : []).flatMap(({ nth, result }) =>
-        "code" in result || result.entries.length === 0
-          ? []
-          : { part: ahead.parts[nth] as FetchPart, result },
-      ),
-    );
+    return ahead?.early ?? null;
   }
 
   /** The Fetch has its response. `next` is what the consumer has not got yet. */
@@ -94,7 +88,7 @@ export class ConnectionReads {
     if (plan === null || plan.bytesMax > this.#room.aheadBytes) return;
     this.#room.aheadBytes -= plan.bytesMax;
     const answer = this.#context.service.node.ask(null, { kind: "fetch-partitions", ...plan });
-    this.#ahead = { ...plan, answer };
+    this.#ahead = { ...plan, early: answer.then((read) => earlyOf(plan, read)) };
   }
 
   /** The part at this place of the last wait. Passing it again spares the node its work. */
@@ -140,4 +134,15 @@ export class ConnectionReads {
     this.#room.aheadBytes += this.#ahead?.bytesMax ?? 0;
     this.#ahead = this.#plan = null;
   }
+}
+
+/** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's room. */
+function earlyOf({ parts, bytesMax }: Plan, answer: Answer): ReadEarly[] {
+  if (answer.kind !== "fetched-partitions") return [];
+  const early = answer.parts.flatMap(({ nth, result }) =>
+    "code" in result || result.entries.length === 0
+      ? []
+      : { part: parts[nth] as FetchPart, result },
+  );
+  return sizeOf(early, "kafka", 0).sentBytes > 2 * bytesMax + SLACK_BYTES ? [] : early;
 }

@@ -3,13 +3,14 @@
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
-import { type Entry, spanOf } from "../../../entries/entry.ts";
-import { kafkaBatchOf, recordsIn } from "../../../entries/entry-records.ts";
+import { type Entry, KAFKA_CODEC, spanOf } from "../../../entries/entry.ts";
+import { kafkaBatchOf, recordsIn, unpackedLengthOf } from "../../../entries/entry-records.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../../entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { AbortedRange } from "../../../entries/transactions.ts";
 import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import { Caller } from "../../../service/caller.ts";
+import { NO_MEMORY, sizeOf } from "../../../service/memory/charged-reads.ts";
 import { faultOf } from "../../../service/node-requests.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -30,9 +31,6 @@ import { BY_ID_SINCE } from "./fetch-session.ts";
 import { READ_COMMITTED } from "./partitions.ts";
 import { leaderRoute, type Redirect, type Route, rackRoute } from "./read-routes.ts";
 import { nameOf, namesOf } from "./topic-names.ts";
-
-/** While memory is short. A socket's buffer takes this much, even if its client stalls. */
-const SHORT_RESPONSE_BYTES = 64 * 1024;
 
 /** One partition of a request, and what was read of it. */
 interface Reading {
@@ -116,9 +114,9 @@ class LongPoll {
     this.#call = call;
     this.#route = route;
     this.#readings = readings;
-    const spare = call.isMemoryShort ? SHORT_RESPONSE_BYTES : Number.POSITIVE_INFINITY;
+    call.caller.responses = call.responses;
     const { readBytesMax } = call.service.options;
-    this.#bytesMax = Math.max(1, Math.min(request.maxBytes, readBytesMax, spare));
+    this.#bytesMax = Math.max(1, Math.min(request.maxBytes, readBytesMax));
   }
 
   async run(): Promise<void> {
@@ -155,6 +153,7 @@ class LongPoll {
 
   /** Takes what was read ahead. If that leaves much room, the other partitions are read, too. */
   async #takeEarly(early: readonly ReadEarly[]): Promise<void> {
+    if (!this.#call.responses.maybeTake(sizeOf(early, "kafka", this.#bytesMax))) return;
     const byId = new Map<number, Reading | null>();
     for (const { part } of early) byId.set(part.partition as number, null);
     for (const reading of this.#readings)
@@ -165,6 +164,7 @@ class LongPoll {
       if (reading?.next === part.from && isolationOf(reading) === part.isolation)
         this.#take(reading, result);
     }
+    if (this.#bytes === 0) this.#call.responses.release();
     if (2 * this.#bytes >= this.#bytesMax) return;
     const others = this.#readings.filter((each) => each.records.length === 0 && hasUnread(each));
     if (!others.every(isOffloaded)) await this.#read(others);
@@ -176,7 +176,8 @@ class LongPoll {
       2 * this.#bytes >= this.#bytesMax ||
       this.#readings.some(({ bytesLeft, bytesMax }) => 2 * bytesLeft <= bytesMax);
     // The next Fetch waits for this read, so it must not need the object store.
-    if (!isLarge || this.#call.isMemoryShort || this.#readings.some(isOffloaded)) return null;
+    if (!isLarge || this.#call.service.node.memory.isShort || this.#readings.some(isOffloaded))
+      return null;
     const served = this.#readings.filter(({ records }) => records.length > 0);
     const parts = this.#readings
       .filter((each) => each.records.length === 0 && hasUnread(each))
@@ -239,13 +240,15 @@ class LongPoll {
   }
 
   async #wait(): Promise<void> {
-    const { service, caller, reads } = this.#call;
+    const { service, caller, reads, responses } = this.#call;
     const waiter = new Caller(caller.subject, caller.origin);
     const stop = this.#call.after(
       Math.min(this.#request.maxWaitMs, service.options.maxWaitMsMax, this.#route.waitMsMax),
       () => waiter.leave(),
     );
-    caller.whenDisconnected(() => waiter.leave());
+    waiter.responses = responses;
+    responses.hurry = () => waiter.leave();
+    caller.whenDisconnected(responses.hurry);
     // Clients rotate their partitions, and the node knows them again only in the same order.
     const readings = this.#readings
       .filter(({ found }) => typeof found !== "number")
@@ -255,6 +258,7 @@ class LongPoll {
       const answer = await reads.wait(waiter, { parts, bytesMax: this.#bytesMax - this.#bytes });
       if (answer.kind === "fetched-partitions" || !waiter.isGone) this.#takeAll(readings, answer);
     } while (this.#wantsMore && !waiter.isGone && !caller.isGone);
+    responses.hurry = null;
     stop();
     this.#locate();
   }
@@ -270,7 +274,9 @@ class LongPoll {
   #takeAll(readings: readonly Reading[], answer: Answer): void {
     if (answer.kind === "fetched-partitions")
       for (const { nth, result } of answer.parts) this.#take(readings[nth] as Reading, result);
+    else if (this.#bytes > 0 && faultOf(answer) === NO_MEMORY) this.#isComplete = true;
     else for (const reading of readings) this.#fail(reading, errorOf("read", faultOf(answer)));
+    if (this.#bytes === 0) this.#call.responses.release();
   }
 
   #take(reading: Reading, result: PartitionEntries | Fault): void {
@@ -312,14 +318,16 @@ class LongPoll {
         : undefined;
     if (last === undefined || offset + last.offsetDelta >= reading.next) {
       if (this.#bytes >= this.#bytesMax) return false;
+      const isUnpacked = entry.codec !== 0 && entry.codec !== KAFKA_CODEC;
+      const left = Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes);
+      if (isUnpacked && this.#bytes > 0 && unpackedLengthOf(entry) > left) return false;
       const batch = kafkaBatchOf(entry, packing, isCompactedTopic);
       if (batch === null) {
         if (reading.records.length === 0) this.#fail(reading, ERROR.corruptMessage);
         return false;
       }
       const bytes = batch[0].length + batch[1].length;
-      if (this.#bytes > 0 && bytes > Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes))
-        return false;
+      if (this.#bytes > 0 && bytes > left) return false;
       reading.records.push(...batch);
       reading.bytesLeft -= bytes;
       this.#bytes += bytes;

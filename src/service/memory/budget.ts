@@ -24,6 +24,10 @@ export class Budget {
     this.bytesMax = bytesMax;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get hasWaiting(): boolean {
     return this.#waiting.size > 0;
   }
@@ -32,22 +36,29 @@ export class Budget {
     return share === this.#beyond;
   }
 
+  /** Whether the share could have `bytes` without waiting. */
+  mayGrow(share: Share, bytes: number): boolean {
+    if (share === this.#beyond) return true;
+    if (this.hasWaiting && this.#waiting.values().next().value !== share) return false;
+    return this.#beyond === null || this.#bytes + bytes - share.bytes <= this.bytesMax;
+  }
+
   /** Raises the share to `bytes`, or makes it wait. */
   maybeGrow(share: Share, bytes: number): boolean {
-    const total = this.#bytes + bytes - share.bytes;
-    if (share !== this.#beyond) {
-      const [first = share] = this.#waiting;
-      const fits = total <= this.bytesMax;
-      if (first !== share || (!fits && this.#beyond !== null)) {
-        this.#waiting.add(share);
-        return false;
-      }
-      if (!fits) this.#beyond = share;
+    if (!this.mayGrow(share, bytes)) {
+      this.#waiting.add(share);
+      return false;
     }
     this.#waiting.delete(share);
-    this.#bytes = total;
-    share.bytes = bytes;
+    this.charge(share, bytes);
     return true;
+  }
+
+  /** Raises the share to `bytes` that are in use already. */
+  charge(share: Share, bytes: number): void {
+    this.#bytes += bytes - share.bytes;
+    share.bytes = bytes;
+    if (this.#bytes > this.bytesMax) this.#beyond ??= share;
   }
 
   /** Frees the share's memory, and ends its wait. */
@@ -57,7 +68,7 @@ export class Budget {
     this.#waiting.delete(share);
     if (share === this.#beyond) this.#beyond = null;
     // A retry may release another share. The loop that runs already sees that.
-    if (this.#isWaking) return;
+    if (this.#isWaking || !this.hasWaiting) return;
     this.#isWaking = true;
     for (const next of this.#waiting) {
       next.retry();

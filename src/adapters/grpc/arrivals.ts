@@ -1,0 +1,109 @@
+// The memory of gRPC requests that have arrived in part, or wait in a paused stream. HTTP/2 cannot
+// take back the window of a stream, so a full pool refuses calls instead of pausing them. Clients
+// retry those.
+
+import type { ServerHttp2Stream } from "node:http2";
+import type { Fault } from "../../base/faults.ts";
+import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+
+/** A call may hold this much without the pool. */
+export const FREE_BYTES: number = 16 * 1024;
+/** A client is slow once it is this far behind its pace. */
+const SLACK_MS = 1000;
+const PACE_BYTES_PER_MS = 1000;
+
+export const TOO_MUCH_ARRIVES: Fault = {
+  code: "overloaded",
+  what: "bytes of arriving requests (grpc-arriving-bytes)",
+  retryAfterMs: BUSY_RETRY_MS,
+};
+
+export interface ArrivingCall {
+  readonly heldBytes: number;
+  /** Drops those bytes and all later ones, and ends the call. */
+  refuse(): void;
+}
+
+interface Charge {
+  bytes: number;
+  slowAtMs: number;
+}
+
+export class Arrivals {
+  readonly #bytesMax: number;
+  readonly #nowMs: () => number;
+  /** The oldest first. */
+  readonly #calls = new Map<ArrivingCall, Charge>();
+  #bytes = 0;
+
+  constructor(bytesMax: number, nowMs: () => number = () => performance.now()) {
+    this.#bytesMax = bytesMax;
+    this.#nowMs = nowMs;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Counts what the call holds now. That may refuse this call or others. */
+  update(call: ArrivingCall): void {
+    this.#count(call);
+    if (this.#bytes > this.#bytesMax && this.#calls.has(call)) this.#makeRoom();
+  }
+
+  remove(call: ArrivingCall): void {
+    if (this.#calls.size === 0) return;
+    this.#bytes -= this.#calls.get(call)?.bytes ?? 0;
+    this.#calls.delete(call);
+  }
+
+  #count(call: ArrivingCall): void {
+    const bytes = call.heldBytes;
+    if (bytes <= FREE_BYTES) {
+      this.remove(call);
+      return;
+    }
+    const charge = this.#calls.get(call) ?? { bytes: 0, slowAtMs: Number.POSITIVE_INFINITY };
+    if (bytes === charge.bytes) return;
+    const earnedMs = Math.abs(bytes - charge.bytes) / PACE_BYTES_PER_MS;
+    charge.slowAtMs = Math.min(charge.slowAtMs + earnedMs, this.#nowMs() + SLACK_MS);
+    this.#bytes += bytes - charge.bytes;
+    charge.bytes = bytes;
+    this.#calls.set(call, charge);
+  }
+
+  /**
+   * The largest call does not count, because a message may exceed the pool. Slow calls go first, and
+   * newer ones before older ones, so that some always finish.
+   */
+  #makeRoom(): void {
+    let largest: Charge | null = null;
+    for (const [call, charge] of this.#calls) {
+      this.#count(call);
+      if (charge.bytes > (largest?.bytes ?? 0) && this.#calls.has(call)) largest = charge;
+    }
+    const fits = (): boolean => this.#bytes - (largest?.bytes ?? 0) <= this.#bytesMax;
+    if (fits()) return;
+    const nowMs = this.#nowMs();
+    const newestFirst = [...this.#calls].reverse();
+    const slow = newestFirst.filter(([, { slowAtMs }]) => slowAtMs < nowMs);
+    for (const [call, charge] of [...slow, ...newestFirst]) {
+      if (!this.#calls.has(call)) continue;
+      this.remove(call);
+      call.refuse();
+      // Another call is the largest now.
+      if (charge === largest) this.#makeRoom();
+      if (charge === largest || fits()) return;
+    }
+  }
+}
+
+/** Calls `arrived` for each chunk, also while the stream is paused and emits none. */
+export function afterEachChunk(stream: ServerHttp2Stream, arrived: () => void): void {
+  const push = stream.push.bind(stream);
+  stream.push = (chunk) => {
+    const hasRoom = push(chunk);
+    arrived();
+    return hasRoom;
+  };
+}

@@ -1,0 +1,98 @@
+// Divides `memory-bytes` among the pools and caches of a node. Together they take about half of it.
+// The rest is for the program, its tables, garbage, and the one request that may exceed each pool.
+
+import { totalmem } from "node:os";
+import { getHeapStatistics } from "node:v8";
+import { DEFAULT_LIMITS, type LimitName, type Limits } from "./limits.ts";
+
+const MIB = 1024 * 1024;
+/** An idle node with its threads and the buffers of its peers. */
+const BASE_BYTES = 128 * MIB;
+export const MEMORY_BYTES_MIN: number = BASE_BYTES;
+
+/** A limit that is not given gets this part of the memory, but at most its default. */
+const SHARES = {
+  "append-bytes": 1 / 16,
+  "response-bytes": 1 / 8,
+  "grpc-arriving-bytes": 1 / 16,
+  "kafka-arriving-bytes": 1 / 16,
+  "rest-body-bytes": 1 / 64,
+} as const satisfies Partial<Record<LimitName, number>>;
+const POOLS = Object.keys(SHARES) as (keyof typeof SHARES)[];
+
+export interface MemoryShares {
+  /** What the process may use. */
+  readonly totalBytes: number;
+  /** The part of that which is divided. It is less if the heap is small. */
+  readonly sharedBytes: number;
+  readonly entryCacheBytes: number;
+  readonly objectCacheBytes: number;
+  readonly readAheadBytes: number;
+  readonly compactionBytes: number;
+  /** Each thread may decompress a batch of the largest size. */
+  readonly checkThreadsMax: number;
+}
+
+export interface HostMemory {
+  /** The limit of the container, or else the machine's memory. */
+  readonly bytes: number;
+  readonly heapBytes: number;
+}
+
+export function hostMemory(): HostMemory {
+  // Without a limit, Node.js reports 0, nothing or a huge number, depending on its version.
+  const bytes = Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
+  return { bytes, heapBytes: getHeapStatistics().heap_size_limit };
+}
+
+export function shareMemory(givenBytes: number | null, host: HostMemory): MemoryShares {
+  // Node.js gives its heap half of a container. A smaller heap stands for a smaller container.
+  const sharedBytes = givenBytes ?? Math.min(host.bytes, 2 * host.heapBytes);
+  const part = (share: number, mibMax: number): number =>
+    Math.min(Math.floor(share * sharedBytes), mibMax * MIB);
+  return {
+    totalBytes: givenBytes ?? host.bytes,
+    sharedBytes,
+    entryCacheBytes: part(1 / 32, 32),
+    objectCacheBytes: part(1 / 16, 64),
+    readAheadBytes: part(1 / 32, 32),
+    compactionBytes: part(1 / 16, 128),
+    checkThreadsMax: Math.max(1, Math.min(4, Math.floor(sharedBytes / (1024 * MIB)))),
+  };
+}
+
+/** Limits that are given win. */
+export function limitsWithin(
+  { sharedBytes }: MemoryShares,
+  given: Partial<Limits>,
+  recordBytesMax: number,
+): Limits {
+  const limits: Record<LimitName, number> = { ...DEFAULT_LIMITS };
+  for (const name of POOLS)
+    limits[name] = Math.min(limits[name], Math.floor(SHARES[name] * sharedBytes));
+  // No body may exceed this pool, so it holds the largest record in base64.
+  limits["rest-body-bytes"] = Math.max(limits["rest-body-bytes"], 2 * recordBytesMax);
+  // COMPAT 0.2: four times this limit was the pool of Kafka's responses.
+  if (given["unread-bytes"] !== undefined) limits["response-bytes"] = 4 * given["unread-bytes"];
+  return { ...limits, ...given };
+}
+
+/** Why the node may run out of memory under load; null if its limits fit. */
+export function doubtOfMemory(
+  shares: MemoryShares,
+  limits: Limits,
+  host: HostMemory,
+): string | null {
+  const mib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
+  const { totalBytes, entryCacheBytes, objectCacheBytes, readAheadBytes, compactionBytes } = shares;
+  if (totalBytes > host.bytes)
+    return `memory-bytes is ${mib(totalBytes)}, but the process may use only ${mib(host.bytes)}: lower it`;
+  const caches = entryCacheBytes + objectCacheBytes + readAheadBytes + compactionBytes;
+  const pools = POOLS.reduce((sum, name) => sum + limits[name], caches);
+  // A freed buffer stays in memory until the next garbage collection.
+  const neededBytes = BASE_BYTES + 1.4 * pools;
+  if (neededBytes <= totalBytes) return null;
+  const raised = POOLS.filter((name) => limits[name] > SHARES[name] * totalBytes);
+  const remedy = raised.length === 0 ? "" : `, or lower ${raised.join(", ")} in limits`;
+  return `under load the node needs ${mib(neededBytes)}, but has ${mib(totalBytes)}: give it more memory${remedy}`;
+}

@@ -1,0 +1,189 @@
+// Fetches whose answers become responses. Only the answer shows how much memory a response needs,
+// so a fetch holds none while it waits for records. An answer that finds no memory is dropped. Its
+// fetch then queues for that much, and reads the same partitions again.
+
+import type { Fault } from "../../base/faults.ts";
+import { after, type Instant, millis, NEVER, type RequestId } from "../../base/ids.ts";
+import { type Entry, FRAME_HEADER_BYTES, KAFKA_CODEC } from "../../entries/entry.ts";
+import { unpackedLengthOf } from "../../entries/entry-records.ts";
+import type { Answer, ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
+import { BUSY_RETRY_MS, type InFlight, type Respond } from "../in-flight.ts";
+import { Share } from "./budget.ts";
+import type { ResponseFormat, ResponseMemory, ResponseSize, Responses } from "./responses.ts";
+
+type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
+
+export const NO_MEMORY: Fault = {
+  code: "overloaded",
+  what: "bytes of unread responses (response-bytes)",
+  retryAfterMs: BUSY_RETRY_MS,
+};
+
+/** The most that a fetch reads while memory is short. */
+const SHORT_BYTES = 256 * 1024;
+/** A second read that takes longer, for example from a hung store, gives its memory back. */
+const RESERVED_MAX = millis(5000);
+/** How many copies of its records a response keeps. */
+const COPIES = { kafka: 1, batches: 2, records: 2 } as const;
+
+/** A fetch whose first answer was dropped. */
+interface Queued {
+  readonly request: FetchRequest;
+  readonly deadline: Instant;
+  readonly responses: Responses;
+  readonly respond: Respond;
+  /** The places of the parts that were answered. */
+  readonly places: readonly number[];
+  readonly share: Share;
+  size: ResponseSize;
+  /** The second read; null while it waits for memory. */
+  readId: RequestId | null;
+  reservedUntil: Instant;
+}
+
+export class ChargedReads {
+  readonly #inFlight: InFlight;
+  readonly #memory: ResponseMemory;
+  readonly #queued = new Map<RequestId, Queued>();
+
+  constructor(inFlight: InFlight, memory: ResponseMemory) {
+    this.#inFlight = inFlight;
+    this.#memory = memory;
+  }
+
+  /** The fetches that wait for memory. */
+  get size(): number {
+    return this.#queued.size;
+  }
+
+  /** As `InFlight.ask`. The current response of `responses` holds the answer's memory. */
+  ask(asked: FetchRequest, deadline: Instant, responses: Responses, respond: Respond): void {
+    const isShortened = asked.bytesMax > SHORT_BYTES && this.#memory.isShort;
+    const request = isShortened ? { ...asked, bytesMax: SHORT_BYTES } : asked;
+    this.#inFlight.ask(request, deadline, (answer) => {
+      if (answer.kind !== "fetched-partitions") return respond(answer);
+      const size = sizeOf(answer.parts, responses.format, asked.bytesMax);
+      if (responses.maybeTake(size)) return respond(answer);
+      const places = answer.parts.map(({ nth }) => nth);
+      this.#queue({ request, deadline, responses, respond, places, size });
+    });
+  }
+
+  /** As `InFlight.cancel`, also for a fetch that waits for memory. */
+  cancel(requestId: RequestId, fault: Fault): void {
+    const queued = this.#queued.get(requestId);
+    if (queued?.readId === null) this.#fail(queued, fault);
+    else this.#inFlight.cancel(queued?.readId ?? requestId, fault);
+  }
+
+  expire(now: Instant): void {
+    for (const queued of this.#queued.values()) {
+      if (queued.readId !== null) {
+        if (now >= queued.reservedUntil) this.#release(queued);
+      } else if (now >= queued.deadline) this.#fail(queued, NO_MEMORY);
+      else queued.responses.stillWaiting?.();
+    }
+    this.#memory.evictSlow(now);
+  }
+
+  close(): void {
+    for (const id of this.#queued.keys())
+      this.cancel(id, { code: "not-serving", state: "stopping" });
+  }
+
+  #queue(fetch: Omit<Queued, "share" | "readId" | "reservedUntil">): void {
+    const share = new Share(() => this.#maybeRead(queued));
+    const queued: Queued = { ...fetch, share, readId: null, reservedUntil: NEVER };
+    this.#queued.set(fetch.request.requestId, queued);
+    if (fetch.responses.isGathering) this.#fail(queued, NO_MEMORY);
+    else this.#maybeRead(queued);
+  }
+
+  #maybeRead(queued: Queued): void {
+    const { request, size, share, places } = queued;
+    if (!this.#memory.laneOf(size.sentBytes).budget.maybeGrow(share, size.memoryBytes)) return;
+    // A kept fetch would go on to other partitions, and these could lose their turn every time.
+    const { isKept: _, continues: __, ...single } = request;
+    const parts = places.map((nth) => request.parts[nth] as FetchPart);
+    const requestId = this.#inFlight.nextId();
+    queued.readId = requestId;
+    queued.reservedUntil = after(this.#memory.clock.now(), RESERVED_MAX);
+    // Records that were appended meanwhile must not outgrow the share.
+    const bytesMax = Math.min(request.bytesMax, size.sentBytes);
+    this.#inFlight.ask({ ...single, requestId, parts, bytesMax }, queued.deadline, (answer) =>
+      this.#hasRead(queued, answer),
+    );
+  }
+
+  #hasRead(queued: Queued, answer: Answer): void {
+    const { request, responses, share, places } = queued;
+    queued.readId = null;
+    if (answer.kind !== "fetched-partitions") {
+      this.#fail(queued, answer.kind === "fault" ? answer.fault : NO_MEMORY);
+      return;
+    }
+    const size = sizeOf(answer.parts, responses.format, request.bytesMax);
+    if (size.memoryBytes <= share.bytes) responses.adopt(share, queued.size);
+    else {
+      this.#release(queued);
+      if (!responses.maybeTake(size)) {
+        queued.size = size;
+        this.#maybeRead(queued);
+        return;
+      }
+    }
+    const parts = answer.parts
+      .filter((part) => request.isKept !== true || hasNews(part))
+      .map(({ nth, result }) => ({ nth: places[nth] as number, result }));
+    this.#queued.delete(request.requestId);
+    queued.respond({ ...answer, requestId: request.requestId, parts });
+  }
+
+  #fail(queued: Queued, fault: Fault): void {
+    const { requestId, isKept } = queued.request;
+    this.#queued.delete(requestId);
+    this.#release(queued);
+    if (isKept === true) this.#inFlight.release(requestId);
+    queued.respond({ kind: "fault", requestId, fault });
+  }
+
+  #release({ size, share }: Queued): void {
+    this.#memory.laneOf(size.sentBytes).budget.release(share);
+  }
+}
+
+/** False for a part that found no room in its answer. */
+function hasNews({ result }: FetchedPart): boolean {
+  return "code" in result || result.entries.length > 0 || result.nextOffset !== undefined;
+}
+
+/** A response stops converting entries after the one that passes `bytesMax`. */
+export function sizeOf(
+  parts: readonly Pick<FetchedPart, "result">[],
+  format: ResponseFormat,
+  bytesMax: number,
+): ResponseSize {
+  let [stored, gaps, growth, growthMax] = [0, 0, 0, 0];
+  for (const { result } of parts) {
+    if ("code" in result || result.entries.length === 0) continue;
+    const before = stored;
+    for (const entry of result.entries) {
+      stored += FRAME_HEADER_BYTES + entry.bodyLength;
+      if (entry.codec === 0 || format === (entry.codec === KAFKA_CODEC ? "kafka" : "batches"))
+        continue;
+      const more = Math.max(0, unpackedLengthOf(entry) - entry.bodyLength);
+      growth += more;
+      growthMax = Math.max(growthMax, more);
+    }
+    gaps += Math.max(0, spanOf(result.entries) - (stored - before));
+  }
+  const sentBytes = stored + Math.min(growth, bytesMax + growthMax);
+  return { sentBytes, memoryBytes: COPIES[format] * sentBytes + gaps };
+}
+
+/** Entries from the disk are views of one buffer, which also has the entries between them. */
+function spanOf(entries: readonly Entry[]): number {
+  const [first, last] = [(entries[0] as Entry).frame, (entries.at(-1) as Entry).frame];
+  const span = last.byteOffset + last.length - first.byteOffset;
+  return span > SHORT_BYTES && first.buffer === last.buffer ? span : 0;
+}
