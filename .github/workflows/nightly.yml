@@ -74,6 +74,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # the released charts come from the history
       - name: Install what the tests take from the system
         run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd default-jdk-headless maven postgresql python3-pip
       - uses: actions/setup-go@v5

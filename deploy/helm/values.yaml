@@ -69,6 +69,8 @@ kafka:
     protocol: ""
     # LoadBalancer, or ClusterIP behind a gateway that passes TLS through.
     serviceType: LoadBalancer
+    # The networks that the load balancers admit, such as [192.0.2.0/24]. All if empty.
+    sourceRanges: []
     # Of each Service. $(CAIRN_NODE_NAME) is replaced, for example for external-dns.
     annotations: {}
 
@@ -137,6 +139,9 @@ resources:
 
 # How long a pod may take to stop. It hands over leadership, and leaves the cluster if it is scaled away.
 stopSeconds: 60
+
+# Lets an upgrade restart pods although that stops the majority: docs/deploy.md.
+allowOutage: false
 
 # required: never two pods on one node. preferred: avoid it.
 antiAffinity: required

@@ -1,10 +1,13 @@
 // Releases of the chart on a real API server on loopback, with Helm 3 and 4. No pod runs.
 
+import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, describe, expect, test, vi } from "vitest";
+import { parseAllDocuments } from "yaml";
 
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { Running, useFolder, useProgram } from "../e2e/program.ts";
+import { VARIANTS } from "./chart-values.ts";
 import { blocksOf } from "./page.ts";
 import { deployFolder, fetchTool, helmVersions, releasedChart, run } from "./tools.ts";
 
@@ -29,6 +32,7 @@ describe.skipIf(programs === null)("on an API server", () => {
     // No controller runs, so no deletion may wait for the garbage collector.
     await start(`kube-apiserver --etcd-servers ${etcd} --enable-garbage-collector=false \
       --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --secure-port ${port} \
+      --disable-admission-plugins ServiceAccount \
       --endpoint-reconciler-type none --cert-dir . --token-auth-file tokens \
       --service-account-issuer test --service-account-key-file key \
       --service-account-signing-key-file key`).says(/Serving securely/);
@@ -78,6 +82,57 @@ describe.skipIf(programs === null)("on an API server", () => {
       shell(`${upgrade} --set replicas=5`);
       expect(get("secret cairn-gossip").data).toEqual(keys);
       expect(get("secret cairn-client-root").data).toEqual(client);
+    });
+
+    const write = (file: string, value: object) =>
+      writeFileSync(path.join(cwd, file), JSON.stringify(value));
+
+    test("renders objects and pods that Kubernetes accepts, for every value", () => {
+      enter(`values-${version}`);
+      for (const values of Object.values(VARIANTS)) {
+        write("values.json", values);
+        const items = parseAllDocuments(shell(`${helm} template cairn ${chart} -f values.json`))
+          .flatMap((document) => document.toJS() ?? [])
+          // This server lacks the kinds of cert-manager and the Prometheus operator.
+          .filter(({ apiVersion }) => !/cert-manager|coreos/.test(apiVersion));
+        // Some faults of a template show only in its pods.
+        const { metadata, spec } = items.find(({ kind }) => kind === "StatefulSet").spec.template;
+        const volumes = [...spec.volumes, { name: "data", emptyDir: {} }];
+        items.push({
+          apiVersion: "v1",
+          kind: "Pod",
+          metadata: { ...metadata, name: "pod" },
+          spec: { ...spec, volumes },
+        });
+        write("objects.json", { apiVersion: "v1", kind: "List", items });
+        const created = shell("kubectl create --dry-run=server --validate=strict -f objects.json");
+        expect(created.trim().split("\n")).toHaveLength(items.length);
+      }
+    });
+
+    test("refuses only the upgrades that would stop the majority", ({ skip }) => {
+      const released = releasedChart(shell("mktemp -d -p $PWD").trim(), "dcc0bcb8") ?? skip();
+      enter(`down-${version}`);
+      shell(`${helm} install cairn ${released} --set policy=#a
+        for n in 0 1 2; do kubectl run cairn-$n --image cairn; done`);
+      const setReady = (status: string, ...pods: number[]) => {
+        write("status.json", { status: { conditions: [{ type: "Ready", status }] } });
+        for (const pod of pods)
+          shell(`kubectl patch pod cairn-${pod} --subresource status --patch-file status.json`);
+      };
+      const upgrade = (values: string) =>
+        shell(`${helm} upgrade cairn ${chart} --reuse-values --set ${values}`);
+      setReady("True", 1, 2);
+      expect(() => upgrade("image.tag=a")).toThrow("not ready: cairn-0.");
+      upgrade("image.tag=a,allowOutage=true");
+      upgrade("policy=#b,allowOutage=false");
+      expect(() => upgrade("settings.log-level=warn")).toThrow("would stop the majority");
+      setReady("True", 0);
+      upgrade("image.tag=b");
+      // The last pod is replaced first, so a bad update can be corrected.
+      setReady("False", 2);
+      upgrade("image.tag=c");
+      expect(get("statefulset cairn").spec.template.spec.containers[0].image).toBe("cairn:c");
     });
 
     test("scales, and grows volumes, by the steps of the manual", () => {

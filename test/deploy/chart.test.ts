@@ -8,11 +8,24 @@ import { parseAllDocuments } from "yaml";
 
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { useFolder } from "../e2e/program.ts";
+import { VARIANTS } from "./chart-values.ts";
 import { deployFolder, fetchTool, helmVersions, run } from "./tools.ts";
 
 const chart = path.join(deployFolder, "helm");
 const promtool = fetchTool("path", "prometheus", "promtool");
 const cwd = useFolder();
+
+test("the variants change every value", () => {
+  const leavesOf = (value: unknown, name = ""): string[] =>
+    value?.constructor === Object && Object.keys(value).length > 0
+      ? Object.entries(value).flatMap(([key, each]) => leavesOf(each, `${name}${key}.`))
+      : [name];
+  const given = Object.values(VARIANTS).flatMap((each) => leavesOf(each));
+  const all = leavesOf(
+    parseAllDocuments(readFileSync(path.join(chart, "values.yaml"), "utf8"))[0]?.toJS(),
+  );
+  expect(all.filter((name) => !given.some((each) => each.startsWith(name)))).toEqual([]);
+});
 
 describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   const helm = (...words: string[]) => run(program, words, { cwd, env: { HOME: cwd } });
@@ -29,6 +42,41 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   test("passes helm lint", () => {
     const linted = helm("lint", "--strict", chart);
     expect(linted).toContain("0 chart(s) failed");
+  });
+
+  test.each(Object.entries(VARIANTS))(
+    "mounts each volume and each named file with %s",
+    (_name, values) => {
+      const objects = objectsOf(
+        ...Object.entries(values).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
+      );
+      const [map, set] = ["ConfigMap", "StatefulSet"].map((kind) =>
+        objects.find((each) => each.kind === kind),
+      );
+      const { containers, initContainers = [], volumes } = set.spec.template.spec;
+      const column = (rows: Record<string, string>[], key: string) =>
+        rows.map((row) => row[key]).sort();
+      const settings = Object.values(parseAllDocuments(map.data["cairn.yaml"])[0]?.toJS());
+      for (const { args, env, volumeMounts } of [...containers, ...initContainers]) {
+        expect(column(volumeMounts, "name")).toEqual(
+          column([...volumes, { name: "data" }], "name"),
+        );
+        const files = [...settings, ...args, ...column(env, "value")].flatMap(
+          (each) => /(?:^|=)(\/.*)/.exec(String(each))?.[1] ?? [],
+        );
+        const isMounted = (file: string) =>
+          column(volumeMounts, "mountPath").some((folder) => `${file}/`.startsWith(`${folder}/`));
+        expect(files).toContain("/certs/tls.key");
+        expect(files.filter((file) => !isMounted(file))).toEqual([]);
+      }
+    },
+  );
+
+  const podOf = (objects: ReturnType<typeof objectsOf>) =>
+    objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec;
+  const secretVolume = (name: string, secretName: string) => ({
+    name,
+    secret: expect.objectContaining({ secretName }),
   });
 
   test("makes settings that an agent accepts", () => {
@@ -51,9 +99,9 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
       kafka: { advertised: "cairn-0.example.org:9092", listeners: [{ hasTls: true }] },
       kafkaUsersFile: "/kafka-users/users.txt",
     });
-    const pods = JSON.stringify(objectOf("StatefulSet", values, 'kafka.advertisedAddr="a:1"'));
-    for (const part of ['"secretName":"people"', '"/kafka-users"', "--kafka-advertised-addr=a:1"])
-      expect(pods).toContain(part);
+    const pod = podOf(objectsOf(values, 'kafka.advertisedAddr="a:1"'));
+    expect(pod.volumes).toContainEqual(secretVolume("kafka-users", "people"));
+    expect(pod.containers[0].args).toContain("--kafka-advertised-addr=a:1");
     expect(objectOf("Service", values).spec.ports).toContainEqual({ name: "kafka", port: 9092 });
   });
 
@@ -98,12 +146,17 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     ]);
     const services = objectsOf(
       ...values,
+      'kafka.outside.sourceRanges=["192.0.2.0/24"]',
       'kafka.outside.annotations={"dns":"$(CAIRN_NODE_NAME).a"}',
     );
     expect(services.filter(({ spec }) => spec?.type === "LoadBalancer")).toMatchObject(
       ["cairn-0", "cairn-1", "cairn-2"].map((pod) => ({
         metadata: { name: `${pod}-kafka`, annotations: { dns: `${pod}.a` } },
-        spec: { selector: { "statefulset.kubernetes.io/pod-name": pod }, ports: [{ port: 9094 }] },
+        spec: {
+          selector: { "statefulset.kubernetes.io/pod-name": pod },
+          ports: [{ port: 9094 }],
+          loadBalancerSourceRanges: ["192.0.2.0/24"],
+        },
       })),
     );
   });
@@ -112,6 +165,7 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     [{ enabled: true, protocol: "SASL_SSL" }, "with SASL needs it"],
     [{ enabled: true, protocol: "SSL", usersSecret: "people" }, "has no effect"],
     [{ enabled: true, outside: { advertisedAddr: "a:1" } }, "an address of its own"],
+    [{ enabled: true, outside: { sourceRanges: ["192.0.2.0/24"] } }, "needs advertisedAddr"],
     [{ outside: { advertisedAddr: "a:1" } }, "needs kafka.enabled"],
   ])("refuses the listeners %j", (kafka, message) => {
     expect(() => objectsOf(`kafka=${JSON.stringify(kafka)}`)).toThrow(message);
@@ -134,9 +188,8 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
       "s3-credentials-dir": "/s3-credentials",
       "backup-key-file": "/backup-key/keys",
     });
-    const pods = JSON.stringify(objects.find(({ kind }) => kind === "StatefulSet"));
-    expect(pods).toContain('"envFrom":[{"secretRef":{"name":"s3"}}]');
-    expect(pods).toContain('"secretName":"k"');
+    expect(podOf(objects).containers[0].envFrom).toEqual([{ secretRef: { name: "s3" } }]);
+    expect(podOf(objects).volumes).toContainEqual(secretVolume("backup-key", "k"));
     expect(JSON.stringify(objectsOf())).not.toContain("backup");
   });
 
@@ -157,9 +210,8 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
       "s3-credentials-dir": "/s3-credentials",
       "offload-key-file": "/offload-key/keys",
     });
-    const pods = JSON.stringify(objects.find(({ kind }) => kind === "StatefulSet"));
-    expect(pods).toContain('"envFrom":[{"secretRef":{"name":"s3"}}]');
-    expect(pods).toContain('"mountPath":"/offload-key"');
+    expect(podOf(objects).containers[0].envFrom).toEqual([{ secretRef: { name: "s3" } }]);
+    expect(podOf(objects).volumes).toContainEqual(secretVolume("offload-key", "k"));
     expect(JSON.stringify(objectsOf())).not.toContain("offload");
     expect(() => objectsOf("offload.allTopics=true")).toThrow("needs offload.to");
     const two = [`offload=${JSON.stringify(offload)}`, 'backups.credentialsSecret="other"'];

@@ -57,10 +57,13 @@ export function helmVersions(): [version: number, program: string][] {
   });
 }
 
-/** Unpacks the chart of the last release into `folder`. Null in a clone without history. */
-export function releasedChart(folder: string): string | null {
-  const packed = spawnSync("git", ["archive", "e11d9379", "deploy/helm"], { cwd: repository });
-  if (packed.status !== 0) return null;
+/** Unpacks a released chart into `folder`. Null in a clone without history, unless CI requires it. */
+export function releasedChart(folder: string, commit = "e11d9379"): string | null {
+  const trust = ["-c", `safe.directory=${path.resolve(repository)}`];
+  const packed = spawnSync("git", [...trust, "archive", commit, "deploy/helm"], {
+    cwd: repository,
+  });
+  if (packed.status !== 0) return excuse(`the chart of ${commit}`, String(packed.stderr));
   spawnSync("tar", ["-x", "-C", folder], { input: packed.stdout });
   return path.join(folder, "deploy/helm");
 }

@@ -12,9 +12,6 @@ env:
     value: 0.0.0.0:9464
   - name: CAIRN_PROFILE
     value: /etc/cairn/profile.yaml
-  {{- if (.Values.offload).keySecret }}
-  - { name: offload-key, mountPath: /offload-key, readOnly: true }
-  {{- end }}
   {{- if include "cairn.gossipSecret" . }}
   - name: CAIRN_GOSSIP_KEYRING_FILE
     value: /gossip-key/keyring
@@ -51,6 +48,9 @@ volumeMounts:
   {{- end }}
   {{- if and (.Values.kafka).enabled .Values.kafka.usersSecret }}
   - { name: kafka-users, mountPath: /kafka-users, readOnly: true }
+  {{- end }}
+  {{- if (.Values.offload).keySecret }}
+  - { name: offload-key, mountPath: /offload-key, readOnly: true }
   {{- end }}
   {{- if .Values.backups.keySecret }}
   - { name: backup-key, mountPath: /backup-key, readOnly: true }

@@ -42,6 +42,9 @@
 {{- if and ($kafka.outside).advertisedAddr (not $kafka.enabled) }}
 {{- fail "kafka.outside: needs kafka.enabled" }}
 {{- end }}
+{{- if and ($kafka.outside).sourceRanges (or (not $kafka.outside.advertisedAddr) (eq (toString $kafka.outside.serviceType) "ClusterIP")) }}
+{{- fail "kafka.outside.sourceRanges: needs advertisedAddr and the serviceType LoadBalancer" }}
+{{- end }}
 {{- $listeners := include "cairn.listeners" . | fromJson }}
 {{- $hasSasl := false }}
 {{- range $listeners }}{{ if hasPrefix "SASL" .protocol }}{{ $hasSasl = true }}{{ end }}{{ end }}
@@ -58,10 +61,26 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $size := (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
 {{- if ne (include "cairn.bytes" $size) (include "cairn.bytes" $.Values.persistence.size) }}
-{{- fail (printf "persistence.size: a StatefulSet cannot change it from %s. Enlarge the claims data-%s-N, run `kubectl delete statefulset %s --cascade=orphan`, and upgrade again" $size $name $name) }}
+{{- fail (printf "persistence.size: a StatefulSet cannot change it from %s. Enlarge the claims data-%s-N, run `kubectl --namespace %s delete statefulset %s --cascade=orphan`, and upgrade again" $size $name $.Release.Namespace $name) }}
 {{- end }}
 {{- if and $restore.from (gt (int .spec.replicas) 1) }}
-{{- fail "restore.from: the release has several pods. Restore under another name, or uninstall it and delete its claims" }}
+{{- fail "restore.from: the release has several pods. Restore under another name, which keeps the volumes of this one" }}
+{{- end }}
+{{- /* An update begins with the last pod, although another is down. Disruption budgets do not apply to it. */}}
+{{- $count := int .spec.replicas }}
+{{- $restarts := ne (dig "annotations" "checksum/pod" "" .metadata) (include "cairn.pod" $ | sha256sum) }}
+{{- if and $restarts (ne (int (.status).readyReplicas) $count) (not $.Values.allowOutage) }}
+{{- $down := list }}
+{{- range until $count }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+{{- $isReady := false }}
+{{- range ($pod.status).conditions }}{{ if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end }}{{ end }}
+{{- if not $isReady }}{{ $down = append $down (printf "%s-%d" $name .) }}{{ end }}
+{{- end }}
+{{- $isBareMajority := eq (sub $count (len $down)) (add1 (div $count 2)) }}
+{{- if and $down $isBareMajority (not (has (printf "%s-%d" $name (sub $count 1)) $down)) }}
+{{- fail (printf "this upgrade would stop the majority, because it restarts pods while these are not ready: %s. Bring them back first. If that needs this upgrade, see allowOutage in docs/deploy.md" (join ", " $down)) }}
+{{- end }}
 {{- end }}
 {{- /* New pods could not join the old ones, and the update of the old ones would wait for them. */}}
 {{- $keys := "" }}

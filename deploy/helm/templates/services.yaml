@@ -48,6 +48,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $outside.serviceType | default "LoadBalancer" }}
+  {{- with $outside.sourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   # A pod is not ready during an election, and a load balancer would take long to admit it again.
   publishNotReadyAddresses: true
   selector:
