@@ -75,7 +75,8 @@ export async function checkAgent(config: AgentConfig): Promise<Findings> {
     );
 
   if (server !== undefined)
-    for (const { what, why } of doubtsOf(config, server?.cert)) warnings.add(`${what}: ${why}`);
+    for (const { what, facts } of doubtsOf(config, server?.cert))
+      warnings.add(`${what}: ${facts.why}`);
   for (const why of rules?.casbin.warnings ?? []) warnings.add(why);
   const pems = [server, peer].flatMap((each) => (each ? [each.cert, each.ca] : []));
   for (const certificate of pems.flatMap((pem) => readCertificates(pem))) {

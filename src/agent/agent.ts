@@ -76,7 +76,7 @@ export async function runAgent(
   );
   checkFirstStart(config);
   log.logger.info({ version, nodejs: process.version, ...describeConfig(config) }, "starting");
-  for (const { what, ...facts } of doubtsOf(config, security.serverTls?.cert))
+  for (const { what, facts } of doubtsOf(config, security.serverTls?.cert))
     log.logger.warn(facts, what);
   try {
     await finishRestore(config.dataDir);

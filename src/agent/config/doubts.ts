@@ -13,8 +13,7 @@ import { doubtOfMemory, hostMemory } from "./memory-shares.ts";
 export interface Doubt {
   /** The name of the event. */
   readonly what: string;
-  readonly why: string;
-  readonly dataDir?: string;
+  readonly facts: { readonly why: string; readonly dataDir?: string };
 }
 
 /** `cert` is the certificate that this node shows to clients. */
@@ -22,21 +21,22 @@ export function doubtsOf(config: AgentConfig, cert: Buffer | undefined): Doubt[]
   const doubts: Doubt[] = [];
   const { dataDir } = config;
   const [ofPlace, ofAddress] = [doubtOfPlace(dataDir), doubtOfAddress(config)];
-  if (ofPlace !== null) doubts.push({ what: "data-dir-temporary", dataDir, why: ofPlace });
-  if (ofAddress !== null) doubts.push({ what: "address-not-reachable", why: ofAddress });
+  if (ofPlace !== null)
+    doubts.push({ what: "data-dir-temporary", facts: { dataDir, why: ofPlace } });
+  if (ofAddress !== null) doubts.push({ what: "address-not-reachable", facts: { why: ofAddress } });
   const ofMemory = doubtOfMemory(config.memory, config.limits, hostMemory());
-  if (ofMemory !== null) doubts.push({ what: "limits-exceed-memory", why: ofMemory });
+  if (ofMemory !== null) doubts.push({ what: "limits-exceed-memory", facts: { why: ofMemory } });
   if (config.allowEveryone) {
     const why = "every client may read, change and delete everything (setting allow-everyone)";
-    doubts.push({ what: "everyone-allowed", why });
+    doubts.push({ what: "everyone-allowed", facts: { why } });
   } else if (cert === undefined) {
     const why =
       "without certificates no client of gRPC or REST can prove who it is, and every call is refused: set certs-dir";
-    doubts.push({ what: "no-transport-security", why });
+    doubts.push({ what: "no-transport-security", facts: { why } });
   }
   for (const host of cert === undefined ? [] : hostsMissingIn(cert, config)) {
     const why = `clients are sent to ${host}, and will refuse this node's certificate, which lacks that name: correct the advertised address, or renew the certificate with its present hosts and this one`;
-    doubts.push({ what: "address-not-in-certificate", why });
+    doubts.push({ what: "address-not-in-certificate", facts: { why } });
   }
   return doubts;
 }
