@@ -199,12 +199,6 @@ export interface Finding {
 /** Called with each violation. Only the first one of a run counts. */
 export type Report = (finding: Finding) => void;
 
-/** Formats a violation in three lines. */
-export function describeFinding(finding: Finding): string {
-  const [first, second] = finding.facts;
-  return `${finding.property}: ${PROPERTIES[finding.property]}\n  1. ${first}\n  2. ${second}`;
-}
-
 export function violated(
   property: Property,
   first: string,

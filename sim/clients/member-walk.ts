@@ -5,6 +5,7 @@ import type { Fault } from "../../src/base/faults.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { type Membership, nameOf } from "../../src/entries/cluster-members.ts";
 import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
+import { UNKNOWN_NAME } from "../../src/node/membership/change-plan.ts";
 import type { MembershipChange } from "../../src/ports/client-requests.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { SimComputer } from "../cluster/computer.ts";
@@ -113,7 +114,7 @@ export class MemberWalk {
       const fault = reply?.answer.kind === "fault" ? reply.answer.fault : null;
       const why = refusalOf(fault);
       this.missing = `${asked} gets ${JSON.stringify(reply?.answer)}`;
-      const isUnknownName = why?.startsWith("no member is named") === true;
+      const isUnknownName = why?.startsWith(UNKNOWN_NAME) === true;
       // A removal whose outcome was unknown is refused when it is repeated.
       const isRemoved = isUnknownName && isUncertain && request.kind === "remove";
       const isDone = (reply !== null && fault === null) || (isRemoved && after !== null);

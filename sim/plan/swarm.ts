@@ -206,8 +206,6 @@ class Planner {
     // An unbounded plan may never recover. A leader waits half a minute for a new member.
     const isSlow = traits.has("member changes") || traits.has("several logs");
     const settleMs = (settings.bounded === false ? 15_000 : 60_000) * (isSlow ? 3 : 1);
-    // The repair of an archive file waits for a backup, so an abandoned one must end in time.
-    if (settleMs < 60_000) options.backupPatienceMs ??= settleMs / 3;
     const sizes = drawLogSizes(this.#prng.fork("log sizes"), options);
     // No run has a megabyte of due records.
     if (traits.has("offloading")) sizes.logSizes = { objectBytesMin: 1, ...sizes.logSizes };

@@ -617,7 +617,7 @@ export class TopicState {
     }
     const isGapless = cleanup === "delete";
     if (!isGapless && !isKeyed) {
-      const what = `the topic ${name} keeps the latest record of each key, so each record needs a key`;
+      const what = needsKeys(name);
       return { fault: { code: "malformed", what }, dependsOn };
     }
     const { startOffset: localStart, endOffset, keptFrom } = this.recordsAt(id, index);
@@ -640,4 +640,8 @@ export class TopicState {
       settings: topic.settings,
     };
   }
+}
+
+export function needsKeys(topic: string): string {
+  return `the topic ${topic} keeps the latest record of each key, so each record needs a key`;
 }

@@ -5,7 +5,7 @@ import { Answers } from "../../sim/checks/answers/answers.ts";
 import { ClassicGroups } from "../../sim/checks/answers/classic-groups.ts";
 import { CompletedChanges } from "../../sim/checks/answers/completed-changes.ts";
 import { OpenRequests } from "../../sim/checks/answers/open-requests.ts";
-import { RefusalReasons } from "../../sim/checks/answers/refusal-reasons.ts";
+import { NEWS_MICROS, RefusalReasons } from "../../sim/checks/answers/refusal-reasons.ts";
 import { RetriedAppends } from "../../sim/checks/answers/retried-appends.ts";
 import { DiscoveryWatch } from "../../sim/checks/clusters/discovery-watch.ts";
 import { DamagedStarts } from "../../sim/checks/disk/damaged-starts.ts";
@@ -34,8 +34,10 @@ import { type LogIndex, NO_INDEX, type PartitionId, type WallMs } from "../../sr
 import type { TopicChange } from "../../src/entries/topics.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { ListOffsets } from "../../src/kafka/protocol/record-apis.ts";
+import { CreateTopics } from "../../src/kafka/protocol/topic-apis.ts";
 import { HARD_STATE_FILE, incomingFile } from "../../src/log/format/file-names.ts";
 import { encodeSlot, type HardStateSlot } from "../../src/log/format/hard-state.ts";
+import { BACKLOG_FULL } from "../../src/node/offload/offloading.ts";
 import { encodeForward, FORWARD } from "../../src/node/peers/wire/forward-wire.ts";
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { appendRequest, entry } from "./cluster.ts";
@@ -357,3 +359,58 @@ mustFail(() => new ConfirmedReads(), {
 });
 mustFail(() => new LedTerms(), { "leader-sends": (r) => r.sends(appendRequest(99, [0, 0], [])) });
 mustFail(() => new WireCopies(), { "wire-faithful": (r) => r.sends(null, new Uint8Array(40)) });
+
+// A disk that was full once is no excuse for ever.
+mustFail(() => new RefusalReasons(), {
+  "refusal-true": (r) => {
+    const refuse = () =>
+      r.asks({ kind: "append", draft: { control: {} } }).answers(refusal("disk-full"));
+    r.event("operationCompleted", { kind: "write-at" }, { kind: "failed", code: "ENOSPC" });
+    completes(r, { kind: "write-at" });
+    refuse();
+    expect(r.found).toEqual([]);
+    r.set(r.stage, { now: r.stage.now + NEWS_MICROS });
+    refuse();
+  },
+});
+
+// The topic does not offload, so no store can hold it up.
+mustFail((truth) => new Answers(truth), {
+  "refusal-true": (r) =>
+    r
+      .asks({ kind: "append", draft: {}, topic: { name: r.topic } })
+      .answers({ kind: "fault", fault: BACKLOG_FULL }),
+});
+
+// An operator's trim excuses only the records that it names.
+mustFail(() => new RetentionWatch(60_000), {
+  "retention-in-time": (r) => {
+    const trimTo = (startOffset: number) =>
+      r
+        .set(r.leader.host, { status: () => ({ startOffset }) })
+        .event("raftChanged", { commitIndex: startOffset })
+        .event("atEnd");
+    r.asks({ kind: "append", draft: { control: { kind: "trim", startOffset: 1 } } });
+    trimTo(1);
+    expect(r.found).toEqual([]);
+    trimTo(2);
+  },
+});
+
+// A search by time has passed the first record.
+mustFail((truth) => new KafkaResponses(truth), {
+  "response-true": (r) => {
+    listOffsets(r, { errorCode: ERROR.none, timestamp: 5, offset: 0 });
+    expect(r.found).toEqual([]);
+    listOffsets(r, { errorCode: ERROR.none, timestamp: 5, offset: 1 });
+  },
+});
+
+// The topic existed before, so the request had to be refused.
+mustFail((truth) => new KafkaResponses(truth), {
+  "response-true": (r) => {
+    const topics = [{ name: r.topic, numPartitions: 1, configs: [], errorCode: ERROR.none }];
+    const asked = { api: CreateTopics, version: 5, request: { topics } };
+    r.event("kafkaAsked", asked).event("kafkaAnswered", asked, { topics });
+  },
+});

@@ -75,7 +75,8 @@ mustFail((truth) => new RoomToWork(truth), {
     // The time counts only once the member has the deletion.
     wait();
     expect(r.found).toEqual([]);
-    r.turn({ lastIndex: r.truth.committed.lastIndex });
+    // What the node says about its leader and its log is no excuse.
+    r.set(r.truth, { termAt: () => r.leader.raft?.term }).turn({ leader: null });
     wait();
   },
 });

@@ -3,6 +3,7 @@
 
 import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
 import { isJoint, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
+import { UNKNOWN_NAME } from "../../../src/node/membership/change-plan.ts";
 import type { MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
@@ -75,8 +76,7 @@ function findMistake(
 ): string | null {
   if (answer.kind === "fault") {
     const { fault } = answer;
-    const isUnknown =
-      fault.code === "change-refused" && fault.what.startsWith("no member is named");
+    const isUnknown = fault.code === "change-refused" && fault.what.startsWith(UNKNOWN_NAME);
     return isUnknown && named !== null ? "it had this member, and says that it knows none" : null;
   }
   if (!isDoneIn(committed, change)) return "it answers that this change is complete";

@@ -8,7 +8,8 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { NodeId, RequestId } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { indexOfIncoming } from "../../../src/log/format/file-names.ts";
-import { DISK_FULL, ENTRY_REPAIRED, LOG_REPLACED } from "../../../src/node/requests/backups.ts";
+import { BACKUP_RUNS, type BackupEnd } from "../../../src/node/requests/backups.ts";
+import { FETCHES_FULL } from "../../../src/node/requests/fetches.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -18,6 +19,8 @@ import { isNearlyFull } from "../outcomes/room-to-work.ts";
 
 /** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
 const FAST_CLOCK = 0.85;
+/** A leader may act on a figure of a disk for this long: it outlasts the longest pause of a plan. */
+export const NEWS_MICROS = 6_000_000;
 
 interface Open {
   readonly request: ClientRequest;
@@ -59,8 +62,8 @@ export class RefusalReasons extends Checker {
   readonly #lives: Life[] = [];
   /** Nodes whose disks were damaged or failed. */
   readonly #incomplete = new Set<Computer>();
-  /** The least free space that any disk has reported. */
-  #freeBytesMin = Infinity;
+  /** What disks have reported as free, each until its next report. A refused write counts as 0. */
+  #spaces: { readonly node: Computer; readonly freeBytes: number; until: number }[] = [];
 
   nodeStarted({ place }: Computer): void {
     const facts = {
@@ -104,8 +107,11 @@ export class RefusalReasons extends Checker {
   operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
     const life = this.#lives[node.place];
     if (life === undefined) return;
-    if (result.kind === "space")
-      this.#freeBytesMin = Math.min(this.#freeBytesMin, result.freeBytes);
+    const isFull = result.kind === "failed" && result.code === "ENOSPC";
+    if (result.kind === "space") this.#noteSpace(node, result.freeBytes);
+    else if (isFull) this.#noteSpace(node, 0);
+    else if (operation.kind === "write-at" && this.#spaceOf(node)?.freeBytes === 0)
+      this.#noteSpace(node, Infinity);
     if (result.kind === "failed") {
       life.failures++;
       if (result.code !== "ENOENT") this.#incomplete.add(node);
@@ -114,6 +120,25 @@ export class RefusalReasons extends Checker {
       life.hasSnapshot = true;
       life.installedAt = Infinity;
     }
+  }
+
+  #spaceOf(node: Computer) {
+    return this.#spaces.findLast((each) => each.node === node);
+  }
+
+  #noteSpace(node: Computer, freeBytes: number): void {
+    const [last, { now }] = [this.#spaceOf(node), this.stage];
+    if (last?.freeBytes === freeBytes) return;
+    if (last !== undefined) last.until = now;
+    this.#spaces = [...this.#recentSpaces, { node, freeBytes, until: Infinity }];
+  }
+
+  get #recentSpaces() {
+    return this.#spaces.filter(({ until }) => this.stage.now - until < NEWS_MICROS);
+  }
+
+  get #freeBytesMin(): number {
+    return Math.min(...this.#recentSpaces.map(({ freeBytes }) => freeBytes));
   }
 
   afterTurn({ place, disk, host }: Computer): void {
@@ -165,15 +190,17 @@ export class RefusalReasons extends Checker {
     const first = `${node.name} ends a backup: ${facts["why"]}`;
     const silentMs = this.#silentMs(life);
     life.backupAnsweredAt = null;
-    const isForTime = /nothing was asked|took longer/.test(String(facts["why"]));
+    const reason = facts["reason"] as BackupEnd;
+    const isForTime = reason === "silent" || reason === "late";
+    const isForRepair = reason === "entry-repaired" || reason === "archive-repair";
     if (isForTime && silentMs < this.#backupPatienceMs * FAST_CLOCK)
       this.#report(node, first, `it has answered its client ${silentMs} ms ago`);
-    if (facts["why"] === ENTRY_REPAIRED && !this.#mayBeIncomplete(node))
+    if (isForRepair && !this.#mayBeIncomplete(node))
       this.#report(node, first, "its log is complete");
-    if (facts["why"] === LOG_REPLACED && !life.hasSnapshot)
+    if (reason === "log-replaced" && !life.hasSnapshot)
       this.#report(node, first, "it has received no snapshot");
     const mayBeFull = life.failures > 0 || isNearlyFull(this.stage.plan, this.#freeBytesMin);
-    if (facts["why"] === DISK_FULL && !mayBeFull)
+    if (reason === "disk-full" && !mayBeFull)
       this.#report(node, first, "its disk has refused nothing");
   }
 
@@ -208,8 +235,9 @@ export class RefusalReasons extends Checker {
 
   #contradictLoad(what: string, { waiting, wasBackingUp }: Open, life: Life): string | null {
     const { requestsWaitingMax } = this.stage.plan.options;
-    if (what === "fetches" && waiting < requestsWaitingMax) return `${waiting} requests wait there`;
-    if (what !== "one backup at a time" || wasBackingUp || isBackingUp(life)) return null;
+    if (what === FETCHES_FULL.what && waiting < requestsWaitingMax)
+      return `${waiting} requests wait there`;
+    if (what !== BACKUP_RUNS.what || wasBackingUp || isBackingUp(life)) return null;
     return "it makes no other backup";
   }
 
@@ -254,11 +282,8 @@ export class RefusalReasons extends Checker {
         return request.kind === "fetch" && request.wait && isToCome ? "it is to wait" : null;
       }
       case "disk-full":
-        if (this.#mayStopRecords(request)) return null;
-        // A leader does not count the room of a member that has lost entries.
-        return this.stage.nodes.some((each) => this.#mayBeIncomplete(each))
-          ? null
-          : "every disk has had room";
+        if (this.#freeBytesMin === 0 || this.#mayStopRecords(request)) return null;
+        return `every disk has had room for ${NEWS_MICROS / 1000} ms`;
       default:
         return null;
     }

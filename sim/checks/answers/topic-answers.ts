@@ -6,6 +6,8 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
 import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
 import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
+import { BACKLOG_FULL } from "../../../src/node/offload/offloading.ts";
+import { needsKeys } from "../../../src/state/topic-state.ts";
 import type { Call } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
@@ -358,7 +360,7 @@ export class TopicAnswers {
         // The node has reasons of its own, too.
         const isOwn =
           fault.code === "malformed"
-            ? !fault.what.includes("key")
+            ? fault.what !== needsKeys(topic.name)
             : fault.bytes !== request.recordBytes;
         if (isOwn) return null;
         return (index) => {
@@ -368,7 +370,7 @@ export class TopicAnswers {
       }
       case "overloaded":
         // A store that fails stops only the topics that offload.
-        if (topic === undefined || !fault.what.includes("uploads")) return null;
+        if (topic === undefined || fault.what !== BACKLOG_FULL.what) return null;
         return (index) => model.topicAt(topic.name, index)?.local !== null;
       case "topic-exists":
         return (index) => model.topicAt(fault.existing, index) !== null;

@@ -12,6 +12,7 @@ import type { LogStatus } from "../../../src/log/protocol.ts";
 import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
 import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../../src/node/protocol.ts";
+import { WRONG_FRAME } from "../../../src/node/repair/entry-repair.ts";
 import type { Lane } from "../../../src/ports/network.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
@@ -139,7 +140,7 @@ export class ReportedDamage extends Checker {
       [...this.#damaged].some(({ raft }) => raft !== null && raft.self === facts["from"]);
     if (COMPLAINTS.has(what) && !isFromDamaged) this.#checkDamaged(node, `reports ${what}`);
     const why = what === "peer-message-dropped" ? String(facts["why"]) : "";
-    if (why.startsWith("another frame"))
+    if (why.startsWith(WRONG_FRAME))
       this.#report(node, `ignores a peer's reply: ${why}`, "peers send only committed entries");
     if (what !== "log-has-holes" && what !== "holes-filled") return;
     life.fetches.clear();

@@ -1,7 +1,7 @@
 // Collects the records that were committed and read during a run. At its end, compares the calls
 // of all clients with them.
 
-import type { Offset, RequestId } from "../../../src/base/ids.ts";
+import type { Offset, PartitionId, RequestId } from "../../../src/base/ids.ts";
 import { type Entry, isMarker } from "../../../src/entries/entry.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
@@ -80,12 +80,23 @@ export class ClientHistory extends Checker {
     if (answer.kind !== "fetched" || answer.startOffset === undefined) return;
     const partition = answer.entries[0]?.partition?.id;
     if (partition === undefined) return;
-    // A search by log time or by record time may skip records.
-    const from = fetch.notBefore === undefined && !fetch.recordTime ? fetch.from : null;
+    // topic-answers.ts checks where a search by log time begins.
+    const from =
+      fetch.notBefore === undefined
+        ? this.#firstWanted(partition, fetch, answer.entries[0] as Entry)
+        : null;
     const records = answer.entries.flatMap((entry) =>
       isMarker(entry) ? [] : this.#recordsOf(entry),
     );
     this.#polls.push({ partition, node, from, records, at: this.stage.now });
+  }
+
+  /** A search by record time may pass over older records, and no others. */
+  #firstWanted(id: PartitionId, { from, recordTime = 0 }: ShortFetch, first: Entry): Offset {
+    const [partition, began] = [this.#truth.topics.partition(id), first.partition?.offset ?? 0];
+    if (recordTime === 0 || partition === null || began <= from) return from;
+    const wanted = this.#truth.contents.firstAt(partition, recordTime, from);
+    return Math.min(wanted, began) as Offset;
   }
 
   #recordsOf({ index, bodyCrc, frame, codec, partition }: Entry): SeenRecord[] {

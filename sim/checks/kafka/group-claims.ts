@@ -25,6 +25,10 @@ function membersOf(at: LogView, group: string) {
   return at.group(group)?.generation.members ?? [];
 }
 
+function isRead(at: LogView, group: string, topic: string): boolean {
+  return membersOf(at, group).some(({ topics }) => topics.includes(topic));
+}
+
 /** A member must not go on in a generation when the log has a later one. */
 function inGeneration(code: number, group: string, generation: number): Claim {
   const none = (at: LogView) => (at.group(group)?.generation.number ?? 0) <= generation;
@@ -104,9 +108,10 @@ export const GROUP_RULES: readonly Rule[] = [
       partitions.map(
         ({ errorCode: code, partitionIndex: partition }): Claim => ({
           ...{ code, group, topic, partition },
-          none: (at) => at.offset(group, topic, partition) === -1,
-          groupSubscribedToTopic: (at) =>
-            membersOf(at, group).some((m) => m.topics.includes(topic)),
+          none: (at) =>
+            at.offset(group, topic, partition) === -1 &&
+            at.hasBeen((then) => !isRead(then, group, topic)),
+          groupSubscribedToTopic: (at) => isRead(at, group, topic),
         }),
       ),
     ),
@@ -115,7 +120,8 @@ export const GROUP_RULES: readonly Rule[] = [
   rule(DeleteGroups, (_, { results }) =>
     results.map(({ errorCode: code, groupId: group }) => ({
       ...{ code, group },
-      none: (at) => at.group(group) === null && at.before.group(group) !== null,
+      none: (at) =>
+        at.group(group) === null && at.before.group(group)?.generation.members.length === 0,
     })),
   ),
   // Clients join the lists of all brokers, so only the leader's has any groups.

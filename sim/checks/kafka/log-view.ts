@@ -88,6 +88,17 @@ export class LogView {
     return { start, stable: stableOffsetAt(partition, this.index), end };
   }
 
+  /** The first offset that a search by time must not pass. Compaction may have removed any. */
+  firstAt(topic: string, ordinal: number, time: number): number {
+    const [{ topics, contents, committed }, partition] = [
+      this.#truth,
+      this.partition(topic, ordinal),
+    ];
+    if (partition === null || topics.compactionOf(partition, committed.lastIndex) !== null)
+      return Infinity;
+    return contents.firstAt(partition, time);
+  }
+
   /** The offset after the last record of this leader epoch or an earlier one. */
   endOfEpoch(topic: string, ordinal: number, epoch: number): number {
     const last = this.partition(topic, ordinal)?.batches.findLast(

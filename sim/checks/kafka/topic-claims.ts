@@ -72,6 +72,7 @@ export const TOPIC_RULES: readonly Rule[] = [
     topics.map(({ errorCode: code, name: topic }, nth) => ({
       ...{ code, topic },
       none: (at) =>
+        at.before.topic(topic) === null &&
         at.topic(topic)?.partitions.length === request.topics[nth]?.numPartitions &&
         hasConfigs(at, topic, request.topics[nth]?.configs),
     })),
@@ -83,7 +84,7 @@ export const TOPIC_RULES: readonly Rule[] = [
       return {
         code,
         topic,
-        none: (at) => more(at) === 0,
+        none: (at) => more(at) === 0 && at.hasBeen((then) => more(then) < 0),
         invalidPartitions: (at) => more(at) >= 0,
       };
     }),
@@ -156,7 +157,8 @@ export const TOPIC_RULES: readonly Rule[] = [
           const last = request.isolationLevel === 0 ? end : stable;
           if (time === LATEST || time === EARLIEST)
             return offset === (time === LATEST ? last : start);
-          // The model lacks the times of records, so it cannot tell whether one was skipped.
+          if (time >= 0 && at.firstAt(topic, partition, time) < (offset < 0 ? last : offset))
+            return false;
           return offset < 0 || (start <= offset && offset < last && timestamp >= time);
         };
         return { code, topic, partition, none };

@@ -42,7 +42,10 @@ function hasPartition(at: LogView, subject: Subject): boolean {
 export const TRANSACTION_RULES: readonly Rule[] = [
   rule(InitProducerId, (request, { errorCode: code, ...next }) => {
     const id = request.transactionalId;
-    const none = (at: LogView) => id === null || isHolder(at, { id, by: next });
+    // A producer that names its epoch must not take the id back from a successor.
+    const isNext =
+      next.producerId !== request.producerId || next.producerEpoch === request.producerEpoch + 1;
+    const none = (at: LogView) => id === null || (isNext && isHolder(at, { id, by: next }));
     return [{ code, id, by: request, none }];
   }),
   rule(AddPartitionsToTxn, (request, response, { version }) => {

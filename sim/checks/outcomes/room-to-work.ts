@@ -3,8 +3,9 @@
 // For plans whose disks are small from the start, and that no other program fills.
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { RequestId } from "../../../src/base/ids.ts";
+import type { LogIndex, NodeId, RequestId } from "../../../src/base/ids.ts";
 import { spanOf } from "../../../src/entries/entry.ts";
+import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
@@ -30,7 +31,7 @@ export function isNearlyFull({ options }: Plan, freeBytes: number, batchBytes = 
 interface Stop {
   at: number;
   /** The last committed entry when `dead` was taken. */
-  readonly index: number;
+  readonly index: LogIndex;
   readonly dead: ReadonlySet<number>;
   isChecked: boolean;
 }
@@ -43,6 +44,8 @@ export class RoomToWork extends Outcome {
   readonly #stops = new Map<Computer, Stop>();
   /** A backup keeps files until its disk is full. */
   readonly #backedUp = new Set<Computer>();
+  /** The highest commit index that each node has sent or received since its start. */
+  readonly #commits = new Map<Computer, number>();
   #isHealed = false;
 
   healed(): void {
@@ -52,6 +55,29 @@ export class RoomToWork extends Outcome {
   nodeStarted(node: Computer): void {
     this.#controls.set(node, new Map());
     this.#stops.delete(node);
+    this.#commits.delete(node);
+  }
+
+  frameTaken(node: Computer, _from: NodeId, message: RaftMessage | null): void {
+    if (message?.kind !== "append-request") return;
+    this.#commits.set(node, Math.max(message.commitIndex, this.#commits.get(node) ?? 0));
+  }
+
+  frameSent(
+    node: Computer,
+    to: NodeId,
+    _lane: unknown,
+    _frame: unknown,
+    message: RaftMessage | null,
+  ): void {
+    this.frameTaken(node, to, message);
+  }
+
+  /** Whether the node has the entry on its disk, and a message has shown that it is committed. */
+  #knows(node: Computer, index: LogIndex): boolean {
+    const { committed, members } = this.truth;
+    if (members.length > 1 && (this.#commits.get(node) ?? 0) < index) return false;
+    return this.truth.termAt(node.name, index) === committed.at(index)?.term;
   }
 
   operationCompleted(node: Computer, _operation: DiskOperation, result: DiskResult): void {
@@ -79,9 +105,7 @@ export class RoomToWork extends Outcome {
 
   afterTurn(node: Computer): void {
     if (!this.#isHealed || this.#overrun.has(node) || node.isOutside) return;
-    // Only a leader tells a member of removals, and reconnecting can take longer than the bound.
-    const mayKnow = this.truth.members.includes(node) && node.raft?.leader !== null;
-    if (node.host?.status().disk.room !== "full" || !mayKnow) {
+    if (node.host?.status().disk.room !== "full" || !this.truth.members.includes(node)) {
       this.#stops.delete(node);
       return;
     }
@@ -93,8 +117,8 @@ export class RoomToWork extends Outcome {
       isChecked: false,
     };
     this.#stops.set(node, stop);
-    // A member that waits for a snapshot does not have the entries that removed them.
-    if ((node.raft?.lastIndex ?? 0) < stop.index) stop.at = now;
+    // The time counts from when the member can know of the removals.
+    if (!this.#knows(node, stop.index)) stop.at = now;
     if (stop.isChecked || now - stop.at < FREED_WITHIN_MS * 1000) return;
     stop.isChecked = true;
     const { stores, archive } = this.truth.diskOf(node.name);

@@ -1,12 +1,13 @@
 // Checks that retention by age removes no record too early, even if some clocks are wrong. It only
-// applies if nothing else trims the log and the clocks of a majority are right. After healing an
-// operator may trim, and that does not count. Neither do records that a leader had to judge by
+// applies if no size limit trims the log and the clocks of a majority are right. Trims that a
+// client has asked for do not count. Neither do records that a leader had to judge by
 // wrong clocks, because the nodes with the right ones were not voters.
 
 import type { NodeId, Offset, Term } from "../../../src/base/ids.ts";
 import type { Notice } from "../../../src/base/notice.ts";
 import { nameOf } from "../../../src/entries/cluster-members.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -22,14 +23,13 @@ const LEAP_MS_MIN = 2 * 24 * 3_600_000;
  */
 const DRIFT_MS_MAX = 1000;
 
-/** The shortest limit of any node, if retention by age is all that trims the log; else null. */
+/** The shortest limit of any node, if retention by age is the only limit of the log; else null. */
 export function leastRetentionMs(plan: Plan): number | null {
-  const { options, operations, mishaps } = plan;
+  const { options, mishaps } = plan;
   // Offsets of two logs do not mean the same records.
   const isRestored = mishaps.some(({ kind }) => kind === "restore");
   if (plan.second !== null || plan.founders === 1 || isRestored) return null;
-  const isTrimmed = operations.some(({ kind }) => kind === "trim");
-  if (options.retentionBytes !== null || isTrimmed) return null;
+  if (options.retentionBytes !== null) return null;
   if (!areMostClocksRight(plan) && commonLeapAtMs(plan) === null) return null;
   const limits = mishaps.map((each) => {
     return each.kind === "shorten-retention" ? each.retentionMs : null;
@@ -108,13 +108,18 @@ export function clockErrorMs(plan: Plan): number {
 export class RetentionWatch extends Checker {
   readonly #limitMs: number;
   #startOffset = 0;
-  /** An operator trims from here on. */
+  /** The furthest trim that a client has asked for. */
+  #requested = 0;
   #isOver = false;
   /** Appends that begin later are not checked. */
   #checkedBeforeMs = Number.POSITIVE_INFINITY;
   /** When each part of the log was removed, by the offset after it. */
-  readonly #trims: { readonly before: Offset; readonly atMs: number; readonly node: Computer }[] =
-    [];
+  readonly #trims: {
+    readonly before: Offset;
+    readonly requested: number;
+    readonly atMs: number;
+    readonly node: Computer;
+  }[] = [];
   /** A leader had the records before this offset while most of its voters' clocks were ahead. */
   #judgedAheadBefore = 0;
   /** Entries that a leader took while its majority needed a clock that was behind. */
@@ -142,10 +147,10 @@ export class RetentionWatch extends Checker {
     this.#hasSteps = stage.plan.mishaps.some(({ kind }) => kind === "wall-step");
   }
 
-  healed(): void {
-    const { mishaps, makesRoomAfterMs } = this.stage.plan;
-    this.#isOver ||=
-      makesRoomAfterMs !== undefined || mishaps.some(({ kind }) => kind === "disk-filled");
+  offered(_node: Computer, request: ClientRequest): void {
+    if (request.kind !== "append" || request.topic !== undefined) return;
+    const { control } = request.draft;
+    if (control?.kind === "trim") this.#requested = Math.max(this.#requested, control.startOffset);
   }
 
   /**
@@ -178,7 +183,7 @@ export class RetentionWatch extends Checker {
     const before = node.host?.status().startOffset ?? (0 as Offset);
     if (before <= this.#startOffset) return;
     this.#startOffset = before;
-    this.#trims.push({ before, atMs: this.stage.now / 1000, node });
+    this.#trims.push({ before, requested: this.#requested, atMs: this.stage.now / 1000, node });
   }
 
   /** Only the clocks of voters count, and a change of members may leave mostly wrong ones. */
@@ -215,6 +220,7 @@ export class RetentionWatch extends Checker {
       if (isBehind) continue;
       const trim = this.#trims.find(({ before }) => before > facts.offset);
       if (trim === undefined || trim.atMs - start / 1000 >= this.#limitMs) continue;
+      if (facts.offset < trim.requested) continue;
       const age = Math.round(trim.atMs - start / 1000);
       const first = `the record at offset ${facts.offset} was ${age} ms old at most`;
       const second = `${trim.node.name} removes the records before ${trim.before}, with a limit of ${this.#limitMs} ms`;

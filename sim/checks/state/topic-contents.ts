@@ -40,6 +40,17 @@ export class TopicContents {
       });
     });
   }
+
+  /** The first offset from `from` on whose record has this time or a later one and is not trimmed. */
+  firstAt(partition: PartitionModel, wanted: number, from = 0): number {
+    const isInGap = (at: number) =>
+      partition.gaps.some(({ offset, end }) => offset <= at && at < end);
+    const found = this.of(partition).find(
+      ({ offset, time, isTrimmed }) =>
+        offset >= from && time >= wanted && !isTrimmed && !isInGap(offset),
+    );
+    return found?.offset ?? Infinity;
+  }
 }
 
 function keyOf({ index, bodyCrc }: EntryHead): string {

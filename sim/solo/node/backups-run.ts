@@ -7,12 +7,7 @@ import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
-import {
-  BACKUP_PATIENCE,
-  type BackupSource,
-  Backups,
-  DISK_FULL,
-} from "../../../src/node/requests/backups.ts";
+import { BACKUP_PATIENCE, type BackupSource, Backups } from "../../../src/node/requests/backups.ts";
 import type { Answer, BackupBase, BackupPart } from "../../../src/ports/client-requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
@@ -107,7 +102,7 @@ export class BackupsRun {
     else if (what < 30) this.#begin();
     else if (what < 34) this.#wait((BACKUP_PATIENCE / 1000) * prng.pick([0.25, 0.5, 0.75]));
     else if (what < 37) this.#cancel((this.#lastId - prng.below(6)) as RequestId);
-    else if (what < 38) this.#act(true, () => this.#backups.giveUp(DISK_FULL));
+    else if (what < 38) this.#act(true, () => this.#backups.giveUp("disk-full"));
     else if (what < 41) {
       this.#source.room = prng.chance(1, 8) ? "full" : "plenty";
       this.#source.lacksStart = this.#copy === null && prng.chance(1, 8);

@@ -24,7 +24,7 @@ import {
   nameOf,
 } from "../../../src/entries/cluster-members.ts";
 import type { Founding } from "../../../src/entries/founding.ts";
-import { Changes } from "../../../src/node/membership/changes.ts";
+import { Changes, GIVEN_UP } from "../../../src/node/membership/changes.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
 import type { Greeting } from "../../../src/node/peers/links.ts";
 import type { Then } from "../../../src/node/replica/pending.ts";
@@ -302,7 +302,7 @@ export class ChangesRun {
       demand(isAppended !== true, "a change with a step in the log is not refused so", fault);
     if (fault.code === "overloaded") demand(ahead >= WAITING_MAX, "so many changes may wait");
     if (fault.code === "not-leader") demand(!this.#isLeader, "a leader takes changes");
-    if (fault.code !== "change-refused" || !fault.what.startsWith("given up")) return;
+    if (fault.code !== "change-refused" || !fault.what.startsWith(GIVEN_UP)) return;
     const dueAt = advancedAt === null ? askedAt + SHORT_PATIENCE : advancedAt + PATIENCE;
     demand(this.#now >= dueAt, "a change is not given up too soon", fault);
   }

@@ -53,6 +53,8 @@ export interface Duty {
   onPressure?(now: Instant, pressure: Pressure): void;
   /** Records are refused, and pinned files keep the space of deleted ones from being freed. */
   onPinsInTheWay?(now: Instant): void;
+  /** A peer can replace damaged archive files, but they are pinned. A backup ends itself. */
+  onRepairBlocked?(): void;
 }
 
 export class Duties {

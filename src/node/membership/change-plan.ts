@@ -17,6 +17,8 @@ import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget } from "../../raft/protocol.ts";
 import type { Greeting } from "../peers/links.ts";
 
+export const UNKNOWN_NAME = "no member is named";
+
 export type Change =
   | Extract<ClientRequest, { kind: "change-membership" }>["change"]
   /** Gives an identity to a log from before identities existed. No operator requests this. */
@@ -303,5 +305,5 @@ function absence(name: NodeId, address: string, { refusalAt }: View): ChangeStep
 }
 
 function unknown(name: NodeId): ChangeStep {
-  return { kind: "refused", what: `no member is named ${name}` };
+  return { kind: "refused", what: `${UNKNOWN_NAME} ${name}` };
 }

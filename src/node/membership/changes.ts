@@ -25,6 +25,8 @@ import type { MemberAddress } from "../protocol.ts";
 import type { Then } from "../replica/pending.ts";
 import { type Change, type ChangeStep, isOtherInstance, planChange } from "./change-plan.ts";
 
+export const GIVEN_UP = "given up";
+
 /** Time until a step that is not possible yet is tried again. */
 const RETRY: Micros = millis(100);
 /**
@@ -234,7 +236,7 @@ export class Changes {
   #wait(now: Instant, current: Operation, what: string): void {
     current.waitsFor = what;
     current.nextTry = after(now, RETRY);
-    if (now >= current.giveUpAt) this.#giveUp(now, `given up: ${what}`);
+    if (now >= current.giveUpAt) this.#giveUp(now, `${GIVEN_UP}: ${what}`);
   }
 
   #giveUp(now: Instant, why: string): void {

@@ -44,7 +44,7 @@ import { ObjectUploads } from "./uploads.ts";
 const AFTER_TRIM = millis(1000);
 const WARN_AGAIN = millis(60_000);
 
-const BACKLOG_FULL: Fault = {
+export const BACKLOG_FULL: Extract<Fault, { code: "overloaded" }> = {
   code: "overloaded",
   what: "too much waits for an object store that fails or is slow (offload-backlog-bytes)",
   retryAfterMs: 1000,

@@ -30,6 +30,8 @@ import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import { PeerRotation } from "../transfer/peer-rotation.ts";
 
+export const WRONG_FRAME = "another frame than that of entry";
+
 type FrameRequest = Extract<FrameMessage, { kind: "frame-request" }>;
 type FrameReply = Extract<FrameMessage, { kind: "frame-reply" }>;
 
@@ -180,7 +182,7 @@ export class EntryRepair implements Duty {
     if (corrupt === undefined || frame === "later") return null;
     if (frame !== "trimmed") {
       const isRight = isFrameOf(corrupt.head, frame) || isVersionOf(corrupt.head, frame);
-      if (!isRight) return `another frame than that of entry ${index}`;
+      if (!isRight) return `${WRONG_FRAME} ${index}`;
       this.#replica.stepLog(now, { kind: "fill", index, frame });
     } else if (isTrimmed(corrupt.head, this.#replica.state)) {
       this.#trimmed.add(index);

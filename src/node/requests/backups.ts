@@ -11,7 +11,8 @@
 // soon after a mistake can undo it.
 //
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
-// files until the backup has them. It merges no archive files either.
+// files until the backup has them. It merges no archive files either. A full disk or the repair
+// of an archive file cannot wait, and ends the backup.
 
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -43,14 +44,31 @@ import type { Replica } from "../replica.ts";
 export const BACKUP_PATIENCE = millis(60_000);
 /** The longest duration of a backup. */
 export const BACKUP_TIME_MAX = millis(24 * 3_600_000);
-const BUSY_RETRY_MS = 1000;
 
-export const DISK_FULL =
-  "the member's disk is full, and had no room for the files that the backup needs";
-export const LOG_REPLACED = "the member fell behind, and its log was replaced by a snapshot";
-export const ENTRY_REPAIRED = "a corrupt entry was repaired, and its copy may lack records";
-const ARCHIVE_CHANGED = "records were removed from the member's archive";
-const TRIMMED_AHEAD = "the log was trimmed by an entry that the backup does not include";
+/** Why a backup ends. The event `backup-ended` has the key as `reason`, and the text as `why`. */
+const ENDS = {
+  complete: "read to its end",
+  cancelled: "taken back",
+  stopped: "the node stops",
+  silent: "nothing was asked of it for a minute",
+  late: "it took longer than a day",
+  "disk-full": "the member's disk is full, and had no room for the files that the backup needs",
+  "log-replaced": "the member fell behind, and its log was replaced by a snapshot",
+  "entry-repaired": "a corrupt entry was repaired, and its copy may lack records",
+  "archive-repair": "the member has to replace damaged files that the backup keeps",
+  "archive-changed": "records were removed from the member's archive",
+  "trimmed-ahead": "the log was trimmed by an entry that the backup does not include",
+  "base-unreadable": "its base cannot be read",
+  "base-changed": "the checkpoint has changed since it was verified",
+  "entries-unreadable": "its entries cannot be read",
+} as const;
+export type BackupEnd = keyof typeof ENDS;
+
+export const BACKUP_RUNS = {
+  code: "overloaded",
+  what: "one backup at a time",
+  retryAfterMs: 1000,
+} as const satisfies Fault;
 
 type FoundBase = Extract<LogBase, { kind: "base" }>;
 type ReadBackup = Extract<ClientRequest, { kind: "read-backup" }>;
@@ -99,15 +117,19 @@ export class Backups implements Duty {
   }
 
   onLogOutput(_now: Instant, { room }: LogOutput): void {
-    if (room === "full") this.giveUp(DISK_FULL);
+    if (room === "full") this.giveUp("disk-full");
   }
 
   onPinsInTheWay(): void {
-    this.giveUp(DISK_FULL);
+    this.giveUp("disk-full");
+  }
+
+  onRepairBlocked(): void {
+    this.giveUp("archive-repair");
   }
 
   onSnapshot(): void {
-    this.giveUp(LOG_REPLACED);
+    this.giveUp("log-replaced");
   }
 
   get awaitsEntries(): boolean {
@@ -119,8 +141,7 @@ export class Backups implements Duty {
     // On a full disk, the files that a backup would keep must be deleted.
     if (this.#replica.log.room === "full") return { code: "disk-full" };
     if (this.#replica.log.lacksStart) return { code: "not-serving", state: "mending" };
-    if (this.#session === null) return null;
-    return { code: "overloaded", what: "one backup at a time", retryAfterMs: BUSY_RETRY_MS };
+    return this.#session === null ? null : BACKUP_RUNS;
   }
 
   /**
@@ -153,7 +174,7 @@ export class Backups implements Duty {
 
   #hasReadBase(now: Instant, session: Session, asked: RequestId, read: LogBase): void {
     if (this.#session !== session || session.asked !== asked) return;
-    if (read.kind === "failed") this.#end(read.fault, "its base cannot be read");
+    if (read.kind === "failed") this.#end(read.fault, "base-unreadable");
     else if (read.kind === "part") this.#answerState(now, session, read.bytes);
     else this.#answerBegun(now, session, read.kind === "base" ? read : null);
   }
@@ -191,7 +212,7 @@ export class Backups implements Duty {
       });
     } else {
       this.#answer(now, session, { kind: "end" });
-      this.#release("read to its end");
+      this.#release("complete");
     }
   }
 
@@ -221,7 +242,7 @@ export class Backups implements Duty {
   #hasRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
     if (this.#session !== session || session.asked !== asked) return;
     if (read.kind === "failed") {
-      this.#end(read.fault, "its entries cannot be read");
+      this.#end(read.fault, "entries-unreadable");
       return;
     }
     const { entries, through } = read;
@@ -230,13 +251,13 @@ export class Backups implements Duty {
       // A full disk may free files in spite of the pin.
       const { origin, asOf } = this.#replica.log.summary;
       if (asOf > session.cut.index || !mayDrop(session.trimmed, origin))
-        this.giveUp(ARCHIVE_CHANGED);
+        this.giveUp("archive-changed");
       else this.#answer(now, session, { kind: "frames", entries, through });
       return;
     }
     const last = entries.at(-1);
     if (last === undefined || last.index > session.cut.index) {
-      this.#end({ code: "backup-ended", what: LOG_REPLACED }, LOG_REPLACED);
+      this.giveUp("log-replaced");
       return;
     }
     session.next = (last.index + 1) as LogIndex;
@@ -248,24 +269,24 @@ export class Backups implements Duty {
   cancel(requestId: RequestId): void {
     const session = this.#session;
     if (session === null || (session.id !== requestId && session.asked !== requestId)) return;
-    this.#end({ code: "cancelled" }, "taken back");
+    this.#end({ code: "cancelled" }, "cancelled");
   }
 
   alarm(now: Instant): void {
     const session = this.#session;
     if (session === null || session.deadline > now) return;
     const isLate = session.endsAt <= now;
-    this.giveUp(isLate ? "it took longer than a day" : "nothing was asked of it for a minute");
+    this.giveUp(isLate ? "late" : "silent");
   }
 
   /** This backup cannot continue; another one may begin. */
-  giveUp(what: string): void {
-    this.#end({ code: "backup-ended", what }, what);
+  giveUp(reason: BackupEnd): void {
+    this.#end({ code: "backup-ended", what: ENDS[reason] }, reason);
   }
 
   /** The node stops. */
   stop(fault: Fault): void {
-    this.#end(fault, "the node stops");
+    this.#end(fault, "stopped");
   }
 
   // ---- the backup under way ----
@@ -278,7 +299,7 @@ export class Backups implements Duty {
     // entries. The backup would lack records that its own state still offers.
     const isAhead = summary !== null && summary.asOf > cut.index;
     if (isAhead || (base !== null && !mayDrop(trimmed, summary?.origin ?? base.at))) {
-      this.#end({ code: "not-serving", state: "mending" }, TRIMMED_AHEAD);
+      this.#end({ code: "not-serving", state: "mending" }, "trimmed-ahead");
       return;
     }
     const startOffset = trimmed.offset;
@@ -312,8 +333,11 @@ export class Backups implements Duty {
     session.crc = crc32c(bytes, session.crc);
     const { position, crc } = session;
     if (bytes.length === 0 || (position >= stateBytes && crc !== stateCrc)) {
-      const what = "the checkpoint has changed since it was verified";
-      this.#end({ code: "damaged", file: checkpointFile(at.index), position, what }, what);
+      const what = ENDS["base-changed"];
+      this.#end(
+        { code: "damaged", file: checkpointFile(at.index), position, what },
+        "base-changed",
+      );
       return;
     }
     if (position >= stateBytes)
@@ -333,18 +357,18 @@ export class Backups implements Duty {
     session.deadline = earlier(after(now, this.#patience), session.endsAt);
   }
 
-  #end(fault: Fault, why: string): void {
+  #end(fault: Fault, reason: BackupEnd): void {
     const session = this.#session;
     if (session === null) return;
     if (session.asked !== null) this.#refuse(session.asked, fault);
-    this.#release(why);
+    this.#release(reason);
   }
 
-  #release(why: string): void {
+  #release(reason: BackupEnd): void {
     const { next = 0, cut } = this.#session ?? {};
     this.#session = null;
     this.#pin(null);
-    const facts = { why, nextIndex: next, lastIndex: cut?.index ?? 0 };
+    const facts = { reason, why: ENDS[reason], nextIndex: next, lastIndex: cut?.index ?? 0 };
     this.#output.notice("info", "backup-ended", facts);
   }
 

@@ -58,6 +58,8 @@ interface Slot {
   readonly scan: PartitionScan;
 }
 
+export const FETCHES_FULL = { code: "overloaded", what: "fetches", retryAfterMs: 100 } as const;
+
 export class Fetches {
   readonly #source: FetchSource;
   readonly #outcomes: Outcomes;
@@ -93,8 +95,7 @@ export class Fetches {
   request(now: Instant, request: FetchRequest): void {
     const { requestId, parts } = request;
     if (this.size >= this.#openMax) {
-      const fault: Fault = { code: "overloaded", what: "fetches", retryAfterMs: 100 };
-      this.#output.answer({ kind: "fault", requestId, fault });
+      this.#output.answer({ kind: "fault", requestId, fault: FETCHES_FULL });
       return;
     }
     const fetch = this.#begin(request);

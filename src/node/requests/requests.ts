@@ -25,7 +25,7 @@ import type { OutputDraft } from "../output.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import type { AppendRequest, Appends } from "./appends.ts";
-import { type Backups, ENTRY_REPAIRED } from "./backups.ts";
+import type { Backups } from "./backups.ts";
 import { hasCompactedEntry } from "./compacted-entries.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
 import type { Fetches, FetchRequest } from "./fetches.ts";
@@ -156,7 +156,7 @@ export class Requests implements Duty {
   onMessage(_now: Instant, _from: MemberId, payload: PeerPayload): void {
     if (!hasCompactedEntry(payload)) return;
     this.#parts.reads.refuseBackups();
-    if (payload.kind === "frame") this.#parts.backups.giveUp(ENTRY_REPAIRED);
+    if (payload.kind === "frame") this.#parts.backups.giveUp("entry-repaired");
   }
 
   /** Another leader may replace the entries that appends wait for. */

@@ -41,6 +41,8 @@ export class Downloads implements Duty {
   /** NEVER while there is no gap. */
   #repairAt = NEVER;
   #hasGaps = false;
+  /** A peer has answered the running repair. Without one, a backup may be all that can save records. */
+  #isRepairing = false;
   /** A download has failed for lack of room, and its frames are still needed. */
   lacksRoom = false;
 
@@ -117,6 +119,9 @@ export class Downloads implements Duty {
   }
 
   advance(now: Instant): void {
+    // A backup may begin during the download, so this is checked until its end.
+    if (this.#running !== null && this.#isRepairing && this.#context.replica.isPinned)
+      for (const duty of this.#context.duties.wake()) duty.onRepairBlocked?.();
     if (this.#running?.download.outcome != null) {
       const { download, ended } = this.#running;
       this.#running = null;
@@ -186,6 +191,7 @@ export class Downloads implements Duty {
     const { replica } = this.#context;
     const { range } = what;
     const target = ({ asOf }: ArchiveSummary) => {
+      this.#isRepairing = true;
       // The peer lacks records because of entries up to `asOf`. They must count here after a crash.
       const { checkpoints } = replica;
       if (checkpoints.index < asOf && asOf <= checkpoints.stableIndex) checkpoints.take();
@@ -206,6 +212,7 @@ export class Downloads implements Duty {
 
   #begin(now: Instant, what: Omit<DownloadOptions, "id" | "timeout">, ended: DownloadEnded): void {
     this.stop();
+    this.#isRepairing = false;
     const { options, replica } = this.#context;
     const own = { id: this.#prng.between(1, 0x8000_0000), timeout: options.electionTimeoutMin };
     this.#last = new Download(now, { ...what, ...own }, replica, this.#send);
