@@ -43,6 +43,7 @@ import {
 import { importMutants } from "./commands/mutants.ts";
 import { writePage } from "./commands/page.ts";
 import { replay } from "./commands/replay.ts";
+import { describeRows, rowsOf } from "./commands/row-shares.ts";
 import type { TimedReport } from "./commands/seed-worker.ts";
 import { shrinkMain } from "./commands/shrink-main.ts";
 import { drawingOf } from "./observe/drawing.ts";
@@ -79,6 +80,7 @@ interface Options {
   readonly trace?: string;
   readonly draw?: string;
   readonly page?: string;
+  readonly rows?: boolean;
   readonly check?: boolean;
   readonly verbose?: boolean;
   readonly json?: boolean;
@@ -96,13 +98,14 @@ export async function main(args: readonly string[], print: Print): Promise<numbe
 
 function refuseIgnoredFlags(command: Command): void {
   const has = (flag: string) => command.getOptionValueSource(flag) === "cli";
-  for (const flag of ["from", "jobs"])
+  for (const flag of ["from", "jobs", "rows"])
     if (has(flag) && !has("seeds")) throw new UsageError(`--${flag} works only with --seeds`);
   const ownOutput = ["replay", "without", ...(has("plan") ? [] : ["mutant"])];
   const ignoredWith = {
     json: ownOutput,
     verbose: [...ownOutput, "seeds", "until", "check", "json"],
     page: ["check"],
+    rows: ["check", "json", "jobs"],
     profile: ["plan", "replay"],
   };
   for (const [flag, others] of Object.entries(ignoredWith)) {
@@ -151,6 +154,12 @@ function makeCommand(): Command {
     .addOption(rare("--draw <file>", "draw the run as SVG: leaders, faults and logs"))
     .option("--page <file>", "write an HTML page that plays the run, step by step")
     .addOption(rare("--check", "run several times, and find the first event that differs"))
+    .addOption(
+      rare(
+        "--rows",
+        "only draw the plans of --seeds; print each row's share, and rows that never met",
+      ),
+    )
     .option("--verbose", "print all rows")
     .addOption(rare("--json", "print one line of JSON"))
     .addHelpText("after", `\n${EXAMPLE}\n\nExit: ${EXITS}`);
@@ -197,7 +206,8 @@ async function run(options: Options, print: Print): Promise<number> {
     const { runMutant } = await importMutants();
     return runMutant(options.mutant, print, options.seed ?? null);
   }
-  if (options.seeds !== undefined) return runSeeds(options.seeds, options, print);
+  if (options.seeds !== undefined)
+    return (options.rows ? printRows : runSeeds)(options.seeds, options, print);
   if (options.plan !== undefined) {
     const plan = readPlan(options.plan);
     if (options.page !== undefined) await writePage(options.page, { plan });
@@ -319,6 +329,16 @@ async function runAndPrint(
   print(`replay: ${SIM_COMMAND} ${again}`);
   print(describeOutcome(report, name, wallMs));
   return EXIT_CODES[report.verdict];
+}
+
+function printRows(count: number, { from, profile }: Options, print: Print): number {
+  const showProgress = makeProgress(count);
+  const plans = Array.from({ length: count }, (_, at) => {
+    showProgress(at + 1);
+    return rowsOf(drawSeed(String(from + at), profile));
+  });
+  for (const line of describeRows(plans, profile)) print(line);
+  return 0;
 }
 
 async function runSeeds(count: number, options: Options, print: Print): Promise<number> {

@@ -19,6 +19,7 @@ import { type Program, ProgramHost } from "./programs/program-host.ts";
 import { read } from "./programs/reader.ts";
 import { topicOf } from "./programs/schedule.ts";
 import { ServedRecords } from "./programs/served-records.ts";
+import { TopicOwner } from "./programs/topic-owner.ts";
 import { Pipeline } from "./programs/transactions/pipeline.ts";
 import { Visitors } from "./programs/visitors.ts";
 import { Workers } from "./programs/workers.ts";
@@ -64,6 +65,8 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
       programs.set(`visitors ${nth}: a newcomer is refused, or idle groups stay`, (env) =>
         new Visitors(env, planned, LAST_CLIENT - nth, served).run(),
       );
+    else if (planned.kind === "topic-owner")
+      programs.set(name, (env) => new TopicOwner(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-admin")
       programs.set(name, (env) => new KafkaAdmin(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-reader")

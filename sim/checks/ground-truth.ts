@@ -8,6 +8,7 @@ import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Term } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
+import { BATCH_BYTES_MAX } from "../../src/entries/topics.ts";
 import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
@@ -241,7 +242,7 @@ export class GroundTruth extends Checker implements Durability {
   ): void {
     this.#look(from);
     if (message === null) {
-      this.topicAnswers.received(to, copiesIn(frame, this.stage.plan.options.batchBytesMax));
+      this.topicAnswers.received(to, copiesIn(frame, BATCH_BYTES_MAX));
       return;
     }
     this.#losses.sent(from.name, to, message);

@@ -100,6 +100,7 @@ export const PROPERTIES = {
   "refusal-final": "An append that is in the log is not refused if it is committed later.",
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
+  "refusal-due": "A request that breaks a limit or a condition is refused.",
   "response-true": "A response of Kafka's protocol was true at some moment since its request.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",

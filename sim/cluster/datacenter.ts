@@ -3,6 +3,7 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Entry } from "../../src/entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../src/entries/topics.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { FoundingTracker } from "../checks/clusters/foundings.ts";
 import { ClientPath } from "../clients/client-path.ts";
@@ -74,7 +75,7 @@ export class Datacenter {
     const own = [this.losses, this.foundings, this.#interruptions, this.#steps].filter(
       (observer) => observer !== null,
     );
-    this.observers = new Observers([...own, ...observers], plan.options.batchBytesMax);
+    this.observers = new Observers([...own, ...observers], BATCH_BYTES_MAX);
 
     this.network = this.#makeNetwork(prng.fork("sim.network"));
     this.#gossip = this.#makeGossip(prng.fork("sim.gossip-network"));

@@ -1,8 +1,10 @@
 // Strikes a node while a request of a chosen kind waits there. Most requests wait for milliseconds,
-// so faults at fixed times hardly ever meet the rare kinds.
+// so faults at fixed times hardly ever meet the rare kinds. The same holds for a node that handles
+// an earlier failure.
 
 import type { RequestId } from "../../src/base/ids.ts";
-import type { Computer, Observer } from "../observe/observer.ts";
+import type { Notice } from "../../src/base/notice.ts";
+import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import type { Answer, ClientRequest } from "./requests.ts";
 
@@ -11,8 +13,26 @@ export type PlannedInterruption = Extract<PlannedMishap, { kind: "interrupt" }>;
 /** The kinds of requests, as plans name them. */
 export type Interrupted = PlannedInterruption["request"];
 
+/** After each of these events a node has work to do, which can fail in turn. */
+const FAILURES: ReadonlySet<string> = new Set([
+  "archive-damaged",
+  "archive-lacks-room",
+  "compaction-failed",
+  "hands-over",
+  "log-has-holes",
+  "log-lacks-start",
+  "log-lost-entries",
+  "merge-failed",
+  "object-unreadable",
+  "snapshot-broken",
+  "snapshot-given-up",
+  "transaction-timed-out",
+  "trim-repeated",
+]);
+
 export class Interruptions implements Observer {
   readonly #begin: (fault: PlannedMishap) => void;
+  #stage: Stage | null = null;
   #armed: PlannedInterruption[] = [];
   /** Requests of the awaited kinds without an answer. */
   readonly #offered = new Map<RequestId, { readonly node: Computer; readonly kind: Interrupted }>();
@@ -20,6 +40,17 @@ export class Interruptions implements Observer {
   /** `begin` starts a fault after the current event. */
   constructor(begin: (fault: PlannedMishap) => void) {
     this.#begin = begin;
+  }
+
+  attach(stage: Stage): void {
+    this.#stage = stage;
+  }
+
+  noticed(node: Computer, { what }: Notice): void {
+    if (this.#stage === null || !FAILURES.has(what)) return;
+    // An ending begins with a healthy cluster.
+    const { plan, now } = this.#stage;
+    if (now < (plan.calmAtMs ?? plan.healAtMs) * 1000) this.#strike(node, "repair");
   }
 
   mishapBegan(fault: PlannedMishap): void {
@@ -47,11 +78,15 @@ export class Interruptions implements Observer {
     for (const [requestId, { node, kind }] of this.#offered) {
       if (node !== computer || (kind === "change-membership" && !isChanging(node))) continue;
       this.#offered.delete(requestId);
-      const struck = this.#armed.find(({ request }) => request === kind);
-      if (struck === undefined) continue;
-      this.#armed = this.#armed.filter((armed) => armed !== struck);
-      for (const fault of faultsOf(struck, node.place)) this.#begin(fault);
+      this.#strike(node, kind);
     }
+  }
+
+  #strike({ place }: Computer, kind: Interrupted): void {
+    const struck = this.#armed.find(({ request }) => request === kind);
+    if (struck === undefined) return;
+    this.#armed = this.#armed.filter((armed) => armed !== struck);
+    for (const fault of faultsOf(struck, place)) this.#begin(fault);
   }
 }
 

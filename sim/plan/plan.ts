@@ -243,6 +243,7 @@ const shorterRetention = z.strictObject({
 /**
  * Strikes the node on which the first such request after `atMs` has to wait. The node stops,
  * pauses, is cut off, or is cut off and its syncs fail. "control" is an append without records.
+ * "repair" is no request: the node reports a failure, and has begun to handle it.
  */
 const interruption = z.strictObject({
   kind: z.literal("interrupt"),
@@ -256,6 +257,7 @@ const interruption = z.strictObject({
     "backup",
     "change-membership",
     "transfer-leadership",
+    "repair",
   ]),
   how: z.enum(["stop", "pause", "cut", "disk-error"]),
   atMs: count,

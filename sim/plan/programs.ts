@@ -103,6 +103,13 @@ export const program = z.discriminatedUnion("kind", [
     /** A process is killed or cut off within this time. Null: never. */
     killMs: z.int().min(1).nullable().default(null),
   }),
+  /** Creates its topic. Each time it appends, commits and makes a mistake. One record has `bytes`. */
+  z.strictObject({
+    kind: z.literal("topic-owner"),
+    ...common,
+    topic,
+    bytes: z.int().min(16).max(1_000_000).default(70_000),
+  }),
   /** Each time it sends five Produce requests at once, and waits for their outcomes. */
   z.strictObject({
     kind: z.literal("kafka-producer"),

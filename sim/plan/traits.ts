@@ -51,8 +51,6 @@ export type Trait = keyof typeof KINDS;
 /** Two rows of a plan never have these pairs of traits. */
 const CONFLICTS: readonly (readonly [Trait, Trait])[] = [
   ["ending", "ending"],
-  // A trim would hide that retention removes records too early or too late.
-  ["age limit", "trims"],
   // A node that has lost its log is only recognized at the address that the members know.
   ["new address", "lost log"],
   // These clients begin again in a second cluster, which the checks of their work do not know.

@@ -14,7 +14,7 @@ import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
 import { UnreadAnswers } from "../../src/adapters/grpc/method-kinds.ts";
 import { millis, type RequestId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
+import { BATCH_BYTES_MAX, DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import { Broker, type BrokerLimits } from "../../src/kafka/broker/broker.ts";
 import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
@@ -104,6 +104,7 @@ export class NodeService {
         ...SERVICE_OPTIONS,
         recordBytesMax,
         batchBytesMax,
+        raisedBytesMax: BATCH_BYTES_MAX,
         ...(nth % TIGHT_EVERY === 2 && { responseBytesMax: TIGHT_BYTES }),
       },
       {

@@ -3,10 +3,13 @@
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { expect, test } from "vitest";
+import { describeRows, rowsOf } from "../../sim/commands/row-shares.ts";
 import { describePlan } from "../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../sim/plan/plan.ts";
 import { PROFILES, type Profile } from "../../sim/plan/profiles.ts";
 import { FAULTS } from "../../sim/plan/rows/faults.ts";
+import { LIBRARY } from "../../sim/plan/rows/library.ts";
+import { WORKLOADS } from "../../sim/plan/rows/workloads.ts";
 import { drawSeed, drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { WEIGHTS } from "../../sim/plan/table.ts";
 import { runPlan } from "../../sim/run.ts";
@@ -14,13 +17,6 @@ import { shrink } from "../../sim/shrink/shrink.ts";
 
 function plansOf(profile: Profile, count: number, draw = drawSeed): Plan[] {
   return Array.from({ length: count }, (_, seed) => draw(`${seed}`, profile));
-}
-
-function rowsOf(plan: Plan): string[] {
-  return [
-    ...Object.values(plan.rows ?? {}).flat(),
-    ...fuzzersOf(plan).map((name) => `fuzz-${name}`),
-  ];
 }
 
 function released(name: string): Plan {
@@ -94,4 +90,17 @@ test("soloSteps alone runs all fuzzers, and shrinking keeps the one that fails",
 test("default seeds have no fuzzers, and CI's seeds of their own profile have all", () => {
   expect(plansOf("quick", 20).flatMap(fuzzersOf)).toEqual([]);
   expect(new Set(plansOf("fuzzers", 50).flatMap(fuzzersOf))).toEqual(new Set(FUZZER_NAMES));
+});
+
+test("every workload is in a tenth of the default plans", () => {
+  const rows = plansOf("quick", 1000).flatMap(rowsOf);
+  const isRare = (name: string) => rows.filter((each) => each === name).length < 100;
+  expect(Object.keys({ ...WORKLOADS, ...LIBRARY }).filter(isRare)).toEqual([]);
+});
+
+test("--rows gives the share of each row, and the common rows that it never met", () => {
+  const plans = Array.from({ length: 40 }, (_, nth) => ["appends", nth % 2 ? "crash" : "pause"]);
+  const text = describeRows([...plans.slice(1), ["pause", "clog"]], "quick").join("\n");
+  expect(text).toMatch(/^crash +\d+ +50.0 % {2}pause$/m);
+  expect(text).toMatch(/^clog +\d+ +2.5 %$/m);
 });

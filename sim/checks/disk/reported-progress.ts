@@ -6,6 +6,7 @@ import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
 import { type Entry, isEmptied, isMarker } from "../../../src/entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../../src/entries/topics.ts";
 import type { AbortedRange } from "../../../src/entries/transactions.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
@@ -69,7 +70,7 @@ export class ReportedProgress extends Checker {
     const life = this.#lives.get(from);
     if (life === undefined) return;
     if (!isSnapshotType(frame[1] ?? 0) && frame[1] !== COMPACTED) return;
-    const decoded = decodeMessage(frame, this.stage.plan.options.batchBytesMax);
+    const decoded = decodeMessage(frame, BATCH_BYTES_MAX);
     if (decoded.kind === "snapshot") this.#snapshotSent(from, life, decoded.message);
     else if (decoded.kind === "compacted")
       life.compacted = new Map([...life.compacted, ...decoded.message.partitions]);

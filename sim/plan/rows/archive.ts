@@ -73,6 +73,20 @@ export const ARCHIVE_SCENES = {
     topics.read(atMs, node);
     s.forMs = atMs + 1200 + RETURN_MS;
   },
+  /** Reads wait for a slow disk while trims, merges, compaction and uploads replace their files. */
+  "overtaken-reads"(s) {
+    const [node, topics] = [s.pick(s.leader, s.follower), mixedTopics(s)];
+    s.tune({ cacheBytesMax: 0 });
+    s.forMs = ARCHIVED_MS + 600;
+    // Only the reads that begin in these moments are slow, so the background work passes them.
+    for (const atMs of s.moments(4)) {
+      s.strike(300 + atMs, { kind: "slow-reads", node, byMs: s.pick(150, 500), forMs: 15 });
+      for (const topic of topics.all)
+        s.send(300 + atMs, { ...topicRead(s, node, topic), times: 1 });
+    }
+    topics.write(400);
+    s.forMs += RETURN_MS;
+  },
   /** A removed node returns with its old directory after the others have dropped tombstones. */
   "old-directory"(s) {
     const [node, topics, admin] = [s.follower, mixedTopics(s), s.client()];
@@ -93,6 +107,7 @@ export const ARCHIVE_SCENES = {
 } satisfies Rows;
 
 interface MixedTopics {
+  readonly all: readonly number[];
   readonly compacted: number;
   write(atMs: number): void;
   read(atMs: number, node: number): void;
@@ -122,5 +137,5 @@ function mixedTopics(s: Script): MixedTopics {
     if (s.oneIn(2)) s.send(atMs + s.prng.below(1200), backup(s, node));
   };
   write(0);
-  return { compacted, write, read };
+  return { all: [quiet, busy, compacted], compacted, write, read };
 }

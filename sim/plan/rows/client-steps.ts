@@ -48,9 +48,10 @@ export function librarySteps(s: Script): void {
 
 function begin(s: Script, healAtMs: number): void {
   s.require(s.settings.healAtMs === 0 && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
-  s.require(s.allows("client library") && s.allows("random faults"));
+  s.require(s.allows("random faults"));
   s.exclude("scene", "ending", "several logs", "second bootstrap");
-  s.exclude("client library", "random faults", "wrong clocks");
+  s.claim("client library");
+  s.exclude("random faults", "wrong clocks");
   s.set({ healAtMs });
   s.forMs = healAtMs - AT_MS;
   outage(s, healAtMs - 400);

@@ -71,6 +71,27 @@ export const LIBRARY = {
 
   transactions,
 
+  /** Its large record exceeds the node's own limits, and most segments, reads and messages. */
+  "topic-owner"(s) {
+    s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
+    s.require(s.has("topics"));
+    s.claim("client library");
+    // Large records need their level.
+    s.exclude("upgrade");
+    s.tune({ producersMax: 1024, recordBytesMax: 8192, batchBytesMax: 32_768 });
+    s.programs.push({
+      kind: "topic-owner",
+      topic: s.topic(),
+      atMs: 0,
+      ...s.spread(8),
+      bytes: s.pick(10_000, 40_000),
+    });
+    // This leader finds requests when it wakes up, and does not know of its successor.
+    const forMs = s.electionMs + 600;
+    if (s.allows("random faults") && s.forMs > forMs + 300)
+      s.strike(s.prng.between(150, 300), { kind: "pause", node: "leader", forMs });
+  },
+
   workers(s) {
     s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
     s.require(s.has("topics"));

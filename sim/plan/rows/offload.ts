@@ -167,7 +167,7 @@ function addFaults(s: Script, count: number, atMs = 0): void {
       aimed,
       aimed,
       { kind: "store-outage", node: s.pick(null, s.target()), forMs: s.pick(300, 1500) },
-      { kind: "slow-store", times: s.pick(5, 30), forMs },
+      { kind: "slow-store", times: s.pick(5, 30, 300), forMs },
     ]);
     s.strike(atMs + s.prng.below((3 * s.forMs) >> 2), fault);
   }

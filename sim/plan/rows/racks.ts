@@ -7,7 +7,7 @@ import { cut, RETURN_MS } from "./parts.ts";
 /** In half of the plans. Some nodes share a rack, and some have none. */
 export function maybeAddRacks(s: Script): void {
   // Positions and ends of different logs cannot be compared.
-  if (s.has("several logs") || s.oneIn(2)) return;
+  if (s.has("several logs") || s.settings.racks !== undefined || s.oneIn(2)) return;
   s.set({ racks: s.nodes.map(() => s.pick("east", "west", "north", "")) });
 }
 
@@ -17,7 +17,7 @@ export function rackCutOff(s: Script): void {
   s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
   s.require(s.has("topics") && !s.has("several logs"));
   s.claim("client library");
-  s.exclude("upgrade", "client library", "several logs");
+  s.exclude("upgrade", "several logs");
   s.tune({ producersMax: 1024 });
   s.set({ racks: s.nodes.map((each) => (each === node ? "west" : "")) });
   s.forMs = atMs + awayMs + RETURN_MS;

@@ -167,6 +167,13 @@ export const SETUPS = {
     for (const node of s.nodes)
       s.strike(0, crash(s, node, 10, { nth: s.prng.between(1, 24), of: "any", edge: "after" }));
   },
+  /** The first two times that a node handles a failure, another one strikes it. */
+  "failed-repairs"(s) {
+    for (const _ of places(2)) {
+      const how = s.pick("stop", "disk-error", "disk-error", "cut", "pause");
+      s.strike(0, { kind: "interrupt", request: "repair", how, forMs: s.pick(50, 400) });
+    }
+  },
   /** Each node crashes when its first snapshot has replaced its log. */
   "crash-after-snapshot"(s) {
     const effect = { nth: 1, of: "rename", edge: "after", files: ".incoming" } as const;
