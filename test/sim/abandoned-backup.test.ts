@@ -8,10 +8,17 @@ import type { Instant } from "../../src/base/ids.ts";
 
 const SCENARIO = new URL("../../scenarios/scrub-finds-a-corrupt-archive.json", import.meta.url);
 
-/** The events of a member whose archive rots while the client of its backup is silent. */
+/** The events of a member whose archive rots while the client of its backup is very slow. */
 function eventsWith(...faults: PlanDraft["mishaps"]): string[] {
   const base = decodePlan(readFileSync(SCENARIO, "utf8"));
-  const backup = { kind: "backup", client: 20, atMs: 3400, node: 2, pauseMs: 50_000 } as const;
+  const backup = {
+    kind: "backup",
+    client: 20,
+    atMs: 3400,
+    node: 2,
+    pauseMs: 1000,
+    partBytes: 64,
+  } as const;
   const mishaps = [...base.mishaps.slice(0, 1), ...faults];
   const plan = planOf({ ...base, operations: [...base.operations, backup], mishaps });
   const events: string[] = [];

@@ -4,7 +4,7 @@
 
 import { KAFKA_LEVEL } from "../../../src/base/features.ts";
 import type { Script } from "../script.ts";
-import { crash, cut, outage } from "./parts.ts";
+import { crash, cut } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";
 
 const AT_MS = 600;
@@ -51,8 +51,7 @@ function begin(s: Script, healAtMs: number): void {
   s.require(s.allows("random faults"));
   s.exclude("scene", "ending", "several logs", "second bootstrap");
   s.claim("client library");
-  s.exclude("random faults", "wrong clocks");
+  s.exclude("wrong clocks");
   s.set({ healAtMs });
   s.forMs = healAtMs - AT_MS;
-  outage(s, healAtMs - 400);
 }
