@@ -54,6 +54,8 @@ export class TopicOwner {
     const [owner, second] = [connect(HASTY), connect(PATIENT)];
     const isCreated = await this.#create(owner);
     const looks: Promise<unknown>[] = [];
+    // The second client finds the first leader.
+    if (isCreated) looks.push(this.#append(second, 16));
     await repeat(this.#environment, { ...this.#planned, atMs: 0 }, async () => {
       const wasRaised = this.#isRaised;
       await this.#work(owner);
@@ -84,7 +86,7 @@ export class TopicOwner {
     const end = this.#end;
     if (await this.#allowed("a commit", group.commit(topic, end)))
       this.#offsets.set(group.name, end);
-    if (!this.#isRaised && prng.chance(1, 2)) {
+    if (!this.#isRaised && this.#rounds > 1 && prng.chance(1, 2)) {
       const settings = { recordBytesMax: this.#planned.bytes + SLACK_BYTES };
       this.#isRaised = await this.#allowed("a setting", client.configureTopic(topic, { settings }));
     }

@@ -547,7 +547,13 @@ export class LogService implements Clients {
     }
     const admitted = this.#admit(request, place);
     if ("code" in admitted) {
-      this.#node.append(caller, admitted, {}, respond);
+      const refuse = (fault: Fault | null) =>
+        this.#node.append(caller, fault ?? admitted, {}, respond);
+      const mayBeRaised =
+        admitted.code === "record-too-large" &&
+        (this.#node.status()?.featureLevel ?? 0) >= AGEING_LEVEL;
+      if (mayBeRaised) void this.#node.confirmSettings(caller, place.name).then(refuse);
+      else refuse(null);
       return;
     }
     const { recordBytes, isKeyed } = admitted.facts;

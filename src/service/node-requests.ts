@@ -55,6 +55,11 @@ const TAIL_TIMEOUT_MAX: Micros = millis(600_000);
 const CATCH_UP_MAX: Micros = millis(1000);
 /** The node has not opened its log yet. */
 export const OPENING: Fault = { code: "not-serving", state: "opening" };
+const SETTINGS_CHANGED: Fault = {
+  code: "overloaded",
+  what: "the settings have just changed",
+  retryAfterMs: 10,
+};
 /** The faults that say that something does not exist. */
 const ABSENT: ReadonlySet<Fault["code"]> = new Set([
   "unknown-topic",
@@ -303,6 +308,21 @@ export class NodeRequests {
     if (first.fault === undefined || !ABSENT.has(first.fault.code)) return first;
     const fault = await this.freshen(caller, "linearizable");
     return fault === null ? read() : { kind: "fault", fault };
+  }
+
+  /**
+   * Null if the settings that this leader has now for a topic and the cluster are current. A new or
+   * a deposed leader may lack a change, so it must not refuse records by them without this check.
+   */
+  async confirmSettings(caller: Caller | null, name: string): Promise<Fault | null> {
+    const read = () => {
+      const found = this.partition({ name, partition: 0 });
+      return JSON.stringify(["code" in found ? null : found.settings, this.status()?.settings]);
+    };
+    const before = read();
+    const answer = await this.ask(caller, { kind: "check-tail" });
+    if (answer.kind !== "tail") return faultOf(answer);
+    return read() === before ? null : SETTINGS_CHANGED;
   }
 
   /** Null once this member has everything that `consistency` demands; else why it cannot. */

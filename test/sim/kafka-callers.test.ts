@@ -10,16 +10,17 @@ import { runPlanAsync } from "../../sim/run-async.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { World } from "../../sim/world.ts";
 import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import type { WallMs } from "../../src/base/ids.ts";
+import type { Offset, WallMs } from "../../src/base/ids.ts";
 import { controlDraft } from "../../src/entries/control.ts";
+import type { Control } from "../../src/entries/entry.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
+import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
 import { Fetch, InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import type { Api } from "../../src/kafka/protocol/schema.ts";
-import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+import { AlterConfigs, CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
 import { EndTxn, TxnOffsetCommit } from "../../src/kafka/protocol/transaction-apis.ts";
 import { errorsIn } from "../kafka/raw-client.ts";
 
@@ -150,8 +151,9 @@ test("a deposed leader does not tell a consumer that a topic is gone, when it is
   expect(errors).toEqual([ERROR.notLeaderOrFollower]);
 });
 
-test("a new leader stores a transaction's offset for the present topic, not a deleted one of that name", async () => {
+test("a new leader neither uses a deleted topic for a transaction's offset, nor denies committed records", async () => {
   let stored: number | undefined;
+  let trimmed: unknown;
   const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
     const elected = () =>
       new Promise<string>((resolve) => whenElected(({ address }) => resolve(address)));
@@ -162,33 +164,40 @@ test("a new leader stores a transaction's offset for the present topic, not a de
     await dial(old).send(CreateTopics, NEW_TOPIC);
     const id = { transactionalId: "copier", groupId: "copiers", transactionTimeoutMs: 60_000 };
     const by = { ...id, ...(await dial(old).send(InitProducerId, id)) };
-    // The followers get both entries, but never learn from this leader that they are committed.
+    // The followers get these entries and a record, but never learn from this leader that they are committed.
     await sleep(2001 - stage.now / 1000);
-    const ask = (change: TopicChange) =>
-      context.path.ask(
-        context.target("leader"),
-        (requestId) => {
-          const draft = controlDraft({ kind: "topic", change }, WALL_AT_START_MS as WallMs);
-          return { kind: "append", requestId, draft, expectedEndOffset: null };
-        },
-        () => undefined,
-      );
-    ask({ kind: "delete", name });
+    const ask = (address: string, control: Control) =>
+      new Promise((resolve) => {
+        const draft = controlDraft(control, WALL_AT_START_MS as WallMs);
+        context.path.ask(
+          context.target(context.computers.findIndex((each) => each.address === address)),
+          (requestId) => ({ kind: "append", requestId, draft, expectedEndOffset: null }),
+          (reply) => resolve(reply?.answer),
+        );
+      });
+    void ask(old, { kind: "topic", change: { kind: "delete", name } });
     await sleep(10);
-    ask({ kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS });
-    const next = dial(await elected());
+    void ask(old, {
+      kind: "topic",
+      change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
+    });
+    const successor = await elected();
+    const next = dial(successor);
+    const trim = ask(successor, { kind: "trim", startOffset: 1 as Offset });
     const topics = [{ name, partitions: [{ committedOffset: 66 }], partitionIndexes: [0] }];
     await next.send(TxnOffsetCommit, { ...by, topics }, 1000, 5);
     await next.send(EndTxn, { ...by, committed: true }, 1000, 5);
     const fetched = await next.send(OffsetFetch, { ...by, topics }, 1000, 7);
+    trimmed = await trim;
     stored = fetched?.topics[0]?.partitions[0]?.committedOffset;
     world.finish();
   };
   const host = new ProgramHost(new Map([["the program", program]]));
   const rule = { kind: "rule", forMs: 3000 } as const;
   const plan = planOf({
-    ...{ format: 1, seed: "1", nodes: 3, operations: [], healAtMs: 9000 },
+    ...{ format: 1, seed: "1", nodes: 3, healAtMs: 9000 },
     options: { featureLevelMax: FEATURE_LEVEL_MAX },
+    operations: [{ kind: "append", client: 0, atMs: 2000 }],
     mishaps: [
       { ...rule, atMs: 2000, message: "append-reply", verdict: "deliver-after", afterMs: 60 },
       { kind: "one-way", atMs: 2040, from: ["leader"], to: [0, 1, 2], forMs: 3000 },
@@ -197,4 +206,24 @@ test("a new leader stores a transaction's offset for the present topic, not a de
   const world = new World(plan, [host]);
   expect(await host.run(world)).toEqual({ kind: "pass" });
   expect(stored).toBe(66);
+  expect(trimmed).toMatchObject({ fault: { code: "overloaded" } });
+});
+
+test("a leader that is cut off does not refuse a batch by a limit that was raised", async () => {
+  const value = new Uint8Array(70_000);
+  const body = encodeKafkaBody(
+    [{ offsetDelta: 0, timestampDelta: 0, key: null, value, headers: [] }],
+    1000,
+    {},
+  );
+  const topicData = [{ name, partitionData: [{ records: [kafkaPrefix(body, 0, -1), body] }] }];
+  const configs = [{ name: "max.message.bytes", value: "100000" }];
+  const errors = await errorsOfDeposed({
+    fault: { kind: "partition", side: ["leader"] },
+    before: (socket) => socket.send(CreateTopics, NEW_TOPIC),
+    meanwhile: (socket) =>
+      socket.send(AlterConfigs, { resources: [{ resourceType: 2, resourceName: name, configs }] }),
+    ask: (socket) => socket.send(Produce, { acks: -1, topicData }, 5000),
+  });
+  expect(errors).toEqual([ERROR.notLeaderOrFollower]);
 });

@@ -749,6 +749,10 @@ const OCCURRED: Readonly<
     expect(marks["limit-near"]).toBeGreaterThan(2);
     expect(library.faults).not.toContain("overloaded");
   },
+  "owner-asks-a-deposed-leader": ({ library }, { counts }) => {
+    expect(counts.leaders).toBeGreaterThan(1);
+    expect(library.faults).toContain("not-leader");
+  },
   "late-end-of-a-transaction": ({ library }) => {
     expect(new Set(library.fencedEnds.map((id) => id.slice(0, 5)))).toEqual(
       new Set(["cairn", "kafka"]),

@@ -333,7 +333,10 @@ export class TopicAnswers {
   }
 
   /** The reason of a refusal must rest on committed entries. */
-  #checkFault(node: NodeId, { request, own }: TopicAsked, fault: Fault, known: number): void {
+  #checkFault(node: NodeId, asked: TopicAsked, fault: Fault, known: number): void {
+    const { request } = asked;
+    // A client does not repeat a refused change, so its reason must not have passed before the request.
+    const own = request.kind === "append" && fault.code !== "overloaded" ? asked.all : asked.own;
     // A follower passes on the refusal of its leader, which may know more.
     const isPassedOn = request.kind === "append" && request.mayForward === true;
     const last = isPassedOn ? this.#committed.lastIndex : known;

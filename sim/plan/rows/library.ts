@@ -5,6 +5,7 @@
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
 import { HANDLER_WAYS } from "../programs.ts";
 import type { Rows, Script } from "../script.ts";
+import { cut } from "./parts.ts";
 import { maybeAddRacks } from "./racks.ts";
 import { transactions } from "./transactions.ts";
 
@@ -89,7 +90,11 @@ export const LIBRARY = {
     // This leader finds requests when it wakes up, and does not know of its successor.
     const forMs = s.electionMs + 600;
     if (s.allows("random faults") && s.forMs > forMs + 300)
-      s.strike(s.prng.between(150, 300), { kind: "pause", node: "leader", forMs });
+      s.strike(
+        s.prng.between(150, 300),
+        { kind: "pause", node: "leader", forMs },
+        cut("leader", forMs + 100),
+      );
   },
 
   workers(s) {

@@ -58,7 +58,12 @@ export class DiskGuard implements Duty {
     const { raft } = this.#replica;
     const { room } = this.#replica.log;
     // No leader could commit the entry, which would wait until an operator makes room.
-    if (raft?.isQuorumFull === true) return { code: "disk-full" };
+    if (raft?.isQuorumFull === true) {
+      if (room === "full" || raft.status().peers.some(({ isFull }) => isFull))
+        return { code: "disk-full" };
+      // No disk is full, but the majority needs a member that does not count yet.
+      return { code: "overloaded", what: "members that recover lost entries", retryAfterMs: 100 };
+    }
     const isLate = room === "congested" || (room === "full" && this.#handover.isPending(now));
     if (isLate) return { code: "overloaded", what: "the disk", retryAfterMs: 50 };
     return room === "full" ? { code: "disk-full" } : null;

@@ -214,6 +214,12 @@ export class Appends {
     { fault, dependsOn }: TopicRefusal,
     notLeader: () => Fault,
   ): void {
+    const { state, raft } = this.#replica;
+    // Only committed records can be trimmed, and a new leader does not know yet where they end.
+    if (fault.code === "offset-out-of-range" && state.committed.term !== raft?.term) {
+      this.refuse(requestId, OVERLOADED);
+      return;
+    }
     this.#searching.set(requestId, notLeader);
     this.#replica.findReadIndex(now, NEVER, (verdict) => {
       if (!this.#searching.delete(requestId)) return;

@@ -3,6 +3,7 @@
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
+import type { Fault } from "../../../base/faults.ts";
 import type { Instant, WallMs } from "../../../base/ids.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../../entries/entry.ts";
 import { kafkaDraft } from "../../../entries/entry-records.ts";
@@ -129,6 +130,8 @@ class BatchAppends {
   /** Absent unless the request has a transactional id. */
   readonly #transaction: TransactionCondition | undefined;
   #rules: Rules | null = null;
+  /** One for each topic with a refused batch. */
+  #confirmations: Map<string, Promise<Fault | null>> | null = null;
   #unpackedBytes = 0;
   #open = 0;
   #resolve: (() => void) | null = null;
@@ -156,9 +159,9 @@ class BatchAppends {
     const batch = this.#check(records, rules);
     if ("head" in batch || batch[0] === ERROR.invalidRecord)
       result.logStartOffset = partition?.startOffset ?? -1;
-    if (!("head" in batch)) return this.#certain(batch, partition);
+    if (!("head" in batch)) return this.#certain(batch, partition, name, result);
     const refusal = partition && this.#checkRecords(batch, rules, result);
-    if (refusal !== null) return this.#certain(refusal, partition);
+    if (refusal !== null) return this.#certain(refusal, partition, name, result);
     const plain = kafkaDraft(batch, this.#now, this.#isSingle && fillsRoomyFrame(records));
     const draft = isStamped ? stamped(plain, batch.head) : plain;
     const { recordBytes, isKeyed } = batch;
@@ -180,9 +183,23 @@ class BatchAppends {
     return null;
   }
 
-  /** A refusal rests on the topic's settings. Only a leader that has the topic knows them. */
-  #certain(refusal: Refusal, partition: FoundPartition | null): Refusal {
+  /** A refusal rests on the topic's settings. Unless a majority confirms those, the client retries. */
+  #certain(
+    refusal: Refusal,
+    partition: FoundPartition | null,
+    name: string,
+    result: Result,
+  ): Refusal {
     if (this.#call.service.status()?.role !== "leader") return [ERROR.notLeaderOrFollower, null];
+    const { service, caller } = this.#call;
+    this.#confirmations ??= new Map();
+    const confirmed = this.#confirmations.get(name) ?? service.node.confirmSettings(caller, name);
+    this.#confirmations.set(name, confirmed);
+    this.#open++;
+    void confirmed.then((fault) => {
+      if (fault !== null) Object.assign(result, resultOf("write", fault));
+      if (--this.#open === 0) this.#resolve?.();
+    });
     return partition === null ? [ERROR.unknownTopicOrPartition, null] : refusal;
   }
 
