@@ -62,7 +62,7 @@ export const WEIGHTS = {
   "kafka-clients":              [   20,   35,  40,   25,     40,        0,        0,       0,  25],
   "transactions":               [   28,   40,  40,   30,     40,        0,        0,       0,  25],
   "topic-owner":                [   30,    0,  25,   15,     25,        0,        0,       0,   0],
-  "visitors":                   [  100,   50,  25,    0,      0,        0,        0,       0,   0],
+  "visitors":                   [   75,   50,  25,    0,      0,        0,        0,       0,   0],
   "workers":                    [   36,   25,  25,   15,     25,        0,        0,       0,  15],
 
   // For the topics of all rows (rows/offload.ts)
@@ -159,7 +159,7 @@ export const WEIGHTS = {
   "final-changes":              [   20,   50,   0,    0,      0,        0,        0,       0,   0],
   "final-blackout":             [   20,   30,   0,    0,      0,        0,        0,       0,   0],
   "idle-recovery":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
-  "early-end":                  [   95,    0,   0,    0,      0,        0,        0,       0,   0],
+  "early-end":                  [  100,    0,   0,    0,      0,        0,        0,       0,   0],
 
   // Fuzzers of single components (sim/solo). The profile "fuzzers" has only these, as in "swarm".
   //                            quick swarm calm disks network unbounded discovery operator long

@@ -6,6 +6,8 @@ import type { Instant } from "../base/ids.ts";
 import type { StoredObject } from "../entries/offload.ts";
 import type { StoreFailure, StoreOperation, StoreResult } from "../ports/object-store.ts";
 
+export const SHORT_READ = "it is cut off";
+
 export interface ObjectSource {
   submit(operation: StoreOperation, then: (result: StoreResult, now: Instant) => void): void;
 }
@@ -30,7 +32,7 @@ export function readRange(
       if (result.kind !== "read") then(faultOfStore(name, position, result as StoreFailure), now);
       else if (result.bytes.length === length) then(result.bytes, now);
       else if (++attempts < SHORT_READS_MAX) attempt();
-      else then(corruptObject(name, position + result.bytes.length, "it is cut off"), now);
+      else then(corruptObject(name, position + result.bytes.length, SHORT_READ), now);
     });
   };
   attempt();

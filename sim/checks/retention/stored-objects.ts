@@ -8,6 +8,7 @@ import type { Fault } from "../../../src/base/faults.ts";
 import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
 import { type Entry, isMarker } from "../../../src/entries/entry.ts";
 import { decodeBlock, decodeDirectory } from "../../../src/offload/object-format.ts";
+import { SHORT_READ } from "../../../src/offload/object-reads.ts";
 import type { StoreOperation, StoreResult } from "../../../src/ports/object-store.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -173,7 +174,7 @@ export class StoredObjects extends Checker {
   #checkFault(node: Computer, request: ClientRequest, fault: Fault): void {
     if (fault.code !== "damaged" || !fault.file.startsWith(OBJECT_PREFIX)) return;
     const { store, plan } = this.stage;
-    if (fault.what === "it is cut off" && (plan.store?.shortReadPerMille ?? 0) > 0) return;
+    if (fault.what === SHORT_READ && (plan.store?.shortReadPerMille ?? 0) > 0) return;
     if (node.storeSettings?.path !== undefined) return;
     // A member that is behind may still list an object that the leader has deleted.
     const isHarmed = (name: string): boolean =>
