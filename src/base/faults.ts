@@ -85,20 +85,43 @@ export type Fault =
   /** A write failed, so the node does not acknowledge anything any more. */
   | { readonly code: "disk-failed"; readonly operation: string; readonly message: string }
   | { readonly code: "disk-full" }
-  | {
+  | ({
       readonly code: "damaged";
       readonly file: string;
       readonly position: number;
       readonly what: string;
-    }
+    } & UnreadableRecords)
   /** The records are in this object, and the object store cannot be read now. */
-  | { readonly code: "store-unavailable"; readonly object: string; readonly what: string }
+  | ({
+      readonly code: "store-unavailable";
+      readonly object: string;
+      readonly what: string;
+    } & UnreadableRecords)
   /** A change of membership or leadership was refused or abandoned. */
   | { readonly code: "change-refused"; readonly what: string }
   /** A backup ended early. The parts that were sent are not usable. */
   | { readonly code: "backup-ended"; readonly what: string }
   | { readonly code: "cancelled" }
   | { readonly code: "deadline-exceeded" };
+
+/** The offloaded records that a reader cannot get. A fault of the disk has none of these. */
+export interface UnreadableRecords {
+  readonly topic?: string;
+  readonly partition?: number;
+  readonly firstOffset?: Offset;
+  readonly lastOffset?: Offset;
+}
+
+/** The end of a message; empty if the records are not known. */
+export function describeUnreadable({
+  topic,
+  partition,
+  firstOffset,
+  lastOffset,
+}: UnreadableRecords): string {
+  if (topic === undefined || firstOffset === undefined) return "";
+  return `; this affects offsets ${firstOffset} to ${lastOffset} of ${topic}/${partition}`;
+}
 
 /** Why a request of a member is refused. */
 export type GroupFault =

@@ -1,162 +1,259 @@
-// Finds offloaded records by offset or by time. The state lists a topic's objects but not their
-// offsets, so a search reads directories: each says whether to look before it, in it or after it.
-// A search keeps no state. It starts anew from the cached directories whenever it is asked.
+// Gives readers the offloaded block with an offset or a time, and decides what to download with it:
+// the blocks beside it that other partitions' readers want, and those that its own reader wants next.
 
 import type { Fault } from "../base/faults.ts";
-import type { Instant, LogIndex, Offset, PartitionId } from "../base/ids.ts";
-import { NO_REACH, type Reach, reaches } from "../entries/offload.ts";
-import type { ObjectRow, OffloadedPartition, OffloadedTopic } from "../state/offload-checkpoint.ts";
-import type { CachedDirectory, ObjectCache } from "./object-cache.ts";
-import type { Block, BlockRecords, Extent } from "./object-format.ts";
-import { corruptObject } from "./object-reads.ts";
+import { after, type Instant, millis, type Offset, type PartitionId } from "../base/ids.ts";
+import type { LogSizes } from "../base/log-sizes.ts";
+import { type Reach, reaches } from "../entries/offload.ts";
+import type { TopicPlace } from "../entries/topics.ts";
+import type { ObjectRow, OffloadedTopic } from "../state/offload-checkpoint.ts";
+import { BLOCK_BYTES, CACHE_BYTES, keyOf, ObjectCache } from "./object-cache.ts";
+import { countBefore, ObjectDirectories } from "./object-directories.ts";
+import type { Block, BlockRecords, DirectoryPartition } from "./object-format.ts";
+import { type LoadListener, ObjectLoads } from "./object-loads.ts";
+import { corruptObject, type ObjectSource, withOffsets } from "./object-reads.ts";
+import { ObjectSearch, type Sought } from "./object-search.ts";
 
 /** A reader that goes through a partition has this much loaded ahead of it at most. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 const AHEAD_OBJECTS_MAX = 2;
-/** Each request costs CPU and money, so read-ahead asks for several extents at once. */
-const REQUEST_EXTENTS = 4;
-const READERS_MAX = 4096;
+/** Each request costs CPU and money, so read-ahead asks for several blocks at once. */
+const REQUEST_BLOCKS = 4;
+const READERS_MAX = 32_768;
+/** For this long after a read, its partition's next blocks are downloaded with their neighbours. */
+const ACTIVE_FOR = millis(30_000);
+
+/** Whether a block that is not cached is downloaded: never, if the cache has room, or in any case. */
+export type Demand = "cached" | "spare" | "urgent";
 
 /** The first block of a partition that has a record from `from` on, and reaches both times. */
-export interface BlockQuery {
-  readonly topic: OffloadedTopic;
-  readonly partition: OffloadedPartition;
+export interface BlockQuery extends Sought {
+  /** For errors. */
+  readonly place: TopicPlace;
   readonly from: Offset;
   readonly logTime: number;
   readonly recordTime: number;
+  readonly demand: Demand;
 }
 
-/** An offset: no record before it matches. Ask again from there. */
-export type BlockAnswer = BlockRecords | Offset | Fault | "loading";
-
-interface FoundObject {
-  readonly nth: number;
-  readonly directory: CachedDirectory;
-}
-
-/** The object is one of those from `low` to `high`, whose reaches lie between the two given. */
-interface Range {
-  low: number;
-  high: number;
-  below: Reach;
-  above: Reach;
-}
-
-export class ObjectReader {
-  readonly #cache: ObjectCache;
-  /** The bytes that a reader has gone through, by the partition and offset of its next block. */
-  readonly #streaks = new Map<string, number>();
-
-  constructor(cache: ObjectCache) {
-    this.#cache = cache;
-  }
-
-  read(now: Instant, query: BlockQuery): BlockAnswer {
-    const { topic, partition, from, logTime, recordTime } = query;
-    const { id } = partition;
-    const wanted: Reach = { endOffset: (from + 1) as Offset, logTime, recordTime };
-    if (!reaches(partition, wanted)) return Math.max(from, partition.endOffset) as Offset;
-    const found = this.#search(now, query, wanted);
-    if (found === "loading" || "code" in found) return found;
-    const object = topic.objects[found.nth] as ObjectRow;
-    const row = found.directory.partitions.get(id);
-    if (row === undefined || reaches(row.before, wanted) || !reaches(row.after, wanted))
-      return corruptObject(object.name, 0, `the log lists no object with offset ${from} beside it`);
-    const block = row.blocks.find((each) => reaches(each, wanted));
-    if (block === undefined) return row.after.endOffset;
-    const extent = found.directory.extents.get(block) as Extent;
-    const records = this.#cache.block(now, object, extent, block, id);
-    this.#readAhead(now, topic, found, block);
-    return records;
-  }
-
-  #search(now: Instant, query: BlockQuery, wanted: Reach): FoundObject | Fault | "loading" {
-    const { objects } = query.topic;
-    const range = this.#narrow(query, wanted);
-    const probe = probeIn(range, objects, wanted);
-    // A damaged object hides only its own records, so its neighbours are asked instead.
-    let damage: Fault | null = null;
-    for (let step = 0; probe - step >= range.low || probe + step <= range.high; step++) {
-      for (const nth of step === 0 ? [probe] : [probe + step, probe - step]) {
-        if (nth < range.low || nth > range.high) continue;
-        const directory = this.#cache.directory(now, objects[nth] as ObjectRow, query.partition.id);
-        if (directory === "loading") return directory;
-        if (!("code" in directory)) return { nth, directory };
-        if (directory.code !== "damaged") return directory;
-        damage ??= directory;
-      }
-    }
-    return damage as Fault;
-  }
-
-  /** What the cached directories leave open. One of them is in the range only if it is the answer. */
-  #narrow({ topic, partition }: BlockQuery, wanted: Reach): Range {
-    // The directories of dropped objects may still be cached, and have the offsets of later ones.
-    const oldest: number = (topic.objects[0] as ObjectRow).index;
-    let low = { name: "", index: oldest, reach: { ...NO_REACH, endOffset: partition.startOffset } };
-    let high = { name: "", index: Number.MAX_SAFE_INTEGER, reach: partition as Reach };
-    for (const [name, { topicId, index, partitions }] of this.#cache.directories) {
-      if (topicId !== topic.id || index < low.index || index > high.index) continue;
-      const { before = NO_REACH, after = NO_REACH } = partitions.get(partition.id) ?? {};
-      if (!reaches(after, wanted)) low = { name, index: index + 1, reach: after };
-      else if (reaches(before, wanted)) high = { name, index: index - 1, reach: before };
-      else low = high = { name, index, reach: after };
-    }
-    this.#cache.touch(low.name);
-    this.#cache.touch(high.name);
-    const first = Math.min(countBefore(topic.objects, low.index), topic.objects.length - 1);
-    const last = Math.max(first, countBefore(topic.objects, high.index + 1) - 1);
-    return { low: first, high: last, below: low.reach, above: high.reach };
-  }
-
-  /** The window begins at nothing, so that a seek costs no more than it needs, and then doubles. */
-  #readAhead(now: Instant, topic: OffloadedTopic, found: FoundObject, block: Block): void {
-    const id = block.partition;
-    const streak = this.#streaks.get(`${id}:${block.firstOffset}`) ?? 0;
-    const next = `${id}:${block.endOffset}`;
-    this.#streaks.delete(next);
-    this.#streaks.set(next, Math.min(streak + block.bytes, AHEAD_BYTES_MAX));
-    if (this.#streaks.size > READERS_MAX)
-      this.#streaks.delete(this.#streaks.keys().next().value as string);
-    let left = Math.min(2 * streak, AHEAD_BYTES_MAX);
-    for (const object of topic.objects.slice(found.nth, found.nth + 1 + AHEAD_OBJECTS_MAX)) {
-      const directory = left > 0 ? this.#cache.directory(now, object, null) : "loading";
-      if (directory === "loading" || "code" in directory) return;
-      const later = blocksOf(directory, id).filter((each) => each.firstOffset >= block.endOffset);
-      const extents = [...new Set(later.map((each) => directory.extents.get(each) as Extent))];
-      for (let nth = 0; nth < extents.length && left > 0; nth++) {
-        this.#cache.readAhead(now, object, extents.slice(nth, nth + REQUEST_EXTENTS));
-        left -= (extents[nth] as Extent).bytes;
-      }
-    }
-  }
-}
-
-function blocksOf(directory: CachedDirectory, id: PartitionId): readonly Block[] {
-  return directory.partitions.get(id)?.blocks ?? [];
+export interface FoundBlock extends BlockRecords {
+  /** Reports what the reader has taken, and whether that includes the last entry. */
+  delivered(bytes: number, isFinished: boolean): void;
 }
 
 /**
- * Guesses as if records arrived at an even rate, which mostly hits within three probes. One range in
- * three is halved instead, so that uneven rates cost a logarithm at worst.
+ * An offset: no record before it matches, so ask again from there. The partition is woken after
+ * "searching" for the block and after "loading" it. "deferred": the demand was too low to load it.
  */
-function probeIn(range: Range, objects: readonly ObjectRow[], wanted: Reach): number {
-  const { low, high, below, above } = range;
-  const isFirst = high - low + 1 === objects.length;
-  if (!isFirst && (low + 2 * high) % 3 === 0) return Math.floor((low + high) / 2);
-  const by = wanted.logTime > 0 ? "logTime" : wanted.recordTime > 0 ? "recordTime" : "endOffset";
-  const from = by === "endOffset" ? below[by] : below[by] || (objects[low] as ObjectRow).newestAt;
-  const part = (wanted[by] - 1 - from) / Math.max(1, above[by] - from);
-  return Math.max(low, Math.min(high, low + Math.floor(part * (high - low + 1))));
+export type BlockAnswer = FoundBlock | Offset | Fault | "searching" | "loading" | "deferred";
+
+/** The blocks of one partition in one object. */
+interface Found {
+  readonly object: ObjectRow;
+  readonly row: DirectoryPartition;
 }
 
-/** The number of objects that entries before `index` stored. */
-function countBefore(objects: readonly { readonly index: LogIndex }[], index: number): number {
-  let [low, high] = [0, objects.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((objects[middle]?.index ?? 0) < index) low = middle + 1;
-    else high = middle;
+/** The last read of a partition. With it, the reader goes on after its directory was evicted. */
+interface Cursor {
+  readonly wanted: Reach;
+  readonly activeUntil: Instant;
+  found: Found | undefined;
+}
+
+export class ObjectReader {
+  readonly #listener: LoadListener;
+  readonly #blockBytes: number;
+  readonly #loads: ObjectLoads;
+  readonly #cache: ObjectCache;
+  readonly #directories: ObjectDirectories;
+  readonly #search: ObjectSearch;
+  readonly #cursors = new Map<PartitionId, Cursor>();
+  /** The bytes that a reader has gone through, by the partition and offset of its next block. */
+  readonly #streaks = new Map<string, number>();
+
+  constructor(store: ObjectSource, listener: LoadListener, sizes: LogSizes = {}) {
+    const { objectBlockBytes = BLOCK_BYTES, objectCacheBytes = CACHE_BYTES } = sizes;
+    this.#listener = listener;
+    this.#blockBytes = objectBlockBytes;
+    this.#loads = new ObjectLoads(store, listener, objectCacheBytes / 2);
+    this.#cache = new ObjectCache(this.#loads, objectCacheBytes);
+    this.#directories = new ObjectDirectories(this.#loads);
+    this.#search = new ObjectSearch(this.#directories);
   }
-  return low;
+
+  get cachedBytes(): number {
+    return this.#cache.bytes;
+  }
+
+  read(now: Instant, query: BlockQuery): BlockAnswer {
+    const answer = this.#read(now, query);
+    if (typeof answer !== "object" || !("code" in answer)) return answer;
+    if (answer.code !== "damaged" && answer.code !== "store-unavailable") return answer;
+    const fault = { ...answer, topic: query.place.name, partition: query.place.partition ?? 0 };
+    this.#listener.failed(now, fault);
+    return fault;
+  }
+
+  #read(now: Instant, query: BlockQuery): BlockAnswer {
+    const { topic, partition, from, logTime, recordTime, demand } = query;
+    const wanted: Reach = { endOffset: (from + 1) as Offset, logTime, recordTime };
+    if (!reaches(partition, wanted)) return Math.max(from, partition.endOffset) as Offset;
+    const found = this.#find(now, query, wanted);
+    if (found === "searching" || "code" in found) return found;
+    const { object, row } = found;
+    const block = row.blocks.find((each) => reaches(each, wanted));
+    if (block === undefined) return row.after.endOffset;
+    const key = keyOf(object, block);
+    const records = this.#cache.get(key);
+    if (records !== undefined) {
+      const delivered = (bytes: number, isFinished: boolean): void => {
+        // A first read from the middle of a block may be a single seek.
+        const isReplay =
+          this.#advance(block) || (from === block.firstOffset && logTime + recordTime === 0);
+        this.#cache.delivered(now, key, bytes, isFinished ? false : isReplay || null);
+        this.#readAhead(now, topic, found, block);
+      };
+      return { ...records, delivered };
+    }
+    const fault = this.#loads.faultOf(now, key);
+    if (fault !== null) {
+      const { firstOffset } = row.blocks[0] as Block;
+      return withOffsets(fault, { firstOffset, endOffset: row.after.endOffset });
+    }
+    if (!this.#loads.isLoading(key)) {
+      if (demand === "cached") return "deferred";
+      const blocks = this.#loads.isTrusted(now, key)
+        ? this.#widened(now, object, [block])
+        : [block];
+      if (!this.#cache.load(now, object, blocks, demand) && demand === "spare") return "deferred";
+    }
+    this.#loads.wait(key, partition.id);
+    return "loading";
+  }
+
+  #find(now: Instant, query: BlockQuery, wanted: Reach): Found | Fault | "searching" {
+    const [{ objects }, { id }] = [query.topic, query.partition];
+    const last = this.#cursors.get(id)?.found;
+    const cursor: Cursor = { wanted, activeUntil: after(now, ACTIVE_FOR), found: last };
+    remember(this.#cursors, id, cursor);
+    // The object may have been dropped, or adopted under another name.
+    const isListed =
+      last && objects[countBefore(objects, last.object.index)]?.name === last.object.name;
+    if (isListed && covers(last.row, wanted)) return last;
+    const found = this.#search.find(now, query, wanted);
+    if (found === "loading") return "searching";
+    if ("code" in found) return found;
+    const object = objects[found.nth] as ObjectRow;
+    const row = found.directory.partitions.get(id);
+    if (row === undefined || !covers(row, wanted))
+      return corruptObject(
+        object.name,
+        0,
+        `the log lists no object with offset ${query.from} beside it`,
+      );
+    cursor.found = { object, row };
+    return cursor.found;
+  }
+
+  /** Notes a read of this block. True if it or the block before it has been read before. */
+  #advance({ partition, firstOffset, endOffset, bytes }: Block): boolean {
+    const streak = this.#streaks.get(`${partition}:${firstOffset}`) ?? 0;
+    const next = `${partition}:${endOffset}`;
+    const hasReturned = streak > 0 || this.#streaks.has(next);
+    remember(this.#streaks, next, streak + bytes);
+    return hasReturned;
+  }
+
+  /** The window is half of what the reader has gone through, which bounds the waste when it stops. */
+  #readAhead(now: Instant, topic: OffloadedTopic, found: Found, block: Block): void {
+    const streak = this.#streaks.get(`${block.partition}:${block.firstOffset}`) ?? 0;
+    const windowBytes = Math.min(streak / 2, AHEAD_BYTES_MAX);
+    const first = countBefore(topic.objects, found.object.index);
+    let aheadBytes = 0;
+    for (const [step, object] of topic.objects
+      .slice(first, first + 1 + AHEAD_OBJECTS_MAX)
+      .entries()) {
+      if (aheadBytes >= windowBytes) return;
+      const row =
+        step === 0 ? found.row : this.#rowAhead(now, topic, first + step, block.partition);
+      const later = row?.blocks.filter((each) => each.firstOffset >= block.endOffset) ?? [];
+      let run: Block[] = [];
+      for (const each of later) {
+        aheadBytes += each.bytes;
+        if (aheadBytes > windowBytes) break;
+        const isAbsent = this.#isAbsent(now, object, each);
+        if (isAbsent) run.push(each);
+        if (isAbsent && run.length < REQUEST_BLOCKS && each !== later.at(-1)) continue;
+        this.#loadAhead(now, object, run);
+        run = [];
+      }
+      // A short run at the end of the window waits to grow, unless the reader needs it next.
+      if (run[0]?.firstOffset === block.endOffset) this.#loadAhead(now, object, run);
+      if (row === undefined) return;
+    }
+  }
+
+  #rowAhead(
+    now: Instant,
+    topic: OffloadedTopic,
+    nth: number,
+    id: PartitionId,
+  ): DirectoryPartition | undefined {
+    const directory = this.#directories.get(now, topic, nth, null);
+    return directory === "loading" || "code" in directory
+      ? undefined
+      : directory.partitions.get(id);
+  }
+
+  #loadAhead(now: Instant, object: ObjectRow, run: readonly Block[]): void {
+    if (run.length > 0) this.#cache.load(now, object, this.#widened(now, object, run), "ahead");
+  }
+
+  /** Adds the small blocks on both sides that readers of other partitions will soon ask for. */
+  #widened(now: Instant, object: ObjectRow, run: readonly Block[]): readonly Block[] {
+    const directory = this.#directories.cached.get(object.name);
+    if (directory === undefined) return run;
+    const { blocks, partitions } = directory;
+    const { position, partition } = run[0] as Block;
+    let bytes = run.reduce((sum, block) => sum + block.bytes, 0);
+    const takes = (block: Block | undefined): boolean => {
+      if (block === undefined || block.partition === partition) return false;
+      const cursor = this.#cursors.get(block.partition);
+      if (cursor === undefined || now >= cursor.activeUntil) return false;
+      if (bytes + block.bytes > this.#blockBytes) return false;
+      const row = partitions.get(block.partition) as DirectoryPartition;
+      if (!isNear(block, row, cursor.wanted) || !this.#isAbsent(now, object, block)) return false;
+      bytes += block.bytes;
+      return true;
+    };
+    let from = blocks.findIndex((block) => block.position === position);
+    let to = from + run.length;
+    while (takes(blocks[to])) to++;
+    while (takes(blocks[from - 1])) from--;
+    return blocks.slice(from, to);
+  }
+
+  #isAbsent(now: Instant, object: ObjectRow, block: Block): boolean {
+    const key = keyOf(object, block);
+    if (this.#cache.get(key) !== undefined) return false;
+    return !this.#loads.isLoading(key) && this.#loads.isTrusted(now, key);
+  }
+}
+
+function covers(row: DirectoryPartition, wanted: Reach): boolean {
+  return !reaches(row.before, wanted) && reaches(row.after, wanted);
+}
+
+/** Whether the block has what is wanted, or follows it within a few blocks of its size. */
+function isNear(block: Block, row: DirectoryPartition, wanted: Reach): boolean {
+  if (!reaches(block, wanted)) return false;
+  if (wanted.logTime > 0 || wanted.recordTime > 0) return covers(row, wanted);
+  const { firstOffset, endOffset } = block;
+  return firstOffset - wanted.endOffset < REQUEST_BLOCKS * (endOffset - firstOffset);
+}
+
+function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > READERS_MAX) map.delete(map.keys().next().value as Key);
 }

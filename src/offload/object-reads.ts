@@ -1,8 +1,8 @@
 // Reads a range of an object, and turns each way in which that can fail into a fault that names it.
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import type { Fault } from "../base/faults.ts";
-import type { Instant } from "../base/ids.ts";
+import { describeUnreadable, type Fault } from "../base/faults.ts";
+import type { Instant, Offset } from "../base/ids.ts";
 import type { StoredObject } from "../entries/offload.ts";
 import type { StoreFailure, StoreOperation, StoreResult } from "../ports/object-store.ts";
 
@@ -52,9 +52,20 @@ export function corruptObject(name: string, position: number, what: string): Fau
   return { code: "damaged", file: `the offloaded object ${name}`, position, what };
 }
 
+/** Adds the offsets that cannot be read, unless the fault already has more exact ones. */
+export function withOffsets(
+  fault: Fault,
+  { firstOffset, endOffset }: { readonly firstOffset: Offset; readonly endOffset: Offset },
+): Fault {
+  if (fault.code !== "damaged" && fault.code !== "store-unavailable") return fault;
+  return { firstOffset, lastOffset: (endOffset - 1) as Offset, ...fault };
+}
+
 /** For log messages. */
 export function describeFault(fault: Fault): string {
-  if (fault.code === "damaged") return `${fault.file} is damaged: ${fault.what}`;
-  if (fault.code === "store-unavailable") return `the object store failed: ${fault.what}`;
+  if (fault.code === "damaged")
+    return `${fault.file} is damaged: ${fault.what}${describeUnreadable(fault)}`;
+  if (fault.code === "store-unavailable")
+    return `the object store failed: ${fault.what}${describeUnreadable(fault)}`;
   return `this node cannot read its own records (${fault.code})`;
 }

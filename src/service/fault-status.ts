@@ -2,6 +2,7 @@
 // endpoints. The compiler rejects a table that lacks a fault.
 
 import type { Fault, FaultCode, Limit } from "../base/faults.ts";
+import { describeUnreadable } from "../base/faults.ts";
 import { GROUP_MEMBERS_MAX } from "../entries/groups.ts";
 
 const REMEDIES: Readonly<Record<Limit, string>> = {
@@ -209,13 +210,13 @@ const table: Table = {
     message: "a disk is full, so nothing was written: add space, or delete or trim records",
     retryAfterMs: DISK_FULL_RETRY_MS,
   }),
-  damaged: ({ file, position, what }) => ({
+  damaged: ({ file, position, what, ...records }) => ({
     code: GRPC.dataLoss,
-    message: `damage in ${file} at ${position}: ${what}`,
+    message: `damage in ${file} at ${position}: ${what}${describeUnreadable(records)}`,
   }),
-  "store-unavailable": ({ object, what }) => ({
+  "store-unavailable": ({ object, what, ...records }) => ({
     code: GRPC.unavailable,
-    message: `the records are in the offloaded object ${object}, which cannot be read now: ${what}`,
+    message: `the records are in the offloaded object ${object}, which cannot be read now: ${what}${describeUnreadable(records)}`,
     retryAfterMs: STORE_RETRY_MS,
   }),
   "change-refused": ({ what }) => ({ code: GRPC.failedPrecondition, message: what }),

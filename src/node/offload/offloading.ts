@@ -18,7 +18,6 @@ import type { EntryHead } from "../../entries/entry.ts";
 import { isUploadPaused, NO_STORE, startsOffloading } from "../../entries/offload-settings.ts";
 import type { OffloadSizes } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
-import { ObjectCache } from "../../offload/object-cache.ts";
 import { ObjectReader } from "../../offload/object-reader.ts";
 import { describeFault } from "../../offload/object-reads.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
@@ -64,7 +63,6 @@ export interface OffloadingParts {
 export class Offloading implements Duty {
   readonly objects: ObjectReader;
   readonly #context: NodeContext;
-  readonly #cache: ObjectCache;
   readonly #steps: Steps;
   readonly #check: StoreCheck;
   readonly #checking: Job;
@@ -77,13 +75,13 @@ export class Offloading implements Duty {
   #isLeading = false;
   /** The state is new, and the store has not been compared with it. */
   #isUnchecked = true;
-  #warnAt = 0 as Instant;
+  /** A failed download is logged first, and must not suppress the offsets that a reader then lacks. */
+  readonly #warnAt = { download: 0, reader: 0 };
 
   constructor(context: NodeContext, { links, retention, loaded }: OffloadingParts) {
     this.#context = context;
     const failed = (now: Instant, fault: Fault) => this.#readFailed(now, fault);
-    this.#cache = new ObjectCache(context.store, { loaded, failed }, context.options.logSizes);
-    this.objects = new ObjectReader(this.#cache);
+    this.objects = new ObjectReader(context.store, { loaded, failed }, context.options.logSizes);
     this.#steps = new Steps(context);
     const check = new StoreCheck(this.#steps, this.#totals);
     this.#check = check;
@@ -317,7 +315,7 @@ export class Offloading implements Duty {
       ...totals,
       address: options.offloadTo ?? "",
       waitingBytes: this.#uploads.backlog.bytes,
-      cacheBytes: this.#cache.bytes,
+      cacheBytes: this.objects.cachedBytes,
       isAdopting: totals.borrowedObjects > 0 && isAdopting(this.#steps),
       isRefusing: this.#isRefusing,
       storeFault: this.storeFault,
@@ -326,8 +324,9 @@ export class Offloading implements Duty {
   }
 
   #readFailed(now: Instant, fault: Fault): void {
-    if (now < this.#warnAt) return;
-    this.#warnAt = after(now, WARN_AGAIN);
+    const of = "topic" in fault ? "reader" : "download";
+    if (now < this.#warnAt[of]) return;
+    this.#warnAt[of] = after(now, WARN_AGAIN);
     this.#context.output.notice("warn", "object-unreadable", { why: describeFault(fault) });
   }
 }

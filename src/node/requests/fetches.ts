@@ -20,8 +20,9 @@ import {
   partitionOf,
 } from "../../entries/entry.ts";
 import { unpackedLengthOf } from "../../entries/entry-records.ts";
-import type { ObjectReader } from "../../offload/object-reader.ts";
+import type { Demand, ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
+import type { FoundPartition } from "../../state/topic-state.ts";
 import type { AnswerOutput } from "../output.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
@@ -41,6 +42,10 @@ interface Fetch {
   readonly slots: (Slot | null)[];
   /** Those that may have something to report, in the order in which they get their turn. */
   readonly ready: Set<Slot>;
+  /** The places of the parts that have an offloaded block. They outlast the slots of one answer. */
+  readonly holding: Set<number>;
+  /** Waiting slots that need an offloaded block, in the order in which they get one. */
+  readonly deferred: Set<Slot>;
   results: FetchedPart[];
   /** The frame bytes in `results`, and the number of partitions that they are from. */
   bytes: number;
@@ -101,6 +106,7 @@ export class Fetches {
     const fetch = this.#begin(request);
     const { slots } = fetch;
     for (const slot of slots.splice(parts.length)) this.#drop(slot);
+    for (const nth of fetch.holding) if (nth >= parts.length) fetch.holding.delete(nth);
     for (let nth = 0; nth < parts.length; nth++) {
       const part = parts[nth] as FetchPart;
       if (slots[nth]?.scan.part === part) continue;
@@ -123,6 +129,8 @@ export class Fetches {
         request,
         slots: [],
         ready: new Set(),
+        holding: new Set(),
+        deferred: new Set(),
         results: [],
         bytes: 0,
         reads: 0,
@@ -189,7 +197,7 @@ export class Fetches {
       // They stay ready, and so come first in the next answer.
       if (isFull && request.isKept === true) break;
       const found = slot.scan.find();
-      const result = "code" in found ? found : slot.scan.look(now, found, this.#objects);
+      const result = this.#look(now, slot, found, "cached");
       if ("code" in found || result !== "read") this.#settle(slot, result);
       else if (isFull) {
         const { startOffset, endOffset } = found;
@@ -201,9 +209,37 @@ export class Fetches {
         return;
       }
     }
-    if (fetch.results.length > 0 || fetch.slots.length === 0) this.#answer(fetch);
+    if (fetch.deferred.size > 0 && this.#loadDeferred(now, fetch) && !isFull)
+      this.#serve(now, fetch);
+    else if (fetch.results.length > 0 || fetch.slots.length === 0) this.#answer(fetch);
     else if (fetch.phase === "cancelled") this.#refuse(fetch, { code: "cancelled" });
     else fetch.phase = "waiting";
+  }
+
+  #look(now: Instant, slot: Slot, found: FoundPartition | Fault, demand: Demand): ScanResult {
+    if ("code" in found) return found;
+    const { fetch, nth, scan } = slot;
+    const result = scan.look(now, found, this.#objects, demand);
+    if (scan.blockState === "held") fetch.holding.add(nth);
+    else fetch.holding.delete(nth);
+    if (scan.blockState === "deferred") fetch.deferred.add(slot);
+    else fetch.deferred.delete(slot);
+    return result;
+  }
+
+  /**
+   * Loads blocks while the cache has room, and always one if the fetch has none. The other partitions
+   * wait until a block is finished. True if a slot has become ready instead.
+   */
+  #loadDeferred(now: Instant, fetch: Fetch): boolean {
+    for (const slot of fetch.deferred) {
+      const demand = fetch.holding.size === 0 ? "urgent" : "spare";
+      if (this.#look(now, slot, slot.scan.find(), demand) !== "wait") {
+        this.#drop(slot);
+        fetch.ready.add(slot);
+      } else if (slot.scan.blockState === "deferred") break;
+    }
+    return fetch.ready.size > 0;
   }
 
   #hasRead(now: Instant, slot: Slot, result: ScanResult): void {
@@ -233,12 +269,15 @@ export class Fetches {
       const id = scan.id as PartitionId;
       this.#waiting.set(id, (this.#waiting.get(id) ?? new Set()).add(slot));
     } else {
+      if ("code" in result) fetch.holding.delete(nth);
+      fetch.deferred.delete(slot);
       fetch.slots[nth] = null;
       fetch.results.push({ nth, result });
     }
   }
 
   #drop(slot: Slot | null): void {
+    slot?.fetch.deferred.delete(slot);
     if (slot === null || slot.fetch.ready.delete(slot)) return;
     const id = slot.scan.id as PartitionId;
     const slots = this.#waiting.get(id);

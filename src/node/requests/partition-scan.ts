@@ -21,8 +21,8 @@ import {
 } from "../../entries/entry.ts";
 import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
-import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
-import type { ObjectReader } from "../../offload/object-reader.ts";
+import { abortedRangeIn } from "../../offload/object-format.ts";
+import type { Demand, FoundBlock, ObjectReader } from "../../offload/object-reader.ts";
 import type { FetchPart, PartitionEntries } from "../../ports/client-requests.ts";
 import type { FoundPartition, TopicState } from "../../state/topic-state.ts";
 import type { Outcomes } from "../replica/outcomes.ts";
@@ -44,6 +44,9 @@ export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
  */
 export type ScanResult = PartitionEntries | Fault | "wait" | "read";
 
+/** Whether the scan has an offloaded block, in the cache or on its way, or has put off loading one. */
+export type BlockState = "none" | "held" | "deferred";
+
 export class PartitionScan {
   readonly part: FetchPart;
   /** The partition that the part named when the request came; undefined if there was none. */
@@ -53,7 +56,8 @@ export class PartitionScan {
   /** Null while the first entry must be found by its time. */
   #from: Offset | null;
   /** The offloaded block that `look` has found for the `read` that follows it. */
-  #block: BlockRecords | null = null;
+  #block: FoundBlock | null = null;
+  #blockState: BlockState = "none";
 
   constructor(source: FetchSource, outcomes: Outcomes, part: FetchPart) {
     this.part = part;
@@ -64,6 +68,11 @@ export class PartitionScan {
     if (this.id !== undefined) return;
     const found = source.state.topics.committedPartition(part.topic);
     if (!("fault" in found)) this.id = found.id;
+  }
+
+  /** As of the last `look`. */
+  get blockState(): BlockState {
+    return this.#blockState;
   }
 
   /** The partition as it is now; or why it cannot be read. */
@@ -77,10 +86,16 @@ export class PartitionScan {
   }
 
   /** What the bounds of the partition and the cached objects show without the log. */
-  look(now: Instant, found: FoundPartition, objects: Pick<ObjectReader, "read">): ScanResult {
+  look(
+    now: Instant,
+    found: FoundPartition,
+    objects: Pick<ObjectReader, "read">,
+    demand: Demand = "urgent",
+  ): ScanResult {
     this.#block = null;
+    this.#blockState = "none";
     for (let from = this.#offloadedFrom(found); from !== null; from = this.#offloadedFrom(found)) {
-      const result = this.#lookInObjects(now, found, objects, from);
+      const result = this.#lookInObjects(now, found, objects, from, demand);
       if (result !== null) return result;
     }
     if (this.#from === null) return "read";
@@ -111,18 +126,30 @@ export class PartitionScan {
     { id, topicId, localStart }: FoundPartition,
     objects: Pick<ObjectReader, "read">,
     from: Offset,
+    demand: Demand,
   ): ScanResult | null {
     const { offload } = this.#source.state.topics;
     const [topic, partition] = [offload.topic(topicId), offload.partition(id)];
     assert(topic !== null && partition !== null, "offloaded records are in objects", id, from);
-    const { notBefore: logTime = 0, recordTime = 0 } = this.part;
-    const answer = objects.read(now, { topic, partition, from, logTime, recordTime });
-    if (answer === "loading") return "wait";
+    const { topic: place, notBefore: logTime = 0, recordTime = 0 } = this.part;
+    const answer = objects.read(now, {
+      topic,
+      partition,
+      place,
+      from,
+      logTime,
+      recordTime,
+      demand,
+    });
+    if (answer === "loading") this.#blockState = "held";
+    if (answer === "deferred") this.#blockState = "deferred";
+    if (typeof answer === "string") return "wait";
     if (typeof answer === "object" && "code" in answer) return answer;
     const next = typeof answer === "number" ? answer : recordsOf(answer.entries[0] as Entry).offset;
     if (typeof answer === "object" && next < localStart) {
       this.#from = from;
       this.#block = answer;
+      this.#blockState = "held";
       return "read";
     }
     // What lies between the last object and the local start was trimmed (src/offload/README.md).
@@ -130,7 +157,7 @@ export class PartitionScan {
     return null;
   }
 
-  #readBlock(block: BlockRecords, found: FoundPartition, bytesMax: number): ScanResult {
+  #readBlock(block: FoundBlock, found: FoundPartition, bytesMax: number): ScanResult {
     const from = this.#from as Offset;
     const wanted = this.#select(block.entries, from, found);
     assert(wanted.length > 0, "a block that was found has a record that is wanted", found.id, from);
@@ -139,6 +166,8 @@ export class PartitionScan {
       bytes += frame.length;
       return nth === 0 || bytes <= bytesMax;
     });
+    const fittingBytes = fitting.reduce((sum, { frame }) => sum + frame.length, 0);
+    block.delivered(fittingBytes, fitting.length === wanted.length);
     return this.#isolated(fitting, from, found, (entry) => abortedRangeIn(block, entry));
   }
 

@@ -103,6 +103,8 @@ class LongPoll {
   #bytes = 0;
   /** A partition has failed, or has more records than fit: waiting is of no use. */
   #isComplete = false;
+  /** Clients repeat a fetch at once after this error, so it waits like an empty response. */
+  #hasBadObject = false;
 
   constructor(
     request: RequestOf<typeof Fetch>,
@@ -216,6 +218,7 @@ class LongPoll {
   }
 
   get #wantsMore(): boolean {
+    if (this.#hasBadObject) return !this.#isComplete && this.#bytes === 0;
     const bytesMin = Math.min(this.#request.minBytes, this.#bytesMax);
     return !this.#isComplete && this.#bytes < bytesMin && this.#readings.length > 0;
   }
@@ -250,10 +253,15 @@ class LongPoll {
     responses.hurry = () => waiter.leave();
     caller.whenDisconnected(responses.hurry);
     // Clients rotate their partitions, and the node knows them again only in the same order.
-    const readings = this.#readings
+    let readings = this.#readings
       .filter(({ found }) => typeof found !== "number")
       .sort((a, b) => idOf(a) - idOf(b));
     do {
+      if (this.#hasBadObject) readings = readings.filter(({ found }) => typeof found !== "number");
+      if (readings.length === 0) {
+        await new Promise<void>((resolve) => waiter.whenDisconnected(resolve));
+        break;
+      }
       const parts = readings.map((reading, nth) => waitPartOf(reading, reads.waitPartAt(nth)));
       const answer = await reads.wait(waiter, { parts, bytesMax: this.#bytesMax - this.#bytes });
       if (answer.kind === "fetched-partitions" || !waiter.isGone) this.#takeAll(readings, answer);
@@ -338,8 +346,9 @@ class LongPoll {
   }
 
   #fail(reading: Reading, errorCode: number): void {
+    if (errorCode === ERROR.kafkaStorageError && isOffloaded(reading)) this.#hasBadObject = true;
+    else this.#isComplete = true;
     reading.found = errorCode;
-    this.#isComplete = true;
   }
 }
 

@@ -30,6 +30,37 @@ const SINCE: ReadonlyMap<number, number> = new Map([
   [LATEST_TIERED, 9],
 ]);
 const NO_EPOCH = -1;
+const SEARCHES_AT_ONCE = 16;
+
+/**
+ * Answers each partition of each topic. Searches in offloaded records mostly wait for the store, so
+ * they run side by side. The others take CPU, and run one after the other.
+ */
+async function searchAll<Result>(
+  topics: readonly (readonly Search<Result>[])[],
+): Promise<Result[][]> {
+  const results = new Map<Search<Result>, Result>();
+  const work = async (searches: Iterable<Search<Result>>): Promise<void> => {
+    for (const search of searches) results.set(search, await search.run());
+  };
+  const all = topics.flat();
+  const remote = all.filter(({ isRemote }) => isRemote);
+  const shared = remote.values();
+  await Promise.all([
+    work(all.filter(({ isRemote }) => !isRemote)),
+    ...remote.slice(0, SEARCHES_AT_ONCE).map(() => work(shared)),
+  ]);
+  return topics.map((searches) => searches.map((search) => results.get(search) as Result));
+}
+
+interface Search<Result> {
+  readonly isRemote: boolean;
+  run(): Promise<Result>;
+}
+
+function hasObjects(found: FoundPartition | number): boolean {
+  return typeof found !== "number" && found.offloaded !== undefined;
+}
 
 async function currentFinder(call: Call): Promise<PartitionFinder> {
   return (await isCurrentLeader(call)) ? partitionFinder(call) : () => ERROR.notLeaderOrFollower;
@@ -45,31 +76,26 @@ async function listOffsets(
   for (const { name, partitions } of request.topics)
     for (const { partitionIndex: index } of partitions)
       counts.set(`${index}/${name}`, (counts.get(`${index}/${name}`) ?? 0) + 1);
-  const topics = [];
-  for (const { name, partitions: asked } of request.topics) {
-    const partitions = [];
-    for (const { partitionIndex, currentLeaderEpoch, timestamp } of asked) {
+  const isStable = request.isolationLevel === READ_COMMITTED;
+  const searches = request.topics.map(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
       const place = { name, partition: partitionIndex };
-      const found =
-        counts.get(`${partitionIndex}/${name}`) === 1
-          ? find(place, currentLeaderEpoch)
-          : ERROR.invalidRequest;
-      const result =
-        typeof found === "number"
-          ? { errorCode: found }
-          : await offsetAt(
-              timestamp,
-              place,
-              found,
-              term,
-              call,
-              request.isolationLevel === READ_COMMITTED,
-            );
-      partitions.push({ partitionIndex, ...result });
-    }
-    topics.push({ name, partitions });
-  }
-  return { topics };
+      const run = async () => {
+        const isUnique = counts.get(`${partitionIndex}/${name}`) === 1;
+        const found = isUnique ? find(place, currentLeaderEpoch) : ERROR.invalidRequest;
+        if (typeof found === "number") return { partitionIndex, errorCode: found };
+        return {
+          partitionIndex,
+          ...(await offsetAt(timestamp, place, found, term, call, isStable)),
+        };
+      };
+      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
+    }),
+  );
+  const results = await searchAll(searches);
+  return {
+    topics: request.topics.map(({ name }, nth) => ({ name, partitions: results[nth] ?? [] })),
+  };
 }
 
 async function offsetAt(
@@ -110,16 +136,20 @@ async function offsetForLeaderEpoch(
       ? { leaderEpoch, endOffset }
       : { errorCode: errorOf("read", endOffset) };
   };
-  const topics = [];
-  for (const { topic, partitions: asked } of request.topics) {
-    const partitions = [];
-    for (const { partition, currentLeaderEpoch, leaderEpoch } of asked) {
-      const end = await endOf({ name: topic, partition }, currentLeaderEpoch, leaderEpoch);
-      partitions.push({ partition, ...end });
-    }
-    topics.push({ topic, partitions });
-  }
-  return { topics };
+  const searches = request.topics.map(({ topic, partitions }) =>
+    partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
+      const place = { name: topic, partition };
+      const run = async () => ({
+        partition,
+        ...(await endOf(place, currentLeaderEpoch, leaderEpoch)),
+      });
+      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
+    }),
+  );
+  const results = await searchAll(searches);
+  return {
+    topics: request.topics.map(({ topic }, nth) => ({ topic, partitions: results[nth] ?? [] })),
+  };
 }
 
 async function deleteRecords(
