@@ -44,7 +44,10 @@ export function beginStoreMishap(
   }
   const names = [...store.objects.keys()].filter((name) => !isClaim(name));
   const name = names[Math.floor(((names.length - 1) * fault.perMille) / 1000)];
-  return name === undefined ? () => undefined : store.damage(name, (bytes) => harmed(bytes, fault));
+  if (name === undefined) return () => undefined;
+  return fault.how === "archive"
+    ? store.archive(name)
+    : store.damage(name, (bytes) => harmed(bytes, fault));
 }
 
 /** Restarts the computers with the same wrong setting, and returns what corrects it. */

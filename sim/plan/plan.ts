@@ -311,7 +311,7 @@ const storeMishaps = [
   /** An object is damaged until an operator puts its earlier version back. 0 is the oldest. */
   z.strictObject({
     kind: z.literal("damaged-object"),
-    how: z.enum(["remove", "halve", "flip-directory", "flip-block"]),
+    how: z.enum(["remove", "halve", "flip-directory", "flip-block", "archive"]),
     perMille: perMille.default(0),
     atMs: count,
     forMs: count,

@@ -65,10 +65,13 @@ export class SimStore {
   witness: StoreWitness = () => undefined;
   /** How many times longer each operation takes. */
   slowdown = 1;
+  /** The names of the objects of which a read has failed or was short. */
+  readonly everUnavailable = new Set<string>();
   /** How far the store's clock is ahead. */
   aheadMs = 0;
   readonly #timeline: Timeline;
   readonly #profile: StoreProfile;
+  readonly #archived = new Set<string>();
   readonly #prng: Prng;
   /** What damaged objects were, until they are put back, written again or deleted. */
   readonly #originals = new Map<string, SimObject>();
@@ -96,9 +99,14 @@ export class SimStore {
         inbox = given;
       },
       submit: ({ storeId, operation }) =>
-        store.#submit(user, operation, (result) =>
-          user.deliver(() => inbox?.storeDone(storeId, result)),
-        ),
+        store.#submit(user, operation, (result) => {
+          if (
+            operation.kind === "get" &&
+            (result.kind !== "read" || result.bytes.length < operation.length)
+          )
+            this.everUnavailable.add(operation.name);
+          user.deliver(() => inbox?.storeDone(storeId, result));
+        }),
     };
   }
 
@@ -133,6 +141,12 @@ export class SimStore {
     return () => {
       if (this.#originals.delete(name)) this.objects.set(name, object);
     };
+  }
+
+  /** Refuses reads of one object until the returned function is called. */
+  archive(name: string): () => void {
+    this.#archived.add(name);
+    return () => void this.#archived.delete(name);
   }
 
   /** Ends the faults. Late operations that are under way still happen. */
@@ -214,6 +228,8 @@ export class SimStore {
       // A store that is away refuses connections, or is silent.
       const isSilent = this.#prng.chance(1, 3);
       fail(isSilent ? deadline : Math.min(returnsAt, deadline), "the store cannot be reached");
+    } else if (operation.kind === "get" && this.#archived.has(operation.name)) {
+      fail(Math.min(returnsAt, deadline), "the object is archived");
     } else if (changes && this.#strikes(rates.latePerMille)) {
       fail(deadline, "timed out");
       timeline.at(deadline + this.#prng.between(1, lateMsMax * 1000), apply);

@@ -172,6 +172,7 @@ export class StoredObjects extends Checker {
   }
 
   #checkFault(node: Computer, request: ClientRequest, fault: Fault): void {
+    this.#checkHidden(node, request, fault);
     if (fault.code !== "damaged" || !fault.file.startsWith(OBJECT_PREFIX)) return;
     const { store, plan } = this.stage;
     if (fault.what === SHORT_READ && (plan.store?.shortReadPerMille ?? 0) > 0) return;
@@ -188,6 +189,31 @@ export class StoredObjects extends Checker {
     const wanted = this.#objectFor(request, name);
     if (wanted !== undefined && !isHarmed(wanted.name))
       this.fail("object-blamed", node, says, `the records are in ${wanted.name}, which is intact`);
+  }
+
+  /** A fault covers the offset that was asked for, and is not that of a neighbour of its object. */
+  #checkHidden(node: Computer, request: ClientRequest, fault: Fault): void {
+    if (fault.code !== "damaged" && fault.code !== "store-unavailable") return;
+    const name = fault.code === "damaged" ? fault.file.slice(OBJECT_PREFIX.length) : fault.object;
+    const wanted = this.#objectFor(request, name);
+    // A search by the records' time passes over objects.
+    if (wanted === undefined || request.kind !== "fetch" || "recordTime" in request) return;
+    const says = `${node.name} blames ${name} for a read at ${request.from}`;
+    const { firstOffset = Infinity, lastOffset = -1 } = fault;
+    if (request.from < firstOffset || request.from > lastOffset)
+      this.fail("object-blamed", node, says, `it names offsets ${firstOffset} to ${lastOffset}`);
+    const { store } = this.stage;
+    const failed = this.#truth.topics.offload.objects.filter(
+      ({ name, topicId }) =>
+        topicId === wanted.topicId &&
+        (store?.everUnavailable.has(name) || store?.everDamaged.has(name)),
+    );
+    // Between two objects that have failed, a node cannot tell them from an outage.
+    const isExcused =
+      failed.some(({ index }) => index <= wanted.index) &&
+      failed.some(({ index }) => index >= wanted.index);
+    if (name !== wanted.name && fault.code === "store-unavailable" && !isExcused)
+      this.fail("object-blamed", node, says, `no read of ${wanted.name} has failed`);
   }
 
   /** The object with the offset that a fetch asks for, in the topic of the object `beside`. */

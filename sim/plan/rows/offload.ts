@@ -172,7 +172,7 @@ function addFaults(s: Script, count: number, atMs = 0): void {
     s.strike(atMs + s.prng.below((3 * s.forMs) >> 2), fault);
   }
   for (const _ of places(s.pick(0, 0, 1, 3))) {
-    const how = s.pick("remove", "halve", "flip-directory", "flip-block");
+    const how = s.pick("remove", "halve", "flip-directory", "flip-block", "archive");
     const harm = { how, perMille: s.pick(0, s.prng.below(1000), 1000), forMs: s.forMs >> 1 };
     s.strike(atMs + s.prng.between(s.forMs >> 2, (5 * s.forMs) >> 3), {
       kind: "damaged-object",
