@@ -9,6 +9,7 @@ import type { Arbitrary, FastCheckModule } from "../plan/plan-arbitrary.ts";
 /** What the story says of each kind. Those that begin with `leader` strike the cluster. */
 export const FAULTS = {
   crash: "crashes, and is down",
+  deploy: "gets SIGTERM, and is then down",
   pause: "is frozen",
   "cut-off": "cannot reach the cluster",
   disconnected: "loses its connections and all it sends",
@@ -66,6 +67,7 @@ const SHORT_MS_MAX = Math.max(...SHORT_DURATIONS_MS);
 const PAUSE_EXTRAS_MS = [5000, 15_000, 25_000];
 /** Most of them wait for a point that the program never reaches. */
 const FAULTS_MAX = 20;
+const DEPLOYMENTS_MAX = 3;
 const AT_MS_MAX = 5000;
 const PROCESSES_MAX = 60;
 const MIB = 1024 * 1024;
@@ -119,10 +121,20 @@ function drawFault(prng: Prng, drawnMs: number): AppFault {
   return { ...what, atMs: prng.chance(1, 3) ? atMs : 0, at, nth };
 }
 
+function drawDeployment(prng: Prng): AppFault {
+  const at = prng.pick(["timer", "timer", "mark", "before-append", "before-commit"] as const);
+  const nth = prng.between(1, prng.pick([4, 16, 64]));
+  return { kind: "deploy", forMs: prng.pick(SHORT_DURATIONS_MS), atMs: 0, at, nth };
+}
+
 export function drawAppPlan(seed: string): AppPlan {
   const prng = new Prng(seed).fork("sim.app");
   const length = prng.between(4, FAULTS_MAX);
-  return { seed, faults: Array.from({ length }, () => drawFault(prng, prng.pick(DURATIONS_MS))) };
+  const faults = Array.from({ length }, () => drawFault(prng, prng.pick(DURATIONS_MS)));
+  const deployments = Array.from({ length: prng.between(0, DEPLOYMENTS_MAX) }, () =>
+    drawDeployment(prng),
+  );
+  return { seed, faults: [...faults, ...deployments] };
 }
 
 /** An arbitrary that shrinks towards few, short faults. `fc` is fast-check itself. */
@@ -132,7 +144,9 @@ export function appPlans(
   const seeds = fc.noShrink(fc.nat()).map(String);
   const fault = fc
     .record({ seed: seeds, forMs: fc.constantFrom(...DURATIONS_MS) })
-    .map(({ seed, forMs }) => drawFault(new Prng(seed), forMs));
+    .map(({ seed, forMs }) =>
+      Number(seed) % 8 === 0 ? drawDeployment(new Prng(seed)) : drawFault(new Prng(seed), forMs),
+    );
   const faults = fc.array(fault, { maxLength: FAULTS_MAX, size: "max" });
   return fc.noBias(fc.record({ seed: seeds, faults }));
 }

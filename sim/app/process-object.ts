@@ -30,6 +30,8 @@ const LISTENER_METHODS = [
   "removeAllListeners",
   "listeners",
   "listenerCount",
+  "getMaxListeners",
+  "setMaxListeners",
 ] as const;
 
 /** Call it inside the run, whose end restores everything. */

@@ -20,6 +20,8 @@ export interface Targets {
   has(process: Process): boolean;
   /** Returns the function that starts it again. */
   crash(process: Process): () => void;
+  /** Sends SIGTERM. Once the process has ended, `down` gets the function that starts it again. */
+  deploy(process: Process, down: (start: () => void) => void): void;
 }
 
 interface Aimed {
@@ -81,6 +83,8 @@ export class Strikes {
   reached(process: Process, point: AppPoint, mark?: string): void {
     const waiting = [...this.#aimed].filter(({ fault }) => {
       if (fault.at !== point || (fault.mark ?? mark) !== mark) return false;
+      // For any other process it would be one more crash.
+      if (fault.kind === "deploy" && process.events.listenerCount("SIGTERM") === 0) return false;
       return strikesLeader(fault) || this.#targets.has(process);
     });
     for (const aimed of waiting) aimed.left--;
@@ -114,10 +118,17 @@ export class Strikes {
       });
     } else if (kind === "leader-isolated") {
       this.#world.strike({ kind: "partition", side: ["leader"], atMs: 0, forMs });
+    } else if (process !== null && kind === "deploy") {
+      this.#targets.deploy(process, (start) => this.#endAfter(forMs, start));
+      return;
     } else if (process !== null) {
       process.isOutlasted ||= outlastsTimeouts;
       end = this.#strike(process, kind, forMs);
     }
+    this.#endAfter(forMs, end);
+  }
+
+  #endAfter(forMs: number, end: () => void): void {
     this.#after(forMs, () => {
       end();
       this.#finish();

@@ -50,9 +50,13 @@ interface Service {
   readonly ended: () => void;
   /** Null while it is down, and once it has returned. */
   process: Process | null;
+  /** Set from a deployment's SIGTERM until the process has ended. */
+  down?: ((start: () => void) => void) | undefined;
 }
 
 const RESTART_MS = 100;
+/** From SIGTERM to SIGKILL, as in Kubernetes. */
+const GRACE_MS = 30_000;
 /** How long the hooks may take at the end of a run. */
 const HOOKS_MS = 60_000;
 
@@ -74,6 +78,7 @@ export class Supervisor implements ProcessEvents {
       nth: (nth) => this.#services[nth % this.#services.length]?.process ?? null,
       has: (process) => this.#serviceOf(process) !== undefined,
       crash: (process) => this.#crash(this.#serviceOf(process) as Service),
+      deploy: (process, down) => this.#deploy(this.#serviceOf(process) as Service, down),
     });
   }
 
@@ -155,8 +160,11 @@ export class Supervisor implements ProcessEvents {
 
   #start(service: Service): void {
     const ended = (): void => {
-      service.process = null;
-      service.ended();
+      if (service.down !== undefined) this.#crash(service);
+      else {
+        service.process = null;
+        service.ended();
+      }
     };
     if (!this.#isOver) this.#launch(service.name, service.main, ended, service);
   }
@@ -171,16 +179,41 @@ export class Supervisor implements ProcessEvents {
     return hooks;
   }
 
-  /** Returns the function that starts it again. */
+  /** Returns the function that starts it again. During a deployment, the deployment does that. */
   #crash(service: Service): () => void {
-    const process = service.process as Process;
+    const { process, down } = service;
     service.process = null;
-    const hooks = this.#kill(process);
-    return () =>
+    service.down = undefined;
+    const hooks = this.#kill(process as Process);
+    const start = () =>
       void hooks.then(() => {
         this.#story.event(`${service.name} starts again`);
         this.#start(service);
       });
+    if (down === undefined) return start;
+    CURRENT.run(undefined, down, start);
+    return () => undefined;
+  }
+
+  #deploy(service: Service, down: (start: () => void) => void): void {
+    const [process, { loop }] = [service.process as Process, this.#environment];
+    if (service.down !== undefined) {
+      down(() => undefined);
+      return;
+    }
+    service.down = down;
+    const kill = (why: string) => {
+      if (process.isDead) return;
+      this.#story.event(`${service.name} is killed: ${why}`);
+      this.#crash(service);
+    };
+    // A signal never interrupts running code.
+    loop.after(0, () =>
+      process.run(
+        () => process.events.emit("SIGTERM", "SIGTERM") || kill("it does not listen to SIGTERM"),
+      ),
+    );
+    loop.after(GRACE_MS * 1000, () => kill(`it still runs ${GRACE_MS / 1000} s after SIGTERM`));
   }
 
   #restart(service: Service, why: string): void {
@@ -192,7 +225,8 @@ export class Supervisor implements ProcessEvents {
     if (process.isDead) return;
     const service = this.#serviceOf(process);
     // Any real process whose client gives up in an outage would exit and be started again.
-    if (service !== undefined && process.isOutlasted && isOfClient(error))
+    // A shutdown may also end with the error of a call that it has cancelled.
+    if (service !== undefined && (process.isOutlasted || service.down) && isOfClient(error))
       this.#restart(service, `exits with ${error}`);
     else this.#fail(`${process.name} throws`, error);
   }
@@ -244,7 +278,7 @@ export class Supervisor implements ProcessEvents {
   exits(process: Process | undefined, code: number): void {
     const service = this.#serviceOf(process);
     if (service === undefined) return;
-    if (code !== 0) this.#restart(service, `exits with code ${code}`);
+    if (code !== 0 || service.down) this.#restart(service, `exits with code ${code}`);
     else {
       this.#crash(service);
       service.ended();

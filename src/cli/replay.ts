@@ -1,7 +1,8 @@
-// `cairn topics replay`: appends dead letters to their topics again.
+// `cairn topics replay`, `retry` and `discard`: what an operator does with dead letters.
 
 import { stopperOf } from "../client/abort-signals.ts";
 import { CairnError, type ReplayResult } from "../client/client.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
@@ -31,6 +32,27 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     }),
   ).finally(() => stop.abort());
   await printResult(flags, result, draw(name, result, dryRun));
+}
+
+export async function runLetter(
+  verb: "retry" | "discard",
+  name: string,
+  offset: string,
+  flags: OutputFlags & ConfirmFlags & { readonly to?: string; readonly partition?: string },
+): Promise<void> {
+  const partition =
+    flags.partition === undefined ? undefined : numberOf("--partition", flags.partition);
+  const place = { offset: numberOf("OFFSET", offset), partition };
+  const letter = `the dead letter ${offset} of ${name}/${partition ?? 0}`;
+  if (verb === "discard") await confirm(`Discard ${letter}?`, `this discards ${letter}`, flags);
+  const isChanged = await withClient(findTarget(flags), {}, (client) =>
+    verb === "discard"
+      ? client.discardDeadLetter(name, place)
+      : client.retryDeadLetter(name, { ...place, ...(flags.to !== undefined && { to: flags.to }) }),
+  );
+  const done = verb === "retry" ? "replayed" : "discarded";
+  const outcome = isChanged ? done : "replayed or discarded before; nothing was changed";
+  await printResult(flags, { [done]: isChanged }, `${letter} was ${outcome}`);
 }
 
 function draw(name: string, result: ReplayResult, isDry: boolean): readonly string[] {

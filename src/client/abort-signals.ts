@@ -124,10 +124,17 @@ export function stopperOf(
   const stop = new AbortController();
   const abort = () => stop.abort();
   const settled = given && onAbort(given, abort);
+  // Node.js takes more than ten listeners for a leak, but a program may have any number of workers.
+  const allow = (more: number) => {
+    const most = processSignals.length > 0 ? process.getMaxListeners() : 0;
+    if (most > 0) process.setMaxListeners(most + more);
+  };
+  allow(1);
   for (const name of processSignals) process.on(name, abort);
   onAbort(stop.signal, () => {
     settled?.();
     for (const name of processSignals) process.off(name, abort);
+    allow(-1);
   });
   if (isAborted(given)) abort();
   return stop;

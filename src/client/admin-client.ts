@@ -40,6 +40,7 @@ import {
 import { CairnError, callSite, errorFor } from "./errors.ts";
 import { type GossipEvent, type GossipQuery, runQuery, watchEvents } from "./gossip-events.ts";
 import { leavable } from "./leavable.ts";
+import { warnOfUnknown } from "./options.ts";
 
 export interface ServerInfo {
   /** The member's name. */
@@ -184,6 +185,7 @@ export class AdminClient {
   async sendEvent(event: GossipEvent, options: CallOptions = {}): Promise<void> {
     const { signal } = callOptions("sendEvent", options);
     const { name, payload } = gossipMessage("sendEvent", event);
+    warnOfUnknown("sendEvent", event, ["name", "payload", "coalesce"]);
     const coalesce = flag("sendEvent: coalesce", event.coalesce, true);
     return this.#caller.call(sendEventCall({ name, payload, coalesce }, signal));
   }

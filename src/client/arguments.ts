@@ -17,7 +17,7 @@ import { TIMER_MS_MAX } from "./client-time.ts";
 import type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 import type { GossipQuery } from "./gossip-events.ts";
-import { warnOfUnknown } from "./options.ts";
+import { warnOfIgnored, warnOfUnknown } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 import { withTraceHeaders } from "./record-traces.ts";
 
@@ -56,8 +56,21 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
     if (isPlain && key === undefined) all[at] = { value: encoded(value) };
     else if (isPlain && isTextOrBytes(key)) all[at] = { value: encoded(value), key: encoded(key) };
     else all[at] = recordOf(`${call}: record ${at}`, record);
+    warnOfUnknownFields(record);
   }
   return withTraceHeaders(all);
+}
+
+const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs"];
+
+/** A record that was read may be appended as it is, so one with an offset may have any field. */
+function warnOfUnknownFields(record: object): void {
+  for (const name in record) {
+    if (name === "value" || RECORD_FIELDS.includes(name)) continue;
+    if ("offset" in record) return;
+    if (record[name as never] !== undefined)
+      warnOfIgnored(`a record has no field "${name}" (it has ${RECORD_FIELDS.join(", ")})`);
+  }
 }
 
 /** Empty bytes need a closer look: their memory may have been transferred. */
@@ -172,6 +185,15 @@ export function gossipMessage(
 /** A query, in which null counts as absent. */
 export function gossipQuery(given: GossipQuery): GossipQuery {
   const { name, payload } = gossipMessage("query", given);
+  warnOfUnknown("query", given, [
+    "name",
+    "payload",
+    "nodes",
+    "tags",
+    "ack",
+    "timeoutMs",
+    "relayFactor",
+  ]);
   const { nodes, tags } = given;
   const timeoutMs = maybeCount("query: timeoutMs", given.timeoutMs);
   const relayFactor = maybeCount("query: relayFactor", given.relayFactor);

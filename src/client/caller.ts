@@ -1,7 +1,7 @@
 // Makes the calls of a client other than appends and reads: chooses a server, and retries what is
 // safe to retry.
 
-import { aborted, hasTimedOut, isAborted, unlessAborted } from "./abort-signals.ts";
+import { aborted, hasTimedOut, isAborted, unlessAborted, within } from "./abort-signals.ts";
 import type { Call } from "./calls.ts";
 import type { ClientTime } from "./client-time.ts";
 import type { ClientSettings } from "./connect-options.ts";
@@ -28,6 +28,8 @@ export interface CallOptions {
  * only if the program awaits them.
  */
 export const CALL_SITES_MAX = 4;
+const LAST_CALL_MS = 1000;
+
 /** How `retry` repeats a call. */
 interface Attempts {
   readonly isRepeatable?: boolean;
@@ -65,6 +67,18 @@ export class Caller {
     } finally {
       this.#open--;
     }
+  }
+
+  /** Makes one attempt at each call, on a connection to the leader that outlasts `close`. */
+  sendLast(calls: readonly Call<void>[]): void {
+    const channel = calls.length > 0 ? this.routes.spareToLeader() : null;
+    if (channel === null) return;
+    const attempts = calls.map(async ({ attempt }) => attempt(channel, LAST_CALL_MS));
+    void within(LAST_CALL_MS, undefined, (late) =>
+      unlessAborted(Promise.allSettled(attempts), late),
+    )
+      .catch(() => undefined)
+      .then(() => channel.close());
   }
 
   #perform<Result>(call: Call<Result>, attempts: Attempts): Promise<Result> {

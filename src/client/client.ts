@@ -4,7 +4,9 @@
 import { DEFAULT_TOPIC } from "../entries/topics.ts";
 import type { Cursor, OpenTransaction } from "../proto/generated/messages.ts";
 import type { TopicDescription } from "../proto/rpc-messages.ts";
+import { unlessAborted } from "./abort-signals.ts";
 import { AdminClient } from "./admin-client.ts";
+import { OpenAppends } from "./appends/open-appends.ts";
 import {
   type AppendOptions,
   appendOptions,
@@ -51,8 +53,15 @@ import { type ClientTime, ProgramTime } from "./client-time.ts";
 import { type ConnectOptions, type ProfileConnectOptions, settingsOf } from "./connect-options.ts";
 import { Routes } from "./connection/routes.ts";
 import { CairnError, callSite, errorFor } from "./errors.ts";
+import { CallLock, PROCESS_LOCK } from "./groups/call-lock.ts";
 import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/group-calls.ts";
-import { Replay, type ReplayOptions, type ReplayResult } from "./groups/replay.ts";
+import type { GroupClient } from "./groups/remote-group.ts";
+import {
+  type LetterOptions,
+  Replay,
+  type ReplayOptions,
+  type ReplayResult,
+} from "./groups/replay.ts";
 import { flattened, leavable } from "./leavable.ts";
 import { fromProfile } from "./profile.ts";
 import { LogReads, READ_OPTIONS, type ReadOptions, readPlan } from "./reads/log-reads.ts";
@@ -96,6 +105,8 @@ export class CairnClient extends AdminClient {
   readonly #reads: LogReads;
   readonly #topics: Topics;
   readonly #transactions: Transactions;
+  readonly #groups: GroupClient;
+  readonly #appends = new OpenAppends();
   /** The log has records up to here, according to what was read or returned. */
   #knownEnd = 0;
 
@@ -120,12 +131,23 @@ export class CairnClient extends AdminClient {
       producerOf: (...place) => new Producer(routes, set, time, totals, ...place),
     });
     this.#topics = new Topics({
+      appends: this.#appends,
       ...{ time, call, reads: this.#reads, waiting: totals, queueBytesMax: set.queueBytesMax },
       producerOf: (topic) => {
         if (topic.name === DEFAULT_TOPIC && topic.partition === 0) return this.#producer;
         return new Producer(routes, set, time, totals, topic);
       },
     });
+    // Simulated processes share their modules.
+    const lock = time.isSimulated ? new CallLock() : PROCESS_LOCK;
+    this.#groups = {
+      time,
+      call,
+      lock,
+      reads: this.#reads,
+      topics: this.#topics,
+      closers: new Set(),
+    };
   }
 
   /** The address of the server that is believed to be the leader, or null. */
@@ -155,10 +177,13 @@ export class CairnClient extends AdminClient {
   ): Promise<AppendResult> {
     // PERF: it costs about a fifth of an append that is sent together with others.
     const site = this.#producer.waiting < CALL_SITES_MAX ? callSite() : null;
+    const open = this.#appends.begin();
     try {
       return await this.#producer.append(recordsOf("append", records), appendOptions(options));
     } catch (error) {
       throw errorFor(site, error);
+    } finally {
+      open.end();
     }
   }
 
@@ -176,7 +201,7 @@ export class CairnClient extends AdminClient {
     const place = producerPosition(producer);
     const given = recordsOf("appendAs", records);
     const { signal } = callOptions("appendAs", options);
-    return this.#caller.call(appendAsCall(place, given, signal));
+    return this.#appends.during(() => this.#caller.call(appendAsCall(place, given, signal)));
   }
 
   /**
@@ -234,12 +259,7 @@ export class CairnClient extends AdminClient {
 
   /** The consumer group `name`: processes that share the partitions of topics. */
   group(name: string): ConsumerGroup {
-    return new ConsumerGroup(name, {
-      time: this.#time,
-      reads: this.#reads,
-      topics: this.#topics,
-      call: (call) => this.#caller.call(call),
-    });
+    return new ConsumerGroup(name, this.#groups);
   }
 
   /**
@@ -247,7 +267,27 @@ export class CairnClient extends AdminClient {
    * it is called or interrupted. It leaves letters that arrive meanwhile for the next call.
    */
   async replayDeadLetters(topic: TopicName, options: ReplayOptions = {}): Promise<ReplayResult> {
-    return new Replay(this.#topics, this.#transactions, topic, options).run();
+    return new Replay(this.#groups, this.#transactions, "replayDeadLetters", topic, options).run();
+  }
+
+  /** Replays one dead letter. False if it was replayed or discarded before. */
+  async retryDeadLetter(
+    topic: TopicName,
+    options: LetterOptions & Pick<ReplayOptions, "to">,
+  ): Promise<boolean> {
+    return new Replay(this.#groups, this.#transactions, "retryDeadLetter", topic, options).settle(
+      options,
+    );
+  }
+
+  /**
+   * Makes all replays pass over one dead letter, which stays in its topic. False if it was replayed
+   * or discarded before.
+   */
+  async discardDeadLetter(topic: TopicName, options: LetterOptions): Promise<boolean> {
+    return new Replay(this.#groups, this.#transactions, "discardDeadLetter", topic, options).settle(
+      options,
+    );
   }
 
   /** The consumer groups that this client may use, sorted by name. */
@@ -369,8 +409,9 @@ export class CairnClient extends AdminClient {
   topic(name: TopicName, options?: object): Topic | TypedTopic<unknown> | TypedTopic<string> {
     const topic = this.#topics.get(topicName("topic: name", name));
     // As a callback of `map`, it gets an index.
-    if (typeof options === "object" && options !== null) return new TypedTopic(topic, options);
-    return name instanceof TypedTopic ? new TypedTopic(topic, name.options) : topic;
+    if (typeof options === "object" && options !== null)
+      return new TypedTopic(topic, options, this.#appends);
+    return name instanceof TypedTopic ? new TypedTopic(topic, name.options, this.#appends) : topic;
   }
 
   /**
@@ -404,20 +445,33 @@ export class CairnClient extends AdminClient {
     return this.#topics.describe(topicName("describeTopic: name", name), options);
   }
 
-  /** Closes the connections. Operations that have not finished reject. */
+  /**
+   * Waits until all earlier appends outside of transactions have settled. It does not reject if one
+   * fails: that append does.
+   */
+  async flush(options: CallOptions = {}): Promise<void> {
+    await unlessAborted(this.#appends.settled(), callOptions("flush", options).signal);
+  }
+
+  /** Closes the connections. Operations that have not finished reject, and workers leave their groups. */
   close(): void {
     const closed = new CairnError("closed", "the client was closed");
     this.#producer.close(closed);
+    const { closers } = this.#groups;
+    this.#caller.sendLast([...closers].flatMap((close) => close(closed) ?? []));
+    closers.clear();
     this.#routes.close();
     this.#time.end?.();
   }
 
-  /** For `using client = connect(...)`, also with `await`. */
+  /** For `using client = connect(...)`. */
   [Symbol.dispose](): void {
     this.close();
   }
 
+  /** For `await using`. It first waits for pending appends, at most for `timeoutMs`. */
   async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.race([this.flush(), this.#time.pause(this.#caller.settings.timeoutMs)]);
     this.close();
   }
 }

@@ -1,8 +1,10 @@
 // The options of `connect`, their defaults and their checks.
 
 import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
+import { JOINED_BYTES_MAX } from "./appends/producer.ts";
 import { oneOf, optionsOf } from "./arguments.ts";
 import type { CredentialsSource } from "./connection/channel.ts";
+import { limited, warnOfIgnored } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 
 export interface ConnectOptions {
@@ -66,8 +68,15 @@ export function settingsOf(given: Partial<Tuning>): ClientSettings {
   const { timeoutMs, attemptTimeoutMs } = set;
   const graceMs = Math.max(0, Math.min(FIRST_ATTEMPT_MS, attemptTimeoutMs) - timeoutMs);
   // An append that waits for others must still have time to be sent.
-  const lingerMs = Math.min(set.lingerMs, timeoutMs / 2);
+  const lingerMs = limited("connect: lingerMs", set.lingerMs, 0, timeoutMs / 2);
   // Servers take no more at once.
-  const batchRecordsMax = Math.min(set.batchRecordsMax, APPEND_RECORDS_MAX);
-  return { ...set, batchRecordsMax, lingerMs, graceMs };
+  const batchRecordsMax = limited(
+    "connect: batchRecordsMax",
+    set.batchRecordsMax,
+    0,
+    APPEND_RECORDS_MAX,
+  );
+  const batchBytesMax = limited("connect: batchBytesMax", set.batchBytesMax, 0, JOINED_BYTES_MAX);
+  if ("signal" in given) warnOfIgnored('connect has no option "signal" (each call has)');
+  return { ...set, batchBytesMax, batchRecordsMax, lingerMs, graceMs };
 }

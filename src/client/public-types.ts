@@ -42,8 +42,8 @@ export type {
   RecordOf,
 } from "./groups/group-calls.ts";
 export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
-export type { ReplayOptions, ReplayResult } from "./groups/replay.ts";
-export type { Delivery, Handler, WorkOptions } from "./groups/worker-options.ts";
+export type { LetterOptions, ReplayOptions, ReplayResult } from "./groups/replay.ts";
+export type { Delivery, Handler, RunningWorker, WorkOptions } from "./groups/worker-options.ts";
 export type { ProfileOptions } from "./profile.ts";
 export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";

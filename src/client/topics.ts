@@ -11,6 +11,7 @@ import {
 } from "../entries/topics.ts";
 import type { TopicDescription, TopicTarget } from "../proto/rpc-messages.ts";
 import { unlessAborted } from "./abort-signals.ts";
+import type { OpenAppends } from "./appends/open-appends.ts";
 import { APPEND_OPTIONS, appendOptions } from "./appends/producer.ts";
 import {
   NEVER,
@@ -101,6 +102,7 @@ export interface TopicRecord extends LogRecord {
 /** How topics use the client. */
 export interface TopicPorts extends Omit<TopicAppendPorts, "describe"> {
   readonly reads: LogReads;
+  readonly appends: OpenAppends;
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
@@ -131,7 +133,7 @@ export class Topic {
 
   /**
    * Appends records. Those with the same key go to the same partition; those without a key go
-   * together to one that changes from batch to batch. The records for one partition are appended
+   * together to one that changes from call to call. The records for one partition are appended
    * all or none, at consecutive offsets, after everything that this client appended there before.
    * Different partitions are independent: if the append to one of them fails, the records of others
    * may be in the log, and `isOutcomeUnknown` of the error is true.
@@ -141,6 +143,7 @@ export class Topic {
     options: TopicAppendOptions = {},
   ): Promise<TopicAppendResult> {
     const site = callSite();
+    const open = this.#ports.appends.begin();
     try {
       const given = recordsOf("append", records);
       const partition = maybeCount("append: partition", options?.partition);
@@ -151,6 +154,8 @@ export class Topic {
       });
     } catch (error) {
       throw errorFor(site, error);
+    } finally {
+      open.end();
     }
   }
 
@@ -165,9 +170,11 @@ export class Topic {
   ): Promise<TopicAppendResult[number]> {
     const place = producerPosition(producer);
     const given = recordsOf("appendAs", records);
-    const { signal, target } = await this.#partition("appendAs", options);
-    const appended = await this.#ports.call(appendAsCall(place, given, signal, target));
-    return { partition: target.partition ?? 0, ...appended };
+    return this.#ports.appends.during(async () => {
+      const { signal, target } = await this.#partition("appendAs", options);
+      const appended = await this.#ports.call(appendAsCall(place, given, signal, target));
+      return { partition: target.partition ?? 0, ...appended };
+    });
   }
 
   /**

@@ -2,6 +2,7 @@
 // schema may check them. Keys and headers are text.
 
 import { unlessAborted } from "./abort-signals.ts";
+import type { OpenAppends } from "./appends/open-appends.ts";
 import { NEVER, type TopicAppendOptions, type TopicAppendResult } from "./appends/topic-appends.ts";
 import { bytesOf, isThenable, oneOf, type RecordInput, wrong } from "./arguments.ts";
 import { brand } from "./brands.ts";
@@ -90,10 +91,13 @@ export class TypedTopic<Value, Input = Value> {
   /** Settles when all earlier appends are queued. A codec or schema may be asynchronous. */
   #queued: Promise<unknown> = Promise.resolve();
 
-  constructor(raw: Topic, options: TypedTopicOptions<Value, Input>) {
+  readonly #appends: OpenAppends;
+
+  constructor(raw: Topic, options: TypedTopicOptions<Value, Input>, appends: OpenAppends) {
     const { codec = "json", schema } = strictOptions("topic", options, ["codec", "schema"]);
     this.name = raw.name;
     this.raw = raw;
+    this.#appends = appends;
     this.options = options;
     this.#codec =
       typeof codec === "string" ? CODECS[oneOf("topic: codec", ["json", "text"], codec)] : codec;
@@ -116,8 +120,13 @@ export class TypedTopic<Value, Input = Value> {
     const encoded = unlessAborted(this.encode(records), signal);
     const turn = Promise.allSettled([this.#queued, encoded]).then(() => undefined);
     this.#queued = turn;
-    await unlessAborted(turn, signal);
-    return this.raw.append(await encoded, options);
+    const open = this.#appends.begin();
+    try {
+      await unlessAborted(turn, signal);
+      return await this.raw.append(await encoded, options);
+    } finally {
+      open.end();
+    }
   }
 
   /** As `Topic.read`. Throws "malformed" at an invalid record, with its partition and offset. */

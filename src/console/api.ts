@@ -36,6 +36,7 @@ function questionsOf(monitor: Monitor) {
       };
     },
     groups: async ({ search }) => matching(await monitor.groups(), search),
+    deadLetters: () => monitor.groups().then(() => listing(monitor.letters)),
     async topic({ name }) {
       const { id, partitions, settings: given } = await client.describeTopic(name);
       const settings = { ...TOPIC_SETTINGS, ...given };
@@ -95,6 +96,10 @@ function changesOf(client: CairnClient) {
     },
     replay: ({ topic, to, skipRefused, dryRun }) =>
       client.replayDeadLetters(topic, { skipRefused, dryRun, ...(to !== "" && { to }) }),
+    retryLetter: ({ topic, partition, offset }) =>
+      client.retryDeadLetter(topic, { partition, offset }),
+    discardLetter: ({ topic, partition, offset }) =>
+      client.discardDeadLetter(topic, { partition, offset }),
     async resetGroup({ name, topic, partition, to }) {
       const place = withoutFlags(() => placeOf(`${to}`, Date.now()));
       const target = place === "begin" ? "earliest" : place === "end" ? "latest" : place;

@@ -1,6 +1,7 @@
 // Samples members, topics, groups and transactions for the console, and keeps their recent history. It asks the
 // cluster only while a page is open, and all pages share one sample.
 
+import { kindOfLag } from "../base/dead-letters.ts";
 import { statusCall } from "../client/calls.ts";
 import {
   type CairnClient,
@@ -11,7 +12,14 @@ import {
   type TopicDescription,
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
-import type { ClusterDetails, GroupRow, MemberRow, Series, TopicRow } from "./view/model.ts";
+import type {
+  ClusterDetails,
+  GroupRow,
+  LettersRow,
+  MemberRow,
+  Series,
+  TopicRow,
+} from "./view/model.ts";
 
 const SAMPLE_MS = 1500;
 /** A sample is kept this many times as long as it took, so that a large cluster is asked less. */
@@ -31,6 +39,7 @@ export class Monitor {
   readonly groups = sampled(() => this.#groups());
   readonly transactions = sampled(() => this.client.listTransactions());
   throughput: Series = [];
+  letters: readonly LettersRow[] = [];
   lags: ReadonlyMap<string, Series> = new Map();
   readonly #measure = sampled(() => this.#takeSizes(), SIZES_REST_FACTOR);
   /** By topic id. */
@@ -124,9 +133,22 @@ export class Monitor {
   }
 
   async #groups(): Promise<readonly GroupRow[]> {
-    const rows = (await this.client.listGroups()).map(({ name, members, positions }) => {
-      return { name, members: members.length, lag: sum(positions, lagOf) };
-    });
+    const letters: LettersRow[] = [];
+    const rows: GroupRow[] = [];
+    for (const { name, members, positions } of await this.client.listGroups()) {
+      const only = (kind: ReturnType<typeof kindOfLag>) =>
+        positions.filter(({ topic }) => kindOfLag(name, topic) === kind);
+      const dead = only("dead-letters");
+      if (dead[0] !== undefined) letters.push({ topic: dead[0].topic, waiting: sum(dead, lagOf) });
+      else
+        rows.push({
+          name,
+          members: members.length,
+          lag: sum(only("records"), lagOf),
+          retries: sum(only("retries"), lagOf),
+        });
+    }
+    this.letters = letters.filter(({ waiting }) => waiting > 0);
     this.lags = new Map(
       rows.map(({ name, lag }) => [name, extended(this.lags.get(name) ?? [], lag)]),
     );

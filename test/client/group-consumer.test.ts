@@ -116,7 +116,7 @@ class Calls implements GroupCalls {
   async commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal) {
     await this.#server.until(() => (this.isCut ? undefined : true), signal);
     const { group, member, generation } = call;
-    const offsets = [...call.offsets].map(([partition, offset]) => {
+    const offsets = [...call.offsets].map(([partition, { offset }]) => {
       return { partition: partition as PartitionId, offset: offset as Offset, metadata: "" };
     });
     const by = { generation, member };
@@ -125,7 +125,9 @@ class Calls implements GroupCalls {
   }
 
   async committed() {
-    return committedIn(this.#server);
+    return new Map(
+      [...committedIn(this.#server)].map(([id, offset]) => [id, { offset, note: "" }]),
+    );
   }
 
   emitWarning(code: string): void {

@@ -128,6 +128,22 @@ tests:
               summary: "The consumer group billing falls behind in orders"
               what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
 
+  - name: a dead letter is reported until it is replayed
+    interval: 1m
+    input_series:
+      - series: cairn_dead_letters_waiting{job="cairn", instance="n1", topic="dead"}
+        values: 1x10 0x10
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: CairnDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: dead }
+            exp_annotations:
+              summary: "Dead letters wait in dead"
+              what_to_do: "Read their errors in cairn console. Fix the cause and run cairn topics replay, or give one up with cairn topics discard."
+      - eval_time: 15m
+        alertname: CairnDeadLetters
+
   - name: clusters are judged apart, also when pods have no address
     interval: 1m
     input_series:

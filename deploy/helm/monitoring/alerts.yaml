@@ -181,6 +181,13 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
           what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
+      - alert: CairnDeadLetters
+        expr: max by (cairn_cluster, topic) (cairn_dead_letters_waiting{job="cairn"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Dead letters wait in {{ $labels.topic }}"
+          what_to_do: "Read their errors in cairn console. Fix the cause and run cairn topics replay, or give one up with cairn topics discard."
       - alert: CairnTransactionOpen
         expr: max by (cairn_cluster) (cairn_transaction_oldest_seconds{job="cairn"}) > 120
         for: 1m

@@ -2,6 +2,7 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
+import { kindOfLag } from "../../base/dead-letters.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
@@ -145,9 +146,13 @@ export class NodeMetrics {
   /** Only on the leader, so that a sum over all nodes counts nothing twice. */
   #collectTopics(): void {
     const [members, behind] = ["cairn_group_members", "cairn_group_behind_records"] as const;
+    const [retries, letters] = [
+      "cairn_group_waiting_retries",
+      "cairn_dead_letters_waiting",
+    ] as const;
     const offloaded = "cairn_topic_offloaded_bytes";
     // Deleted topics and groups are not shown.
-    for (const name of ["cairn_topic_records", offloaded, members, behind])
+    for (const name of ["cairn_topic_records", offloaded, members, behind, retries, letters])
       this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
@@ -167,7 +172,9 @@ export class NodeMetrics {
     for (const group of groups) {
       this.#set(members, group.members, { group: group.name });
       for (const [topic, count] of group.behind) {
-        this.#set(behind, count, { group: group.name, topic });
+        const kind = kindOfLag(group.name, topic);
+        if (kind === "dead-letters") this.#set(letters, count, { topic });
+        else this.#set(kind === "retries" ? retries : behind, count, { group: group.name, topic });
       }
     }
   }
@@ -286,6 +293,14 @@ const GAUGES = {
   cairn_group_behind_records: [
     "Records of a topic that a consumer group has not processed; on the leader only.",
     ["group", "topic"],
+  ],
+  cairn_group_waiting_retries: [
+    "Records in a retry topic that a group has not finished; on the leader only.",
+    ["group", "topic"],
+  ],
+  cairn_dead_letters_waiting: [
+    "Dead letters that were neither replayed nor discarded; on the leader only.",
+    ["topic"],
   ],
   cairn_transactions_open: ["Open transactions; 0 on followers."],
   cairn_transaction_oldest_seconds: [

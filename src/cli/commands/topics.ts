@@ -46,6 +46,17 @@ export function addTopics(root: Command): void {
     .option("--skip-refused", "pass over letters that cannot be replayed, for good")
     .option("--dry-run", "only count them")
     .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
+  const ofLetter = (verb: "retry" | "discard", what: string) =>
+    add(`${verb} <NAME> <OFFSET>`, what, `${verb} orders-dead 17`)
+      .option("--partition <N>", "the letter's partition, if the topic has several")
+      .action(async (name, offset, flags) =>
+        (await import("../replay.ts")).runLetter(verb, name, offset, flags),
+      );
+  ofLetter("retry", "Append one dead letter to its own topic again.").option(
+    "--to <NAME>",
+    "append it to this topic instead",
+  );
+  ofLetter("discard", "Make all replays pass over one dead letter.").option("--yes", "do not ask");
 }
 
 export function addOffload(root: Command): void {

@@ -93,7 +93,7 @@ export function drawProducerId(): number {
 }
 
 /** Every server accepts a batch of this size. Appends are not joined beyond it. */
-const JOINED_BYTES_MAX = 4 * 1024 * 1024;
+export const JOINED_BYTES_MAX: number = 4 * 1024 * 1024;
 /** An attempt gets more time for a larger batch, as if it travelled at this rate. */
 const SLOW_BYTES_PER_MS = 4096;
 const JOINED_BYTES_MIN = 64 * 1024;
@@ -149,17 +149,12 @@ export class Producer {
     this.#routes = routes;
     this.#options = options;
     this.#time = time;
-    this.#joinedBytesMax = Math.min(options.batchBytesMax, JOINED_BYTES_MAX);
+    this.#joinedBytesMax = options.batchBytesMax;
   }
 
   /** How many appends wait to be sent. */
   get waiting(): number {
     return this.#queue.length;
-  }
-
-  /** Whether the next append begins a new batch. */
-  get isBatchOver(): boolean {
-    return this.#queue.length === 0 || this.#queue.bytes >= this.#joinedBytesMax;
   }
 
   /** The offset after the last record that was acknowledged. */

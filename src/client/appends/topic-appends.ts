@@ -58,8 +58,8 @@ export class TopicAppends {
   /** Appends that wait for the lookup. Later ones wait, too, so that they stay in order. */
   #waiting = 0;
   /**
-   * The partition that records without keys go to. The first one is random, so that programs which
-   * append only once use all partitions.
+   * Records without keys go to the next partition with each call. The first one is random, so that
+   * programs which append only once use all partitions.
    */
   #turn: number = Math.floor(Math.random() * 2 ** 20);
 
@@ -159,20 +159,13 @@ export class TopicAppends {
     let unkeyed: number | null = null;
     for (const record of records) {
       const { key } = record;
-      if (key === undefined) unkeyed ??= this.#next(layout);
+      if (key === undefined) unkeyed ??= ++this.#turn % layout.partitions;
       const place = key === undefined ? (unkeyed ?? 0) : partitionOfKey(key, layout.partitions);
       const part = parts.get(place);
       if (part === undefined) parts.set(place, [record]);
       else part.push(record);
     }
     return parts;
-  }
-
-  /** The same partition as long as its next batch has room, so that batches get large. */
-  #next(layout: Layout): number {
-    const current = layout.producers.get(this.#turn % layout.partitions);
-    if (current === undefined || current.isBatchOver) this.#turn++;
-    return this.#turn % layout.partitions;
   }
 
   /** Throws `error`, unless the records can go to a new topic of the same name. */

@@ -160,12 +160,12 @@ export class Routes implements ClusterCheck {
   }
 
   /**
-   * For reads: prefers followers, to spare the leader, and among them those that have answered
+   * For reads: by default prefers followers, to spare the leader, and among them those that have answered
    * before. After a failure any server is tried.
    */
-  toReader(): Route {
+  toReader(prefersLeader = false): Route {
     return this.#toBest((address) => {
-      if (address === this.#leader) return 0;
+      if (address === this.#leader) return prefersLeader ? 3 : 0;
       return this.#health.isReachable(address) ? 2 : 1;
     });
   }
@@ -202,6 +202,12 @@ export class Routes implements ClusterCheck {
         return this.#time.pause(Math.min(ms, Math.max(error.retryAfterMs, failures.next())));
       },
     };
+  }
+
+  /** A connection that the caller must close. It does not check the cluster's identity. */
+  spareToLeader(): Channel | null {
+    if (this.#leader === null) return null;
+    return new Channel(this.#leader, this.#credentials, undefined, this.#time);
   }
 
   /** A server that carried out what only the leader can is the leader. */

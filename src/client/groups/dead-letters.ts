@@ -10,69 +10,114 @@ import { outsideSpans } from "../record-traces.ts";
 import type { Topics } from "../topics.ts";
 import { causesText, errorText, stackText } from "./error-texts.ts";
 import type { LentBatch } from "./group-member.ts";
+import { counterOf } from "./letter-progress.ts";
 import type { GroupClient } from "./remote-group.ts";
 
 const RETRY_PAUSE_MS = 500;
 /** For a request that gRPC refuses before the node can name its limit. */
 const USUAL_BYTES_MAX = 1024 * 1024;
 
+/** A record as it was in its own topic, and what it has used up. */
+export interface Original {
+  readonly topic: string;
+  readonly partition: number;
+  readonly record: LogRecord;
+  readonly attempts: number;
+  /** How many of `retryDelaysMs` it has waited for. */
+  readonly delays: number;
+}
+
+export type Ownership = Pick<LentBatch<unknown>, "lost" | "recalled">;
+
 /** True when the dead letter is durable. False if the partition is lost or recalled before. */
 export type DeadLetters = (
-  batch: LentBatch<unknown>,
-  record: LogRecord,
-  attempts: number,
+  owned: Ownership,
+  original: Original,
   error: unknown,
 ) => Promise<boolean>;
 
 /** Creates the topic now, so that a wrong name shows at the start and not at the first failure. */
 export async function openDeadLetters(
-  { topics, time }: GroupClient,
+  client: GroupClient,
   group: string,
   name: string,
   signal: AbortSignal,
 ): Promise<DeadLetters> {
+  const { topics, time } = client;
   await topics.create(name, { ifMissing: true, signal });
-  return async ({ place, lost, recalled }, record, attempts, error) => {
-    const [{ topic, partition }, { offset }] = [place, record];
-    const facts = { error: errorText(error), group, topic, partition, offset, attempts };
-    const append = (details: object) => {
-      const letter = withDeadHeaders(record, { ...facts, ...details });
-      return outsideSpans(() => topics.get(name).append([letter], { signal: lost }));
+  const ensureCounted = counterOf(client, name);
+  return async (owned, original, error) => {
+    const { topic, partition, record, attempts } = original;
+    const facts = {
+      error: errorText(error),
+      group,
+      topic,
+      partition,
+      offset: record.offset,
+      attempts,
     };
     const stack = time.isSimulated ? errorText(error) : stackText(error);
-    let details: object | null = { cause: causesText(error), stack };
-    let mayRaise = true;
-    do {
-      try {
-        await append(details ?? {});
-        return true;
-      } catch (failure) {
-        if (lost.aborted) return false;
-        if (!(failure instanceof CairnError)) throw failure;
-        if (mayRaise && remedyOf(failure) === "give-up") {
-          mayRaise = false;
-          if (await maybeRaiseLimit(topics, name, record, failure)) continue;
-        }
-        if (failure.code === "record-too-large" && details !== null) {
-          // COMPAT 0.1c: it counts these headers against the size limit.
-          details = null;
-          continue;
-        }
-        const what = `record ${offset} of ${topic}/${partition} cannot be moved to ${name}: ${failure.message}`;
-        if (signal.aborted || remedyOf(failure) === "give-up") {
-          throw new CairnError(failure.code, what, { ...failure, cause: error });
-        }
-        process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_STALLED" });
-        await time.pause(RETRY_PAUSE_MS);
-      }
-    } while (!recalled.aborted);
-    return false;
+    const copy = withDeadHeaders(record, { ...facts, cause: causesText(error), stack });
+    await ensureCounted(owned.lost);
+    return moveRecord(client, owned, signal, {
+      name,
+      original,
+      error,
+      copy,
+      shorter: withDeadHeaders(record, facts),
+    });
   };
+}
+
+interface Move {
+  /** The topic that gets the copy. */
+  readonly name: string;
+  readonly original: Original;
+  readonly error: unknown;
+  readonly copy: RecordInput;
+  /** Replaces a copy that is too large. */
+  readonly shorter?: RecordInput;
+}
+
+/** True when the copy is durable. False if the partition is lost or recalled before. */
+export async function moveRecord(
+  { topics, time }: GroupClient,
+  { lost, recalled }: Ownership,
+  stop: AbortSignal,
+  { name, original: { topic, partition, record }, error, copy, shorter = copy }: Move,
+): Promise<boolean> {
+  let sent = copy;
+  let mayRaise = true;
+  do {
+    try {
+      await outsideSpans(() => topics.get(name).append([sent], { signal: lost }));
+      return true;
+    } catch (failure) {
+      if (lost.aborted) return false;
+      if (!(failure instanceof CairnError)) throw failure;
+      if (mayRaise && remedyOf(failure) === "give-up") {
+        mayRaise = false;
+        if (await maybeRaiseLimit(topics, name, record, failure)) continue;
+      }
+      if (failure.code === "record-too-large" && sent !== shorter) {
+        // COMPAT 0.1c: it counts these headers against the size limit.
+        sent = shorter;
+        continue;
+      }
+      const what = `record ${record.offset} of ${topic}/${partition} cannot be moved to ${name}: ${failure.message}`;
+      if (stop.aborted || remedyOf(failure) === "give-up") {
+        throw new CairnError(failure.code, what, { ...failure, cause: error });
+      }
+      process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_STALLED" });
+      await time.pause(RETRY_PAUSE_MS);
+    }
+  } while (!recalled.aborted);
+  return false;
 }
 
 /**
  * A topic may accept more than the cluster's default, and Kafka's limit counts compressed bytes. So
- * a dead-letter topic without a limit of its own gets the highest one when a record needs that.
+ * a topic for copies without a limit of its own gets the highest one when a record needs that.
  */
 async function maybeRaiseLimit(
   topics: Topics,

@@ -2,6 +2,7 @@
 // error are left out: those of HTTP clients hold requests with their credentials.
 
 import { inspect, types } from "node:util";
+import { CairnError } from "../errors.ts";
 
 /** With the other headers of a dead letter, these stay below DEAD_HEADERS_BYTES_MAX. */
 const BYTES_MAX = { error: 3000, causes: 4000, stack: 8000, message: 300 };
@@ -22,6 +23,13 @@ export function stackText(error: unknown): string | undefined {
     .filter((stack) => typeof stack === "string")
     .map(withShortMessage);
   return joined(stacks, "\nCaused by: ", BYTES_MAX.stack);
+}
+
+/** Whether the cluster has refused the program itself, also if the program has wrapped that error. */
+export function isMissingRight(error: unknown): boolean {
+  const isRefusal = (each: unknown) =>
+    each instanceof CairnError && ["permission-denied", "unauthenticated"].includes(each.code);
+  return [error, ...causesOf(error)].some((each) => orElse(() => isRefusal(each), false));
 }
 
 /** A long message would leave no room for the frames. */

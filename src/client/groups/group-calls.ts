@@ -31,13 +31,21 @@ import { GroupMember } from "./group-member.ts";
 import {
   type GroupClient,
   LEADER,
+  leaveGroupCall,
   listGroupsCall,
   memberClock,
   offsetsOf,
   RemoteGroup,
 } from "./remote-group.ts";
+import { RetryTopics } from "./retry-topics.ts";
 import { Worker } from "./worker.ts";
-import { type Handler, WORK_OPTIONS, type WorkOptions, workPolicy } from "./worker-options.ts";
+import {
+  type Handler,
+  type RunningWorker,
+  WORK_OPTIONS,
+  type WorkOptions,
+  workPolicy,
+} from "./worker-options.ts";
 
 /** What the readers of a topic get: values if it is typed, else bytes. */
 export type RecordOf<Source> = Source extends { decode(raw: never): Promise<infer Typed> }
@@ -93,18 +101,29 @@ export class ConsumerGroup {
     topics: Source | readonly Source[],
     handler: Handler<RecordOf<Source>>,
     options?: WorkOptions,
-  ): Promise<void>;
+  ): RunningWorker;
   work<Value, Input>(
     topics: TypedTopic<Value, Input> | readonly TypedTopic<Value, Input>[],
     handler: Handler<TypedRecord<Value>>,
     options?: WorkOptions,
-  ): Promise<void>;
-  async work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): Promise<void> {
+  ): RunningWorker;
+  work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): RunningWorker {
+    const probe = { isReady: () => false };
+    const ended = this.#work(topics, handler, options ?? {}, probe);
+    return Object.defineProperty(ended, "isReady", { get: () => probe.isReady() }) as RunningWorker;
+  }
+
+  async #work(
+    topics: unknown,
+    handler: Handler<never>,
+    options: WorkOptions,
+    probe: { isReady(): boolean },
+  ): Promise<void> {
     const { name: group } = this;
     const { names, decoders } = sourcesOf("work: topics", [topics].flat());
     if (typeof handler !== "function") throw wrong("work: handler", "a function", handler);
     const policy = workPolicy(options);
-    const { deadLetter, stopOn } = policy;
+    const { deadLetter, stopOn, retryDelaysMs, commitIntervalMs } = policy;
     if (names.some((name) => name === deadLetter)) {
       throw wrong("work: deadLetter", "a topic that the worker does not read", deadLetter);
     }
@@ -112,22 +131,50 @@ export class ConsumerGroup {
     const calls = new RemoteGroup(this.#client, group, "work", options);
     const clock = memberClock(this.#client.time);
     const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
+    const retries = retryDelaysMs
+      ? new RetryTopics(this.#client, group, retryDelaysMs, stop.signal)
+      : null;
     let deadLetters: DeadLetters | null = null;
     try {
       if (deadLetter !== undefined)
         deadLetters = await openDeadLetters(this.#client, group, deadLetter, stop.signal);
+      if (retries !== null) calls.retryTopics = await retries.open(names);
     } catch (error) {
       if (stop.signal.aborted) return;
       stop.abort();
       throw error;
     }
     void this.#warnOfMissing(names, stop.signal);
-    await new Worker({
-      ...{ group, clock, policy, recordsMax, decoders, deadLetters, stop, timeouts: terms },
-      member: new GroupMember(calls, clock, terms),
+    const { lock, closers } = this.#client;
+    const member = new GroupMember(calls, clock, {
+      ...terms,
+      commitIntervalMs,
+      topics: [...names, ...calls.retryTopics],
+    });
+    const close = (error: CairnError) => {
+      member.fail(error);
+      // A static member keeps its partitions while it restarts.
+      return terms.instance === null ? leaveGroupCall(member.id) : null;
+    };
+    const worker = new Worker({
+      ...{
+        ...terms,
+        member,
+        clock,
+        policy,
+        recordsMax,
+        decoders,
+        deadLetters,
+        retries,
+        lock,
+        stop,
+      },
       handler: handler as Handler<unknown>,
       warn: (what) => calls.emitWarning("CAIRN_HANDLER_FAILED", what),
-    }).run();
+    });
+    probe.isReady = () => member.isReady && !stop.signal.aborted;
+    closers.add(close);
+    await worker.run().finally(() => closers.delete(close));
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */

@@ -3,9 +3,10 @@
 
 import { unlessAborted } from "../abort-signals.ts";
 import { count, maybeCount, maybeText, wrong } from "../arguments.ts";
+import { limited } from "../options.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupMember } from "./group-member.ts";
-import type { MemberTerms } from "./group-session.ts";
+import { type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
 import type { GroupCalls, MemberClock } from "./member-ports.ts";
 
 export interface ConsumeOptions {
@@ -60,16 +61,22 @@ export function termsOf(
   options: ConsumeOptions,
 ): MemberTerms & { readonly recordsMax: number } {
   const countOf = (name: keyof ConsumeOptions) => maybeCount(`${call}: ${name}`, options[name]);
-  const rebalanceTimeoutMs = countOf("rebalanceTimeoutMs") ?? 300_000;
+  const atLeast = (name: keyof ConsumeOptions, least: number, usual: number) =>
+    limited(`${call}: ${name}`, countOf(name) ?? usual, least, Infinity);
+  const rebalanceTimeoutMs = atLeast("rebalanceTimeoutMs", TIMEOUT_MS_MIN, 300_000);
   return {
     group,
     topics,
     instance: maybeText(`${call}: instance`, options.instance) ?? null,
     sessionTimeoutMs: countOf("sessionTimeoutMs") ?? 30_000,
     rebalanceTimeoutMs,
-    batchTimeoutMs: countOf("batchTimeoutMs") ?? (call === "work" ? rebalanceTimeoutMs : Infinity),
+    batchTimeoutMs: atLeast(
+      "batchTimeoutMs",
+      TIMEOUT_MS_MIN,
+      call === "work" ? rebalanceTimeoutMs : Infinity,
+    ),
     isWorker: call === "work",
-    recordsMax: Math.max(1, countOf("batchRecordsMax") ?? 500),
+    recordsMax: atLeast("batchRecordsMax", 1, 500),
   };
 }
 

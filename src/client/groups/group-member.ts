@@ -2,14 +2,28 @@
 // batches to the program, and commits its progress. A partition is given up only after its batch has
 // come back and is committed.
 
-import { COMMIT_OFFSETS_MAX } from "../../entries/groups.ts";
-import { aborted, isAborted, onAbort, unlessAborted, within } from "../abort-signals.ts";
+import { COMMIT_BYTES_MAX, COMMIT_OFFSETS_MAX } from "../../entries/groups.ts";
+import {
+  aborted,
+  isAborted,
+  onAbort,
+  unlessAborted,
+  untilAborted,
+  within,
+} from "../abort-signals.ts";
 import { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { type Claim, claimable } from "./claims.ts";
-import { GroupSession, type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
+import { GroupSession, type MemberTerms } from "./group-session.ts";
 import type { ShareChange } from "./group-share.ts";
-import type { GroupCalls, GroupPartition, GroupReader, MemberClock } from "./member-ports.ts";
+import type {
+  GroupCalls,
+  GroupMemberId,
+  GroupPartition,
+  GroupReader,
+  MemberClock,
+  NotedOffset,
+} from "./member-ports.ts";
 
 /** Records that the program works on. */
 export interface LentBatch<Item> {
@@ -26,6 +40,14 @@ export interface LentBatch<Item> {
   isFinished(offset: number): boolean;
   /** For a transaction that consumes the one record before `next`. */
   claim(next: number): Claim;
+  /** What was stored with the partition's offset. */
+  readonly note: string;
+  /** Replaces the note, also after `release`. Resolves when it is stored or the partition is lost. */
+  annotate(note: string): Promise<void>;
+  /** Adds the partition's next records to this batch when they arrive, once. */
+  more(receive: (records: readonly Item[]) => void): void;
+  /** Drops what was read ahead, and reads nothing until `more` or `release`. */
+  pause(): void;
   /** The program does no more work on the batch. */
   release(): void;
 }
@@ -40,15 +62,22 @@ interface Work {
   done: number | null;
   /** What the server has stored, as far as this member knows. */
   committed: number | null;
+  note: string;
+  /** Each waits for a commit with the current note. */
+  readonly waiters: (() => void)[];
 }
 
 /** A batch that the program has. */
-interface Loan {
+interface Loan<Item = never> {
   readonly work: Work;
+  /** The offset after its last record, and after any markers and aborted records behind that. */
+  end: number;
+  readTo: number;
+  receive: ((records: readonly Item[]) => void) | null;
   cancelTimeout(): void;
   /** When another member began to wait for a partition of this one; Infinity if none has. */
   awaitedFrom: number;
-  /** Its partition is not read until the batch is back; see `#waitForRecords`. */
+  /** Its partition is not read until the program wants more of it. */
   isPaused: boolean;
   /** While a transaction is open, or after one has failed, the member commits nothing by itself. */
   transaction: "open" | "failed" | null;
@@ -68,7 +97,9 @@ const OUTDATED_PAUSE_MS = 50;
 /** How long the last commit and leaving the group may take. */
 const FAREWELL_MS = 5_000;
 /** How long partitions that are being worked on may fill the read-ahead while others wait. */
-const STARVED_MS = 1_000;
+const STARVED_MS = 250;
+/** More than what a note needs in a commit besides its text. */
+const NOTE_BYTES = 64;
 
 export class GroupMember<Item extends ReadRecord> {
   readonly #calls: GroupCalls<Item>;
@@ -81,7 +112,8 @@ export class GroupMember<Item extends ReadRecord> {
   /** By the partition's id. */
   readonly #work = new Map<number, Work>();
   /** By the partition's id. The program has at most one batch of a partition. */
-  readonly #lent = new Map<number, Loan>();
+  readonly #lent = new Map<number, Loan<Item>>();
+  readonly #busy = { has: (id: number) => this.#lent.get(id)?.receive === null };
   /** Owned partitions with progress to commit. */
   readonly #uncommitted = new Set<Work>();
   /** Partitions that were lost before their commit, by id; see `#resume`. */
@@ -90,14 +122,21 @@ export class GroupMember<Item extends ReadRecord> {
   #commits: Promise<void> | null = null;
   readonly #over = new AbortController();
   #failure: unknown = null;
+  readonly #commitIntervalMs: number;
+  #isLeaving = false;
+  #lacksRoom = false;
+  #cancelMakeRoom: (() => void) | null = null;
+  /** Ends the pause between two commits. */
+  #hurry: () => void = () => undefined;
   #wake: () => void = () => undefined;
 
   constructor(calls: GroupCalls<Item>, clock: MemberClock, terms: MemberTerms) {
     this.#calls = calls;
     this.#clock = clock;
-    this.#batchTimeoutMs = Math.max(terms.batchTimeoutMs, TIMEOUT_MS_MIN);
-    this.#rebalanceTimeoutMs = Math.max(terms.rebalanceTimeoutMs, TIMEOUT_MS_MIN);
+    this.#batchTimeoutMs = terms.batchTimeoutMs;
+    this.#rebalanceTimeoutMs = terms.rebalanceTimeoutMs;
     this.#isWorker = terms.isWorker;
+    this.#commitIntervalMs = terms.commitIntervalMs ?? 0;
     this.#reader = calls.open(() => this.#wake());
     this.#session = new GroupSession(calls, clock, terms, {
       assigned: (change, places) => this.#assigned(change, places),
@@ -107,16 +146,40 @@ export class GroupMember<Item extends ReadRecord> {
         this.#dropAll();
         this.#wake();
       },
-      failed: (error) => {
-        this.#failure ??= error;
-        this.#dropAll();
-        this.#wake();
-      },
+      failed: (error) => this.fail(error),
     });
   }
 
-  /** Waits for the next batch. The partitions take turns. Only one call may wait at a time. */
-  async take(recordsMax: number, signal: AbortSignal | undefined): Promise<LentBatch<Item>> {
+  get id(): GroupMemberId {
+    return this.#session.id;
+  }
+
+  get isReady(): boolean {
+    return this.#failure === null && this.#session.isMember;
+  }
+
+  /** Ends the work on all partitions. `take` throws the error. */
+  fail(error: unknown): void {
+    this.#failure ??= error;
+    this.#dropAll();
+    this.#wake();
+  }
+
+  checkLease(): void {
+    this.#session.checkLease();
+  }
+
+  /** `hasRoom` of the waiting `take` may have become true. */
+  roomChanged(): void {
+    if (this.#lacksRoom) this.#wake();
+  }
+
+  /** Waits for the next batch. Only one call may wait at a time. */
+  async take(
+    recordsMax: number,
+    signal: AbortSignal | undefined,
+    hasRoom?: () => boolean,
+  ): Promise<LentBatch<Item>> {
     // A program that never awaits anything else would keep the heartbeats from running.
     if (this.#session.isOverdue) await this.#clock.pause(1);
     for (;;) {
@@ -125,13 +188,26 @@ export class GroupMember<Item extends ReadRecord> {
       this.#session.checkLease();
       // Only a program that asks for work gets partitions again. A loop returns its batch first.
       if (this.#isWorker || this.#lent.size === 0) this.#session.resume();
-      const polled = this.#reader.poll(recordsMax, this.#lent);
+      this.#lacksRoom = hasRoom?.() === false;
+      const polled = this.#lacksRoom ? null : this.#reader.poll(recordsMax, this.#busy);
+      const loan = polled === null ? undefined : this.#lent.get(polled.id);
+      if (this.#isWorker) this.#watchRoom();
       if (polled === null) {
-        await this.#waitForRecords(signal);
+        const woken = new Promise<void>((wake) => {
+          this.#wake = wake;
+        });
+        await unlessAborted(woken, signal);
       } else if ("records" in polled) {
-        return this.#lend(this.#work.get(polled.id) as Work, polled.records);
+        if (loan === undefined)
+          return this.#lend(this.#work.get(polled.id) as Work, polled.records);
+        const { receive } = loan;
+        loan.receive = null;
+        loan.end = endOf(polled.records);
+        loan.readTo = loan.end;
+        receive?.(polled.records);
       } else if ("skippedTo" in polled) {
-        this.#advance(this.#work.get(polled.id) as Work, polled.skippedTo);
+        if (loan !== undefined) loan.readTo = polled.skippedTo;
+        else this.#advance(this.#work.get(polled.id) as Work, polled.skippedTo);
       } else if (polled.error.code !== "topic-deleted" && polled.error.code !== "unknown-topic") {
         // The server takes the partitions of a deleted topic away, so the loop goes on.
         throw polled.error;
@@ -141,25 +217,33 @@ export class GroupMember<Item extends ReadRecord> {
 
   /**
    * All partitions share the read-ahead, so a slow one can fill it and starve the others. Its records
-   * are then dropped, and read again when its batch is back.
+   * are then set aside. If there are too many, they are dropped and read again later.
    */
-  async #waitForRecords(signal: AbortSignal | undefined): Promise<void> {
-    const woken = new Promise<void>((wake) => {
-      this.#wake = wake;
-    });
-    const makeRoom = () => {
-      for (const [id, loan] of this.#lent) {
-        loan.isPaused = !loan.work.recall.signal.aborted;
-        if (loan.isPaused) this.#reader.remove(id);
-      }
+  #watchRoom(): void {
+    if (!this.#reader.isFull || this.#lacksRoom || this.#work.size < 2) {
+      this.#cancelMakeRoom?.();
+      this.#cancelMakeRoom = null;
+      return;
+    }
+    this.#cancelMakeRoom ??= this.#clock.alarm(STARVED_MS, () => {
+      this.#cancelMakeRoom = null;
+      if (!this.#reader.setAside?.()) for (const loan of this.#lent.values()) this.#pause(loan);
       this.#wake();
-    };
-    const cancel = this.#reader.isFull ? this.#clock.alarm(STARVED_MS, makeRoom) : undefined;
-    await unlessAborted(woken, signal).finally(cancel);
+    });
+  }
+
+  #pause(loan: Loan): void {
+    if (loan.receive !== null || loan.work.recall.signal.aborted) return;
+    loan.isPaused = true;
+    this.#reader.remove(loan.work.place.id);
+    this.#wake();
   }
 
   /** Commits finished work, and releases the partitions at once for the other members. */
   async leave(): Promise<void> {
+    this.#isLeaving = true;
+    this.#hurry();
+    this.#cancelMakeRoom?.();
     for (const loan of this.#lent.values()) loan.cancelTimeout();
     await within(FAREWELL_MS, undefined, async (late) => {
       onAbort(late, () => this.#over.abort());
@@ -213,8 +297,12 @@ export class GroupMember<Item extends ReadRecord> {
 
   #lend(work: Work, records: readonly Item[]): LentBatch<Item> {
     const { place, over, recall } = work;
-    const loan: Loan = {
+    const [first, end] = [records[0]?.offset ?? 0, endOf(records)];
+    const loan: Loan<Item> = {
       work,
+      end,
+      readTo: end,
+      receive: null,
       cancelTimeout: () => undefined,
       awaitedFrom: Infinity,
       isPaused: false,
@@ -226,6 +314,8 @@ export class GroupMember<Item extends ReadRecord> {
     claimable.set(over.signal, (next, isBatch) => this.#claim(loan, next, isBatch));
     const release = () => {
       loan.isReturned = true;
+      loan.receive = null;
+      if (work.done === loan.end) advance(loan.readTo);
       this.#maybeEndLoan(loan);
     };
     const advance = (next: number) => {
@@ -242,7 +332,18 @@ export class GroupMember<Item extends ReadRecord> {
         `this member has lost ${place.topic}/${place.partition}`,
       );
     };
+    const more: LentBatch<Item>["more"] = (receive) => {
+      if (loan.receive !== null || recall.signal.aborted) return;
+      if (loan.isPaused) this.#reader.add({ ...place, from: loan.readTo });
+      loan.isPaused = false;
+      loan.receive = receive;
+      this.#wake();
+    };
     return {
+      note: work.note,
+      annotate: (note) => this.#annotate(work, note, first),
+      more,
+      pause: () => this.#pause(loan),
       place,
       records,
       lost: over.signal,
@@ -314,7 +415,15 @@ export class GroupMember<Item extends ReadRecord> {
     const added = new Set(begins);
     for (const place of places.filter(({ id }) => added.has(id))) {
       const [over, recall] = [new AbortController(), new AbortController()];
-      this.#work.set(place.id, { place, over, recall, done: null, committed: null });
+      this.#work.set(place.id, {
+        place,
+        over,
+        recall,
+        done: null,
+        committed: null,
+        note: "",
+        waiters: [],
+      });
     }
     // A batch from before a loss may still commit a transaction, so the offset is read after it.
     void this.#begin(workOf(begins.filter((id) => !this.#lent.has(id))));
@@ -335,7 +444,9 @@ export class GroupMember<Item extends ReadRecord> {
         const fresh = added.map(({ place }) => place).filter(({ id }) => !offsets.has(id));
         const starts = await this.#calls.starts?.(fresh, this.#over.signal);
         for (const work of owned()) {
-          this.#resume(work, offsets.get(work.place.id) ?? null, starts?.get(work.place.id));
+          const stored = offsets.get(work.place.id);
+          if (this.#isWorker) work.note = stored?.note ?? "";
+          this.#resume(work, stored?.offset ?? null, starts?.get(work.place.id));
         }
         return;
       } catch (error) {
@@ -366,6 +477,7 @@ export class GroupMember<Item extends ReadRecord> {
    */
   #maybeEnd(work: Work): void {
     if (!work.recall.signal.aborted || work.over.signal.aborted) return;
+    this.#hurry();
     if (this.#lent.get(work.place.id)?.work === work || this.#uncommitted.has(work)) return;
     this.#drop(work);
     this.#session.release(work.place.id);
@@ -378,6 +490,7 @@ export class GroupMember<Item extends ReadRecord> {
     if (this.#uncommitted.delete(work)) this.#abandoned.set(id, work);
     work.over.abort();
     work.recall.abort();
+    for (const wake of work.waiters.splice(0)) wake();
   }
 
   #dropAll(): void {
@@ -393,18 +506,31 @@ export class GroupMember<Item extends ReadRecord> {
     this.#commits ??= this.#commit();
   }
 
+  /** A partition without an offset gets that of its `first` record. */
+  #annotate(work: Work, note: string, first: number): Promise<void> {
+    if (work.over.signal.aborted) return Promise.resolve();
+    work.note = note;
+    this.#advance(work, work.done ?? first);
+    this.#hurry();
+    return new Promise((stored) => work.waiters.push(stored));
+  }
+
   /** One commit at a time, each with everything that was finished meanwhile. */
   async #commit(): Promise<void> {
     // The caller must store this promise before the last line clears it, also if nothing is open.
     await Promise.resolve();
     const { signal } = this.#over;
     while (this.#uncommitted.size > 0 && !isAborted(signal)) {
-      const open = [...this.#uncommitted].slice(0, COMMIT_OFFSETS_MAX);
-      const offsets = new Map(open.map(({ place, done }) => [place.id, done ?? 0]));
+      const open = this.#nextCommit();
+      const offsets = new Map(open.map((each) => [each.work.place.id, each]));
       const { id, share } = this.#session;
       try {
         await this.#calls.commit({ ...id, generation: share.generation, offsets }, signal);
-        for (const work of open) this.#committed(work, offsets.get(work.place.id) ?? null);
+        for (const { work, offset, waiters } of open) {
+          for (const wake of work.waiters.splice(0, waiters)) wake();
+          this.#committed(work, offset);
+        }
+        if (this.#commitIntervalMs > 0) await this.#rest();
       } catch (error) {
         if (!isAborted(signal)) await this.#commitFailed(error);
       }
@@ -412,11 +538,33 @@ export class GroupMember<Item extends ReadRecord> {
     this.#commits = null;
   }
 
-  #committed(work: Work, offset: number | null): void {
+  #nextCommit(): (NotedOffset & { readonly work: Work; readonly waiters: number })[] {
+    const open = [];
+    let bytes = 0;
+    for (const work of this.#uncommitted) {
+      const { done, note, waiters } = work;
+      if (note !== "") bytes += NOTE_BYTES + note.length;
+      if (open.length === COMMIT_OFFSETS_MAX || bytes > COMMIT_BYTES_MAX) break;
+      open.push({ work, offset: done ?? 0, note, waiters: waiters.length });
+    }
+    return open;
+  }
+
+  async #rest(): Promise<void> {
+    const isAwaited = ({ recall, waiters }: Work) => recall.signal.aborted || waiters.length > 0;
+    if (this.#isLeaving || [...this.#uncommitted].some(isAwaited)) return;
+    await untilAborted([], (end) => {
+      this.#hurry = end;
+      return this.#clock.alarm(this.#commitIntervalMs, end);
+    });
+  }
+
+  #committed(work: Work, offset: number): void {
     // A transaction may have overtaken this commit.
-    work.committed = Math.max(work.committed ?? 0, offset ?? 0);
+    work.committed = Math.max(work.committed ?? 0, offset);
+    const hasChanged = work.done !== offset || work.waiters.length > 0;
     // Further progress goes to the end of the queue.
-    if (this.#uncommitted.delete(work) && work.done !== offset) this.#uncommitted.add(work);
+    if (this.#uncommitted.delete(work) && hasChanged) this.#uncommitted.add(work);
     this.#maybeEnd(work);
   }
 
@@ -426,4 +574,8 @@ export class GroupMember<Item extends ReadRecord> {
       await this.#clock.pause(OUTDATED_PAUSE_MS);
     } else await this.#session.mayRetry("commit", error);
   }
+}
+
+function endOf(records: readonly ReadRecord[]): number {
+  return (records.at(-1)?.offset ?? 0) + 1;
 }

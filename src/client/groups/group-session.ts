@@ -22,6 +22,8 @@ export interface MemberTerms {
   readonly batchTimeoutMs: number;
   /** A worker times each call of its handler itself, and has several batches at once. */
   readonly isWorker: boolean;
+  /** The pause after a commit, unless something waits for the next one. */
+  readonly commitIntervalMs?: number;
 }
 
 export interface SessionListener {
@@ -70,7 +72,7 @@ export class GroupSession {
     this.#terms = terms;
     this.#listener = listener;
     // The server also removes a member that has not heard its request to give up a partition.
-    const timeoutMs = Math.min(sessionTimeoutMs, Math.max(rebalanceTimeoutMs, TIMEOUT_MS_MIN));
+    const timeoutMs = Math.min(sessionTimeoutMs, rebalanceTimeoutMs);
     this.#leaseMs = LEASE_SHARE * timeoutMs;
     this.#id = { group, member: crypto.randomUUID(), instance };
     this.#isEnded = this.#run();
@@ -82,6 +84,11 @@ export class GroupSession {
 
   get share(): GroupShare<number> {
     return this.#share;
+  }
+
+  /** Whether the member belongs to a generation and has a lease. */
+  get isMember(): boolean {
+    return this.#lease !== null && (this.#last?.since ?? null) !== null;
   }
 
   /** Whether more than half of the lease has passed. */

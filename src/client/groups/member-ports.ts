@@ -20,6 +20,12 @@ export interface GroupMemberId {
   readonly instance: string | null;
 }
 
+export interface NotedOffset {
+  readonly offset: number;
+  /** For the partition's next owner; see offset-note.ts. */
+  readonly note: string;
+}
+
 /** What a member owns, as the server says. */
 export interface OwnedPartitions {
   readonly generation: number;
@@ -58,12 +64,12 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
   commit(
     call: GroupMemberId & {
       readonly generation: number;
-      readonly offsets: ReadonlyMap<number, number>;
+      readonly offsets: ReadonlyMap<number, NotedOffset>;
     },
     signal: AbortSignal,
   ): Promise<void>;
   /** The group's committed offsets, by the partition's id. */
-  committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>>;
+  committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, NotedOffset>>;
   /** Where to begin in partitions without a committed offset, by id. Default: the first record. */
   starts?(
     places: readonly GroupPartition[],
@@ -78,6 +84,8 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
 export interface GroupReader<Item> {
   /** Whether nothing more arrives until something is polled or removed. */
   readonly isFull?: boolean;
+  /** Makes room for the partitions that have nothing waiting. False if it holds too much for that. */
+  setAside?(): boolean;
   /** `from` is null for the first record. */
   add(partition: GroupPartition & { readonly from: number | null }): void;
   remove(id: number): void;

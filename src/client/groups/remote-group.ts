@@ -1,6 +1,7 @@
 // The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
 // warnings, and the system's clock.
 
+import { RETRY_TOPIC } from "../../base/dead-letters.ts";
 import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { RPC } from "../../proto/rpcs.ts";
@@ -9,9 +10,10 @@ import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
 import { CairnError } from "../errors.ts";
 import type { LogReads } from "../reads/log-reads.ts";
-import type { ReaderOptions } from "../reads/partition-reader.ts";
+import type { IfTrimmed, ReaderOptions } from "../reads/partition-reader.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import type { Topics } from "../topics.ts";
+import type { CallLock } from "./call-lock.ts";
 import type { ConsumeOptions } from "./group-consumer.ts";
 import type {
   GroupCalls,
@@ -19,6 +21,7 @@ import type {
   GroupPartition,
   GroupReader,
   MemberClock,
+  NotedOffset,
   OwnedPartitions,
 } from "./member-ports.ts";
 
@@ -27,6 +30,9 @@ export interface GroupClient {
   readonly time: ClientTime;
   readonly reads: LogReads;
   readonly topics: Topics;
+  readonly lock: CallLock;
+  /** Each ends a worker when the client is closed, and may return a last call for the leader. */
+  readonly closers: Set<(error: CairnError) => Call<void> | null>;
   call<Result>(call: Call<Result>): Promise<Result>;
 }
 
@@ -39,6 +45,10 @@ export function listGroupsCall(
   const request = { name, consistency: "linearizable", from } as const;
   const rest = { signal, ...LEADER, isRead: true } as const;
   return callOf(RPC.ListGroups, request, rest);
+}
+
+export function leaveGroupCall(member: GroupMemberId, signal?: AbortSignal): Call<void> {
+  return callOf(RPC.LeaveGroup, wireOf(member), { signal, ...LEADER });
 }
 
 /** What a group has committed; nothing if it does not exist. */
@@ -59,11 +69,14 @@ export const LEADER = { leader: true, isRepeatable: true } as const;
 const WARNING_PAUSE_MS = 60_000;
 
 export class RemoteGroup implements GroupCalls<LogRecord> {
+  /** `from` and `ifTrimmed` do not apply to these: they would skip waiting retries. */
+  retryTopics: readonly string[] = [];
   readonly #client: GroupClient;
   readonly #group: string;
-  readonly #ifTrimmed: ReaderOptions["ifTrimmed"];
+  readonly #ifTrimmed: IfTrimmed;
   /** The topics before the first join, by id. Empty unless the group begins at their ends. */
   #topicsAtStart: ReadonlyMap<number, TopicDescription> | null;
+  #topics: readonly string[] = [];
   /** By the warning's code. */
   readonly #quietUntil = new Map<string, number>();
 
@@ -77,6 +90,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   }
 
   async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
+    this.#topics = call.topics;
     this.#topicsAtStart ??= new Map(
       (await this.#client.topics.list({ signal })).map((topic) => [topic.id, topic]),
     );
@@ -100,23 +114,34 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   }
 
   leave(call: GroupMemberId, signal: AbortSignal): Promise<void> {
-    const request = wireOf(call);
-    const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(RPC.LeaveGroup, request, rest));
+    return this.#client.call(leaveGroupCall(call, signal));
   }
 
   commit(call: Parameters<GroupCalls["commit"]>[0], signal: AbortSignal): Promise<void> {
-    const offsets = [...call.offsets].map(([id, offset]) => {
-      return { partition: placeOf(id), offset, metadata: "" };
+    const offsets = [...call.offsets].map(([id, { offset, note }]) => {
+      return { partition: placeOf(id), offset, metadata: note && notePrefix(id, offset) + note };
     });
     const request = { ...call, offsets, forwardOnly: true };
     const rest = { signal, ...LEADER };
     return this.#client.call(callOf(RPC.CommitOffsets, request, rest));
   }
 
-  async committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
-    const offsets = await offsetsOf(this.#client, group, signal);
-    return new Map(offsets.map(({ partition, offset }) => [partition?.id ?? 0, offset]));
+  async committed(group: string, signal: AbortSignal): Promise<ReadonlyMap<number, NotedOffset>> {
+    const stored = new Map<number, NotedOffset>();
+    for (const { partition, offset, metadata } of await offsetsOf(this.#client, group, signal)) {
+      const { id = 0, topic = "" } = partition ?? {};
+      const prefix = notePrefix(id, offset);
+      stored.set(id, {
+        offset,
+        note: metadata.startsWith(prefix) ? metadata.slice(prefix.length) : "",
+      });
+      const source = RETRY_TOPIC.exec(topic)?.[4];
+      if (source === undefined || !this.#topics.includes(source) || this.#topics.includes(topic))
+        continue;
+      const remedy = "a worker with retryDelaysMs finishes them, even if that list is empty";
+      this.emitWarning("CAIRN_RETRY_TOPIC", `does not read the retries in ${topic}; ${remedy}`);
+    }
+    return stored;
   }
 
   /** Topics and partitions that were created after the start are read from their first record. */
@@ -125,13 +150,17 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     signal: AbortSignal,
   ): Promise<Map<number, number>> {
     const atStart = this.#topicsAtStart;
-    if (places.length === 0 || !atStart?.size) return new Map();
+    // With a committed offset, the group notices if retries are deleted before it reads them.
+    const retries = new Map(
+      places.flatMap(({ id, topic }) => (this.retryTopics.includes(topic) ? [[id, 0]] : [])),
+    );
+    if (places.length === 0 || !atStart?.size) return retries;
     const now = await this.#client.topics.list({ signal });
     const bounds = new Map(now.map(({ name, id }) => [name, atStart.get(id)?.partitions]));
     return new Map(
       places.map(({ id, topic, partition }) => [
         id,
-        bounds.get(topic)?.[partition]?.endOffset ?? 0,
+        retries.get(id) ?? bounds.get(topic)?.[partition]?.endOffset ?? 0,
       ]),
     );
   }
@@ -152,9 +181,14 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     };
     const onTrouble = ({ message }: CairnError) =>
       this.emitWarning("CAIRN_GROUP_STALLED", `cannot read (${message})`);
-    return this.#client.reads.open({ ifTrimmed: this.#ifTrimmed, leftOut, onReady, onTrouble });
+    const ifTrimmed = (topic: string) =>
+      this.retryTopics.includes(topic) ? "earliest" : this.#ifTrimmed;
+    return this.#client.reads.open({ ifTrimmed, prefersLeader: true, leftOut, onReady, onTrouble });
   }
 }
+
+/** A note names its place, so it is void if a tool copies the metadata to another offset. */
+const notePrefix = (id: number, offset: number) => `cairn ${id}@${offset} `;
 
 const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
 

@@ -1,12 +1,19 @@
-// Appends dead letters to their topics again, each once. A compacted topic, NAME.replayed, has the
-// next offset of each partition of dead letters. It changes in the transaction that appends the
-// records, and only if no other replay has changed it. A group's offsets would expire after a week.
+// Appends dead letters to their topics again, each once, or discards one. The progress changes in the
+// transaction that appends the records, and only if no other replay has changed it.
 
 import { createHash } from "node:crypto";
 import { DEAD_HEADER_PREFIX } from "../../base/dead-letters.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
-import { callOptions, flag, type TopicName, topicName, wrong } from "../arguments.ts";
+import {
+  callOptions,
+  count,
+  flag,
+  maybeCount,
+  type TopicName,
+  topicName,
+  wrong,
+} from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import { strictOptions } from "../options.ts";
 import { headerTexts } from "../reads/reader.ts";
@@ -15,6 +22,8 @@ import type { TopicRecord, Topics } from "../topics.ts";
 import type { Transaction } from "../transactions/transaction.ts";
 import type { Transactions } from "../transactions/transactions.ts";
 import { withDeadHeaders } from "./dead-letters.ts";
+import { LetterProgress } from "./letter-progress.ts";
+import type { GroupClient } from "./remote-group.ts";
 
 export interface ReplayOptions {
   /** Append all records to this topic. Default: the topic and partition that each came from. */
@@ -23,6 +32,14 @@ export interface ReplayOptions {
   readonly skipRefused?: boolean;
   /** Only count, and change nothing. */
   readonly dryRun?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** The place of a letter in the topic of dead letters. */
+export interface LetterOptions {
+  readonly offset: number;
+  /** Needed if that topic has several partitions. */
+  readonly partition?: number | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -47,7 +64,11 @@ interface Letter {
   readonly identity: string;
 }
 
-const OPTIONS = ["to", "skipRefused", "dryRun"] as const;
+const OPTIONS = {
+  replayDeadLetters: ["to", "skipRefused", "dryRun"],
+  retryDeadLetter: ["offset", "partition", "to"],
+  discardDeadLetter: ["offset", "partition"],
+} as const;
 const CHUNK_RECORDS_MAX = 500;
 const CHUNK_BYTES_MAX = 1024 * 1024;
 /** A replay that is killed holds back the readers of its target for this long. */
@@ -66,30 +87,33 @@ export class Replay {
   readonly #topics: Topics;
   readonly #transactions: Transactions;
   readonly #name: string;
-  readonly #progressName: string;
+  readonly #client: GroupClient;
+  readonly #call: keyof typeof OPTIONS;
   readonly #to: string | undefined;
   readonly #skipsRefused: boolean;
   readonly #isDry: boolean;
   readonly #until: { readonly signal?: AbortSignal };
   readonly #targets = new Map<string, TopicDescription>();
-  /** The next offset, by the key of a partition of dead letters. */
-  readonly #progress = new Map<string, number>();
-  /** How far the topic of progress has been read. */
-  #progressEnd = 0;
-  /** The ids of the two topics. A topic that is created again begins anew. */
-  #ids = { letters: 0, progress: 0 };
+  /** Set by `#open`. */
+  #progress!: LetterProgress;
   readonly #identities = new Set<string>();
   readonly #replayed = new Map<string, number>();
   #duplicates = 0;
   #refused = 0;
 
-  constructor(topics: Topics, transactions: Transactions, from: TopicName, options: ReplayOptions) {
-    const call = "replayDeadLetters";
-    const given = callOptions(call, strictOptions(call, options, OPTIONS), OPTIONS);
-    this.#topics = topics;
+  constructor(
+    client: GroupClient,
+    transactions: Transactions,
+    call: keyof typeof OPTIONS,
+    from: TopicName,
+    options: ReplayOptions & Partial<LetterOptions>,
+  ) {
+    const given = callOptions(call, strictOptions(call, options, OPTIONS[call]), OPTIONS[call]);
+    this.#client = client;
+    this.#call = call;
+    this.#topics = client.topics;
     this.#transactions = transactions;
     this.#name = topicName(`${call}: topic`, from);
-    this.#progressName = `${this.#name}.replayed`;
     this.#to = given.to === undefined ? undefined : topicName(`${call}: to`, given.to);
     if (this.#to === this.#name) throw wrong(`${call}: to`, "another topic", this.#to);
     this.#skipsRefused = flag(`${call}: skipRefused`, given.skipRefused, false);
@@ -99,67 +123,74 @@ export class Replay {
 
   /** Letters that arrive meanwhile are left, so that a record which fails again causes no loop. */
   async run(): Promise<ReplayResult> {
-    const { id, partitions } = await this.#topics.describe(this.#name, this.#until);
-    if (this.#to !== undefined) await this.#target(this.#to);
-    this.#ids = { letters: id, progress: await this.#openProgress() };
-    for (const [partition, { endOffset }] of partitions.entries()) {
-      while (!(await this.#replayPartition(partition, endOffset))) await this.#readProgress();
+    const letters = await this.#topics.describe(this.#name, this.#until);
+    const { partitions } = letters;
+    await this.#open(letters);
+    try {
+      for (const [partition, { endOffset }] of partitions.entries()) {
+        while (!(await this.#replayPartition(partition, endOffset))) await this.#progress.read();
+      }
+    } catch (error) {
+      if (!this.#isDry && REFUSALS.has((error as CairnError).code))
+        await this.#progress.updateCount();
+      throw error;
     }
+    if (!this.#isDry) await this.#progress.updateCount();
     return {
       replayed: Object.fromEntries(this.#replayed),
       duplicates: this.#duplicates,
       refused: this.#refused,
-      next: partitions.map((_, partition) => this.#nextOf(partition)),
+      next: partitions.map((_, partition) => this.#progress.nextOf(partition)),
     };
   }
 
-  /** Returns the id of the topic, or 0 if a dry run finds none. */
-  async #openProgress(): Promise<number> {
-    const [topics, name] = [this.#topics, this.#progressName];
-    const settings = { cleanup: "compact" } as const;
-    if (!this.#isDry)
-      await topics.create(name, { settings, partitions: 1, ifMissing: true, ...this.#until });
-    const topic = await topics.describe(name, this.#until).catch((error: CairnError) => {
-      if (this.#isDry && error.code === "unknown-topic") return null;
-      throw error;
-    });
-    if (topic === null) return 0;
-    if (topic.settings.cleanup !== "compact") {
-      const what = `the topic ${name} holds the progress of replays, so its cleanup must be compact`;
+  /** Retries or discards one letter. False if it does not wait any more. */
+  async settle(options: LetterOptions): Promise<boolean> {
+    const offset = count(`${this.#call}: offset`, options?.offset);
+    const partition = maybeCount(`${this.#call}: partition`, options.partition);
+    const letters = await this.#topics.describe(this.#name, this.#until);
+    if (partition === undefined && letters.partitions.length > 1) {
+      const what = `the topic ${this.#name} has ${letters.partitions.length} partitions: choose one`;
       throw new CairnError("malformed", what);
     }
-    await this.#readProgress();
-    return topic.id;
+    const record = await this.#recordAt(partition ?? 0, offset);
+    const appended = this.#call === "retryDeadLetter" ? [this.#letterOf(record, [])] : [];
+    for (const { topic } of appended)
+      await this.#checkTarget(topic).catch((error) => Promise.reject(this.#refusal(record, error)));
+    await this.#open(letters);
+    let isSettled = false;
+    while (!isSettled && this.#progress.isWaiting(record))
+      isSettled = await this.#commit(record, appended);
+    await this.#progress.updateCount();
+    return isSettled;
   }
 
-  /** The read waits for the open transaction of another replay. */
-  async #readProgress(): Promise<void> {
-    const topic = this.#topics.get(this.#progressName);
-    const place = { partition: 0, ...this.#until };
-    const end = await topic.checkTail(place);
-    const rest = { from: this.#progressEnd, ifTrimmed: "earliest" } as const;
-    for await (const record of topic.read({ ...place, ...rest }))
-      this.#progress.set(Buffer.from(record.key ?? []).toString(), Number(record.text()));
-    this.#progressEnd = end;
+  async #recordAt(partition: number, offset: number): Promise<TopicRecord> {
+    const place = { partition, from: offset, limit: 1, ...this.#until };
+    for await (const record of this.#topics.get(this.#name).read(place))
+      if (record.offset === offset) return record;
+    throw new CairnError(
+      "offset-out-of-range",
+      `${this.#name}/${partition} has no record at offset ${offset}`,
+    );
   }
 
-  #keyOf(partition: number): string {
-    return `${this.#ids.letters}/${partition}`;
-  }
-
-  #nextOf(partition: number): number {
-    return this.#progress.get(this.#keyOf(partition)) ?? 0;
+  async #open(letters: TopicDescription): Promise<void> {
+    if (this.#to !== undefined) await this.#target(this.#to);
+    this.#progress = new LetterProgress(this.#client, letters, this.#until);
+    await this.#progress.open(!this.#isDry);
   }
 
   /** False if another replay has got ahead of this one. */
   async #replayPartition(partition: number, end: number): Promise<boolean> {
-    const from = this.#nextOf(partition);
+    const from = this.#progress.nextOf(partition);
     if (from >= end) return true;
     const options = { partition, from, ifTrimmed: "earliest", ...this.#until } as const;
     let chunk: Letter[] = [];
     let bytes = 0;
     for await (const record of this.#topics.get(this.#name).read(options)) {
       if (record.offset >= end) break;
+      if (!this.#progress.isWaiting(record)) continue;
       const letter = this.#letterOf(record, chunk);
       const isFull = chunk.length >= CHUNK_RECORDS_MAX || bytes >= CHUNK_BYTES_MAX;
       if (chunk.length > 0 && (isFull || letter.topic !== chunk[0]?.topic)) {
@@ -246,17 +277,19 @@ export class Replay {
   /** Appends the letters and moves the progress past `last`. False if another replay was faster. */
   async #commit(last: TopicRecord, letters: readonly Letter[]): Promise<boolean> {
     if (this.#isDry) return true;
-    const before = this.#nextOf(last.partition);
-    await this.#readProgress();
-    if (this.#nextOf(last.partition) !== before) return false;
+    const progress = this.#progress;
+    await progress.read();
+    if (!progress.isWaiting(last) || letters.some(({ record }) => !progress.isWaiting(record)))
+      return false;
+    const isSingle = this.#call !== "replayDeadLetters";
     const isDefault = letters[0]?.topic === DEFAULT_TOPIC;
-    if (isDefault) for (const { record } of letters) await this.#appendToDefault(record);
-    const progress = { key: this.#keyOf(last.partition), value: `${last.offset + 1}` };
-    const condition = { partition: 0, expectedEndOffset: this.#progressEnd };
+    if (isDefault) for (const { record } of letters) await this.#appendToDefault(record, isSingle);
+    const changes = progress.changesFor(last, isSingle);
+    const condition = { partition: 0, expectedEndOffset: progress.end };
     const mebibytes = letters.reduce((sum, { record }) => sum + record.value.length, 0) >> 20;
     const timeoutMs = TIMEOUT_MS + 1000 * mebibytes;
     const work = async (tx: Transaction) => {
-      await tx.topic(this.#progressName).append([progress], condition);
+      await tx.topic(progress.name).append(changes, condition);
       const append = ({ record, topic, partition }: Letter) => {
         const place = partition === undefined ? {} : { partition };
         return tx.topic(`${topic}`).append([withDeadHeaders(record, {})], place);
@@ -269,16 +302,18 @@ export class Replay {
       if ((error as CairnError).code === "end-offset-mismatch") return false;
       throw error;
     }
-    this.#progress.set(progress.key, last.offset + 1);
+    progress.apply(changes);
     return true;
   }
 
   /**
    * Transactions cannot append to `default`. With the letter's offset as the epoch of a producer,
-   * the cluster recognises the last letter as a retry, and refuses earlier ones as fenced.
+   * the cluster recognises the last letter as a retry, and refuses earlier ones as fenced. A single
+   * letter has its own producer, because earlier letters may still wait.
    */
-  async #appendToDefault(record: TopicRecord): Promise<void> {
-    const name = `replay/${this.#ids.progress}/${this.#keyOf(record.partition)}`;
+  async #appendToDefault(record: TopicRecord, isSingle: boolean): Promise<void> {
+    const key = this.#progress.keyOf(record.partition, isSingle ? record.offset : undefined);
+    const name = `replay/${this.#progress.id}/${key}`;
     const id = createHash("sha256").update(name).digest().readUIntBE(0, 6) || 1;
     const producer = { id, epoch: record.offset, sequence: 0 };
     const [topic, records] = [this.#topics.get(DEFAULT_TOPIC), [withDeadHeaders(record, {})]];

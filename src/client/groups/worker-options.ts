@@ -9,6 +9,7 @@ import {
   topicName,
   wrong,
 } from "../arguments.ts";
+import { CairnError } from "../errors.ts";
 import { strictOptions } from "../options.ts";
 import { CONSUME_OPTIONS, type ConsumeOptions } from "./group-consumer.ts";
 
@@ -17,7 +18,7 @@ export interface Delivery {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** From 1. Each process counts for itself. */
+  /** From 1. Each process counts the quick retries for itself. */
   readonly attempt: number;
   /** Aborted when this call has timed out or this process has lost the partition: stop working. */
   readonly lost: AbortSignal;
@@ -28,12 +29,24 @@ export type Handler<Item> = (record: Item, delivery: Delivery) => unknown;
 const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
 
 export interface WorkOptions extends ConsumeOptions {
-  /** How many partitions are handled at once. Within a partition, records stay in order. Default 1. */
+  /** How many calls of the handler run at once. Default 1. */
   readonly concurrency?: number;
+  /**
+   * Which records run one after the other: all of a partition (default), or those of a partition
+   * that have the same key. With "key", records without a key have no order.
+   */
+  readonly order?: "partition" | "key";
   /** How often a record is tried again after a throw or a timeout. May be Infinity. Default 3. */
   readonly retries?: number;
-  /** The longest pause before the first retry. It doubles with each one, up to 30 s. Default 200. */
+  /** The longest pause before the first retry. A pause below 30 s doubles up to that. Default 200. */
   readonly backoffMs?: number;
+  /**
+   * After `retries`, the record is tried once more after each of these delays. It waits in a topic of
+   * the group, so later records overtake it. Default: none.
+   */
+  readonly retryDelaysMs?: readonly number[];
+  /** The pause between two commits. A crash repeats that much more work. Default 0. */
+  readonly commitIntervalMs?: number;
   /** Return false for an error that no retry can fix. */
   readonly isRetryable?: (error: unknown) => boolean | PromiseLike<boolean>;
   /** The topic for records that still fail; created if it is missing. Default: the worker stops. */
@@ -44,7 +57,16 @@ export interface WorkOptions extends ConsumeOptions {
   readonly stopOn?: readonly (typeof STOP_SIGNALS)[number][];
 }
 
+/** Settles when the worker has ended. */
+export interface RunningWorker extends Promise<void> {
+  /** Whether it is a member of its group, hears from the cluster, and is not stopping. */
+  readonly isReady: boolean;
+}
+
 export interface WorkPolicy {
+  readonly order: "partition" | "key";
+  readonly retryDelaysMs: readonly number[] | undefined;
+  readonly commitIntervalMs: number;
   readonly concurrency: number;
   readonly retries: number;
   readonly backoffMs: number;
@@ -56,6 +78,9 @@ export interface WorkPolicy {
 
 export const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   "concurrency",
+  "order",
+  "retryDelaysMs",
+  "commitIntervalMs",
   "retries",
   "backoffMs",
   "isRetryable",
@@ -76,7 +101,18 @@ export function workPolicy(options: WorkOptions): WorkPolicy {
   const deadLetter = options.deadLetter ?? null;
   const limit = (place: string, value: number) =>
     value === Infinity ? value : count(place, value);
+  const delays = options.retryDelaysMs ?? undefined;
+  if (delays !== undefined && !Array.isArray(delays))
+    throw wrong("work: retryDelaysMs", "a list", delays);
+  if (delays?.length && retries === Infinity)
+    throw new CairnError(
+      "malformed",
+      "work: retryDelaysMs follow the retries, so retries cannot be Infinity",
+    );
   return {
+    order: oneOf("work: order", ["partition", "key"], options.order ?? "partition"),
+    retryDelaysMs: delays && Array.from(delays, (ms) => count("work: retryDelaysMs", ms)),
+    commitIntervalMs: count("work: commitIntervalMs", options.commitIntervalMs ?? 0),
     concurrency: limit("work: concurrency", concurrency),
     retries: limit("work: retries", retries),
     backoffMs: count("work: backoffMs", backoffMs),

@@ -7,6 +7,7 @@ import { aborted, isAborted, onAbort } from "../abort-signals.ts";
 import { maybeCount, maybeDate, maybeFunction, oneOf } from "../arguments.ts";
 import { type Call, readBatchCall } from "../calls.ts";
 import { beyondEnd, type CairnError, type LogBounds } from "../errors.ts";
+import { warnOfIgnored } from "../options.ts";
 import { targetOf } from "./fetch-call.ts";
 import {
   type PartitionRead,
@@ -72,6 +73,8 @@ export function readPlan(options: ReadOptions): ReadPlan {
   const { follow = false, limit, ifTrimmed = "error", onBeyondEnd } = options;
   const all = Number.POSITIVE_INFINITY;
   oneOf("read: ifTrimmed", ["earliest", "latest", "error"], ifTrimmed);
+  if (options.fromTime && (options.from ?? null) !== null)
+    warnOfIgnored("read: from has no effect with fromTime");
   return {
     from: maybeCount("read: from", options.from) ?? null,
     time: maybeDate("read: fromTime", options.fromTime),
@@ -117,7 +120,7 @@ export class LogReads {
   ): AsyncGenerator<readonly LogRecord[], void, undefined> {
     let wake: () => void = () => undefined;
     const reader = this.open({
-      ifTrimmed: plan.ifTrimmed,
+      ifTrimmed: () => plan.ifTrimmed,
       ifHeld: plan.ifHeld,
       beyondEnd: plan.onBeyondEnd ?? warnBeyondEnd,
       onReady: () => wake(),

@@ -28,9 +28,13 @@ export interface ReaderPorts {
   retrying: number;
 }
 
+export type IfTrimmed = "earliest" | "latest" | "error";
+
 export interface ReaderOptions {
+  /** The leader has new records first. By default a follower is read, to spare the leader. */
+  readonly prefersLeader?: boolean;
   /** Where to go on when the next records were trimmed. */
-  readonly ifTrimmed: "earliest" | "latest" | "error";
+  ifTrimmed(topic: string): IfTrimmed;
   /** Whether a read with an end stops at an open transaction. */
   readonly ifHeld?: "wait" | "end";
   /** Records from `from` on, up to `to`, are left out because they were trimmed. */
@@ -100,6 +104,8 @@ export class PartitionReader {
   readonly #byId = new Map<number, Reading>();
   /** The reads that expect more from a server. */
   readonly #bySubscription = new Map<number, Reading>();
+  /** The reads that go on when their records are polled; see `setAside`. */
+  readonly #resting = new Set<Reading>();
   readonly #closed = new AbortController();
   #lastSubscription = 0;
   #isRunning = false;
@@ -127,7 +133,7 @@ export class PartitionReader {
     const { id, from, partition, end = null, isLabelled = true } = read;
     if (this.#closed.signal.aborted) return;
     this.remove(id);
-    const origin = { id, end, label: isLabelled ? partition : null, isRemoved: false };
+    const origin = { id, end, label: isLabelled ? partition : null, isRemoved: false, items: 0 };
     const progress = { next: from ?? 0, hasReceived: false, hasReportedEnd: false, failedAt: null };
     const reading = { read, subscription: 0, heldAt: null, ...origin, ...progress };
     this.#byId.set(id, reading);
@@ -141,6 +147,7 @@ export class PartitionReader {
     if (reading === undefined) return;
     reading.isRemoved = true;
     this.#byId.delete(id);
+    this.#resting.delete(reading);
     this.#unsubscribe(reading);
   }
 
@@ -150,11 +157,29 @@ export class PartitionReader {
     // The time that the program takes is not the server's.
     if (polled !== null) this.#failedAt = null;
     if (polled !== null && "error" in polled) this.remove(polled.id);
+    for (const reading of this.#resting) {
+      if (reading.items > 0) continue;
+      this.#resting.delete(reading);
+      this.#subscribe(reading);
+      if (!this.#isRunning) void this.#run();
+    }
     this.#sync();
     return polled;
   }
 
+  /** Gives the whole budget to the reads that have nothing waiting. False if too much is aside. */
+  setAside(): boolean {
+    if (!this.#ahead.setAside()) return false;
+    for (const reading of this.#bySubscription.values()) {
+      if (reading.items === 0) continue;
+      this.#resting.add(reading);
+      this.#unsubscribe(reading);
+    }
+    return true;
+  }
+
   close(): void {
+    this.#resting.clear();
     this.#bySubscription.clear();
     this.#closed.abort(null);
     this.#session?.end(null);
@@ -192,11 +217,12 @@ export class PartitionReader {
     if (session === null || this.#session === null) return;
     const { call, added, removed } = session;
     const creditBytes = AHEAD_BYTES - this.#ahead.bytes - session.creditBytes;
+    // Removals come first, so that the server spends no new credit on them.
+    while (removed.length > 0) call.send({ ...NO_CHANGE, remove: removed.splice(0, CHANGES_MAX) });
     if (creditBytes >= AHEAD_BYTES / 4) {
       session.creditBytes += creditBytes;
       call.send({ ...NO_CHANGE, creditBytes });
     }
-    while (removed.length > 0) call.send({ ...NO_CHANGE, remove: removed.splice(0, CHANGES_MAX) });
     while (added.length > 0) {
       const add = added
         .splice(0, CHANGES_MAX)
@@ -242,7 +268,7 @@ export class PartitionReader {
     const { routes, time } = ports;
     this.#isRunning = true;
     await routes.known(ports.attemptTimeoutMs);
-    let route = routes.toReader();
+    let route = routes.toReader(this.#options.prefersLeader);
     let channel: Channel | null = null;
     while (this.#bySubscription.size > 0) {
       const begunAt = time.now();
@@ -253,9 +279,9 @@ export class PartitionReader {
         channel = null;
         if (!this.#mayRetry(error as CairnError)) continue;
         const paused = route.failed(error as CairnError);
-        // After a stream that has worked for long, followers are preferred again.
+        // After a stream that has worked for long, the preferred servers are tried again.
         if (time.now() - begunAt > IDLE_ATTEMPTS_MAX * ports.attemptTimeoutMs)
-          route = routes.toReader();
+          route = routes.toReader(this.#options.prefersLeader);
         const queued = time.pause(Math.min(RETRY_GAP_MS * ports.retrying++, TROUBLE_MS));
         await unlessAborted(Promise.all([paused, queued]), this.#closed.signal).catch(() => null);
         ports.retrying--;
@@ -377,7 +403,7 @@ export class PartitionReader {
     const { read, next, end } = reading;
     const start = error.code === "offset-out-of-range" ? Number(error.facts["startOffset"]) : 0;
     const isAtStart = read.from === null && !reading.hasReceived;
-    const goOn = isAtStart ? "earliest" : this.#options.ifTrimmed;
+    const goOn = isAtStart ? "earliest" : this.#options.ifTrimmed(read.topic);
     if (start <= next || goOn === "error") {
       this.#fail(reading, error);
       return;

@@ -20,6 +20,8 @@ export interface Origin {
   readonly label: number | null;
   readonly end: number | null;
   isRemoved: boolean;
+  /** How many of its items wait. */
+  items: number;
 }
 
 interface Item {
@@ -34,12 +36,16 @@ interface Item {
 /** Its items are views of one buffer, which is held until the last of them is taken. */
 interface Response {
   bytes: number;
+  asideBytes?: number;
   items: number;
 }
 
+const ASIDE_BYTES_MAX = 32 * 1024 * 1024;
+
 export class ReadAhead {
-  /** The size of the responses that are held. */
+  /** The size of the responses that are held and not set aside. */
   bytes = 0;
+  #asideBytes = 0;
   readonly #items: Item[] = [];
   #arriving: Response = { bytes: 0, items: 0 };
 
@@ -52,6 +58,7 @@ export class ReadAhead {
     const own = content instanceof Error ? content : content.toReversed();
     this.#items.push({ origin, content: own, from, records: [], response: this.#arriving });
     this.#arriving.items++;
+    origin.items++;
   }
 
   /** Counts a response until everything that was pushed from it is taken. */
@@ -60,6 +67,18 @@ export class ReadAhead {
     this.#arriving.bytes = bytes;
     this.#arriving = { bytes: 0, items: 0 };
     this.bytes += bytes;
+  }
+
+  /** Stops counting what is held now. False if too much would be aside. */
+  setAside(): boolean {
+    if (this.#asideBytes + this.bytes > ASIDE_BYTES_MAX) return false;
+    for (const { response } of this.#items) {
+      response.asideBytes = (response.asideBytes ?? 0) + response.bytes;
+      response.bytes = 0;
+    }
+    this.#asideBytes += this.bytes;
+    this.bytes = 0;
+    return true;
   }
 
   /** Passes over the reads whose ids are in `busy`. */
@@ -76,7 +95,11 @@ export class ReadAhead {
       if (taken instanceof Error) origin.isRemoved = true;
       if (origin.isRemoved || isSpent(item)) {
         this.#items.splice(at, 1);
-        if (--response.items === 0) this.bytes -= response.bytes;
+        origin.items--;
+        if (--response.items === 0) {
+          this.bytes -= response.bytes;
+          this.#asideBytes -= response.asideBytes ?? 0;
+        }
       }
       if (taken instanceof Error) return { id: origin.id, error: taken };
       if (isSkip) return { id: origin.id, skippedTo: item.from };

@@ -61,6 +61,10 @@ class ReceivedRecord implements LogRecord {
   }
 }
 
+export function recordFrom(fields: ReadRecord): LogRecord {
+  return Object.assign(new ReceivedRecord(fields.offset, fields.timestampMs, fields.value), fields);
+}
+
 /** The headers as UTF-8 text. If a name occurs twice, the last value counts. */
 export function headerTexts({ headers = [] }: ReadRecord): Record<string, string> {
   return Object.fromEntries(headers.map(({ name, value }) => [name, textOf(value)]));

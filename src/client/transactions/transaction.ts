@@ -8,7 +8,7 @@ import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-app
 import { maybeCount, type RecordInput, recordsOf, topicName } from "../arguments.ts";
 import { CairnError, inDoubt, remedyOf } from "../errors.ts";
 import type { Claim } from "../groups/claims.ts";
-import { strictOptions } from "../options.ts";
+import { strictOptions, warnOfIgnored } from "../options.ts";
 import type { Topic } from "../topics.ts";
 import { type TypedRecordInput, TypedTopic } from "../typed-topic.ts";
 import type { Session } from "./session.ts";
@@ -100,6 +100,8 @@ export class TransactionRun {
     const isTyped = to instanceof TypedTopic;
     const appends = this.#session.appendsTo(topicName("topic: name", to));
     const conditions = appendOptions(strictOptions("append", options, OPTIONS), OPTIONS);
+    if (conditions.signal)
+      warnOfIgnored('append has no option "signal" in a transaction (the transaction has)');
     const partition = maybeCount("append: partition", options?.partition);
     const check = (given: readonly RecordInput[]): NewRecord[] => recordsOf("append", given);
     const checked = isTyped ? to.encode(records).then(check) : check(records);

@@ -4,7 +4,8 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 
 import { call, usePolled } from "./calls.ts";
-import type { MemberRow, SizedTopicRow } from "./model.ts";
+import { WaitingLetters } from "./dead-letters.tsx";
+import type { GroupRow, MemberRow, SizedTopicRow } from "./model.ts";
 import { Plot } from "./plot.tsx";
 import { Transactions } from "./transactions.tsx";
 import { type Fields, Form, Link, numberOf, Problem, Search, Size, Table } from "./widgets.tsx";
@@ -38,6 +39,7 @@ export function Cluster(): VNode {
         />
       </section>
       <Plot label="Offsets per second" series={throughput ?? []} />
+      <WaitingLetters />
       <Topics />
       <Groups />
       <Transactions open={open} problem={openProblem} />
@@ -94,13 +96,16 @@ function Groups(): VNode {
       <h2>Groups</h2>
       <Search label="Search groups" text={search} onSearch={setSearch} />
       <Problem text={problem} />
-      <Table
+      <Table<GroupRow>
         rows={groups?.rows}
         total={groups?.total}
         columns={{
           Name: ({ name }) => <Link to="groups" name={name} />,
           Members: ({ members }) => members,
           "Lag in offsets": ({ lag }) => lag,
+          ...(groups?.rows.some(({ retries }) => retries > 0) && {
+            "Waiting retries": ({ retries }) => retries,
+          }),
         }}
       />
     </section>

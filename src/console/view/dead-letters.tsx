@@ -1,11 +1,50 @@
-// Replays the dead letters of a topic. A dry run first tells the user what would happen.
+// Dead letters: where they wait, their replay, and the buttons of a single one.
 
 import type { VNode } from "preact";
 
-import { call } from "./calls.ts";
-import type { Replayed } from "./model.ts";
-import { counted, type Fields, Form } from "./widgets.tsx";
+import { call, usePolled } from "./calls.ts";
+import type { RecordPlace, Replayed } from "./model.ts";
+import { Action, counted, type Fields, Form, Link, Table } from "./widgets.tsx";
 
+export function WaitingLetters(): VNode | null {
+  const [letters] = usePolled("deadLetters", {});
+  if (!letters?.total) return null;
+  return (
+    <section>
+      <h2 class="bad">Dead letters</h2>
+      <Table
+        rows={letters.rows}
+        total={letters.total}
+        columns={{
+          Topic: ({ topic }) => <Link to="topics" name={topic} />,
+          Waiting: ({ waiting }) => waiting,
+        }}
+      />
+    </section>
+  );
+}
+
+export function LetterActions({ letter }: { letter: RecordPlace & { topic: string } }): VNode {
+  const settle =
+    (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
+      if (!confirm(question)) return "";
+      return (await call(name, letter)) ? done : "It was replayed or discarded before.";
+    };
+  const retry = settle("retryLetter", "Append this letter to its own topic again?", "Replayed.");
+  const discard = settle(
+    "discardLetter",
+    "Discard this letter? It stays here, but cannot be replayed.",
+    "Discarded.",
+  );
+  return (
+    <>
+      <Action label="Retry" work={retry} />
+      <Action label="Discard" isDestructive work={discard} />
+    </>
+  );
+}
+
+/** A dry run first shows what would happen. */
 export function Replay({ topic }: { topic: string }): VNode {
   const replay = async (field: Fields): Promise<string> => {
     const request = { topic, to: field("to").trim(), skipRefused: field("skip") !== "" };
@@ -19,7 +58,8 @@ export function Replay({ topic }: { topic: string }): VNode {
     <section>
       <h2>Dead letters</h2>
       <p class="dim">
-        A replay appends all letters that were not replayed before, each once. They also stay here.
+        A replay appends all letters that were not replayed or discarded before, each once. They
+        also stay here.
       </p>
       <Form action="Replay" submit={replay}>
         <label>

@@ -80,7 +80,14 @@ export interface TopicDetails extends KnownTopic {
 export interface GroupRow {
   readonly name: string;
   readonly members: number;
+  /** Without the retries that wait in the group's retry topics. */
   readonly lag: number;
+  readonly retries: number;
+}
+
+export interface LettersRow {
+  readonly topic: string;
+  readonly waiting: number;
 }
 
 export interface PositionRow {
@@ -237,6 +244,11 @@ export interface Api {
   deleteTopic(request: KnownTopic): Promise<void>;
   append(request: NewRecord): Promise<RecordPlace>;
   replay(request: Replay): Promise<Replayed>;
+  /** The topics in which dead letters wait. */
+  deadLetters(request: object): Promise<Listing<LettersRow>>;
+  /** Both return false if the letter was replayed or discarded before. */
+  retryLetter(request: RecordPlace & { topic: string }): Promise<boolean>;
+  discardLetter(request: RecordPlace & { topic: string }): Promise<boolean>;
   resetGroup(request: GroupReset): Promise<void>;
   deleteGroup(request: { name: string }): Promise<void>;
   abortTransaction(request: { id: string }): Promise<void>;

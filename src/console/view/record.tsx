@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import { call, download } from "./calls.ts";
+import { LetterActions } from "./dead-letters.tsx";
 import { linkToRecord, timeText } from "./links.ts";
 import type { RecordDetails, RecordRow, Shown } from "./model.ts";
 import { Action, Problem, Size } from "./widgets.tsx";
@@ -90,6 +91,7 @@ function Details({ topic, row }: { topic: string; row: RecordRow }): VNode {
           <Action label="Download value" work={save(ENDINGS[value.kind], "value")} />
         )}
         <Action label="Download record" work={save("jsonl", "json")} />
+        {row.error !== null && <LetterActions letter={{ topic, ...place }} />}
       </div>
     </>
   );

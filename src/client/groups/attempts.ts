@@ -1,0 +1,276 @@
+// Makes one attempt at a record, and decides what follows: the record is finished, is tried again
+// after a pause, moves to a retry topic, becomes a dead letter, or stops the worker.
+
+import { AsyncResource } from "node:async_hooks";
+import { isThenable } from "../arguments.ts";
+import { CairnError } from "../errors.ts";
+import type { LogRecord } from "../reads/reader.ts";
+import { inRecordSpan } from "../record-traces.ts";
+import type { CallLock } from "./call-lock.ts";
+import type { Claim } from "./claims.ts";
+import type { DeadLetters, Original } from "./dead-letters.ts";
+import { errorText, isMissingRight } from "./error-texts.ts";
+import type { Decoders } from "./group-consumer.ts";
+import { type Failure, HandlerCall } from "./handler-call.ts";
+import type { Lane } from "./lane.ts";
+import type { MemberClock } from "./member-ports.ts";
+import type { RetryTopics } from "./retry-topics.ts";
+import type { Delivery, Handler, WorkPolicy } from "./worker-options.ts";
+
+export interface AttemptParts {
+  readonly group: string;
+  readonly clock: MemberClock;
+  readonly policy: WorkPolicy;
+  readonly batchTimeoutMs: number;
+  readonly handler: Handler<unknown>;
+  readonly decoders: Decoders<LogRecord, unknown>;
+  readonly deadLetters: DeadLetters | null;
+  readonly retries: RetryTopics | null;
+  readonly lock: CallLock;
+  readonly stop: AbortSignal;
+  fail(error: unknown): void;
+  warn(what: string): void;
+}
+
+type Outcome = Parameters<Lane["settle"]>[1];
+/** A record that waits for `later` needs no slot. */
+type Result = Outcome | { readonly later: Promise<Outcome> };
+
+/** What has happened to a record in this process. */
+interface Trouble {
+  failures: number;
+  interruptions: number;
+}
+
+interface Attempt {
+  readonly lane: Lane;
+  /** In the lane's partition, which may belong to a retry topic. */
+  readonly offset: number;
+  readonly original: Original;
+  readonly trouble: Trouble;
+  readonly call: HandlerCall;
+  readonly delivery: Delivery;
+}
+
+const BACKOFF_MS_MAX = 30_000;
+/**
+ * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a
+ * record fails after this many more interrupted calls than `retries`.
+ */
+const SPARE_INTERRUPTIONS = 3;
+
+export class Attempts {
+  readonly #parts: AttemptParts;
+  /** The asynchronous context in which the program has started the worker. */
+  readonly #scope = new AsyncResource("CairnWorker");
+  /** By the partition's id and the offset. They outlast the loss of the partition. */
+  readonly #troubles = new Map<number, Map<number, Trouble>>();
+
+  constructor(parts: AttemptParts) {
+    this.#parts = parts;
+  }
+
+  /** Another process may have finished records that failed here. */
+  forgetBefore({ place }: Lane, next: number): void {
+    const troubles = this.#troubles.get(place.id);
+    for (const offset of troubles?.keys() ?? []) if (offset < next) troubles?.delete(offset);
+  }
+
+  /** Never rejects. */
+  async make(lane: Lane, record: LogRecord): Promise<Result> {
+    const { lock, clock } = this.#parts;
+    const { crashes } = lane;
+    try {
+      const attempt = this.#prepare(lane, record);
+      const verdict = this.#verdictOn(attempt);
+      if (verdict !== null) {
+        this.#report(verdict, attempt.delivery);
+        return this.#giveUp(attempt, verdict);
+      }
+      const isAlone = crashes.isSearching;
+      if ((isAlone || !lock.tryShared()) && !(await this.#awaitLock(attempt, isAlone)))
+        return "left";
+      const calledAt = isAlone ? clock.now() : 0;
+      lane.calls.add(attempt.call);
+      const failure = await attempt.call.run(() => this.#handleInScope(attempt));
+      lane.calls.delete(attempt.call);
+      // While the mark is stored, a crash in any other call would count against this record.
+      if (isAlone) await lane.until(crashes.unmark(clock.now() - calledAt));
+      lock.release();
+      if (failure === null && !attempt.call.mayHaveQuit) return this.#finished(attempt);
+      return await this.#failed(attempt, failure);
+    } catch (error) {
+      return this.#stopWith(error);
+    }
+  }
+
+  #prepare(lane: Lane, record: LogRecord): Attempt {
+    const { clock, batchTimeoutMs, retries } = this.#parts;
+    const [{ id, topic, partition }, { offset }] = [lane.place, record];
+    const original = retries?.originalOf(topic, record) ?? {
+      topic,
+      partition,
+      record,
+      attempts: 0,
+      delays: 0,
+    };
+    const trouble = this.#troubles.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
+    const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(lane, offset));
+    const delivery = {
+      topic: original.topic,
+      partition: original.partition,
+      offset: original.record.offset,
+      attempt: original.attempts + trouble.failures + 1,
+      get lost() {
+        return call.lost;
+      },
+    };
+    return { lane, offset, original, trouble, call, delivery };
+  }
+
+  /** Why the record must not run again; null if it may. */
+  #verdictOn({ lane, offset, trouble }: Attempt): Error | null {
+    if (lane.crashes.isGuilty(offset))
+      return new Error("the process died twice while it handled only this record");
+    const isTooOften = trouble.interruptions >= this.#parts.policy.retries + SPARE_INTERRUPTIONS;
+    return isTooOften ? interruptedTooOften(trouble) : null;
+  }
+
+  /** False if the lane ends first. */
+  async #awaitLock({ lane, offset }: Attempt, isAlone: boolean): Promise<boolean> {
+    const { lock } = this.#parts;
+    if (!(await lock.take(isAlone, lane.ending))) return false;
+    if (isAlone && !lane.ending.aborted) await lane.until(lane.crashes.mark(offset));
+    if (lane.ending.aborted) lock.release();
+    return !lane.ending.aborted;
+  }
+
+  #claim(lane: Lane, offset: number): Claim {
+    if (this.#parts.policy.order === "partition") return lane.batch.claim(offset + 1);
+    const why = "its commit would pass earlier records that are still running";
+    const error = new CairnError(
+      "malformed",
+      `transaction: consumes does not work with order "key": ${why}`,
+    );
+    this.#parts.fail(error);
+    throw error;
+  }
+
+  /** Each call gets a copy of the worker's context, so `enterWith` reaches no other call. */
+  #handleInScope(attempt: Attempt): unknown {
+    return this.#scope.runInAsyncScope(newScope).runInAsyncScope(this.#handle, this, attempt);
+  }
+
+  #handle({ original: { topic, record }, delivery, call }: Attempt): unknown {
+    const { group, handler, decoders } = this.#parts;
+    const handle = (item: unknown) => {
+      // The call may have been abandoned while the codec was at work.
+      call.throwIfAborted();
+      return inRecordSpan(group, topic, record, () => handler(item, delivery));
+    };
+    // Each attempt decodes again, because the last one may have modified the value.
+    const decoded = decoders.get(topic)?.decode(record);
+    return decoded === undefined ? handle(record) : decoded.then(handle, markInvalid);
+  }
+
+  #finished({ lane, offset }: Attempt): Outcome {
+    this.#troubles.get(lane.place.id)?.delete(offset);
+    return "finished";
+  }
+
+  #stopWith(error: unknown): Outcome {
+    this.#parts.fail(error);
+    return "left";
+  }
+
+  async #failed(attempt: Attempt, failure: Failure | null): Promise<Result> {
+    const { policy, retries, stop } = this.#parts;
+    const { lane, offset, original, trouble, call, delivery } = attempt;
+    const { batch, place } = lane;
+    if (batch.isFinished(offset)) {
+      // A transaction has committed the record. Another attempt would double its effect.
+      if (failure !== null) this.#report(failure.error, delivery);
+      return this.#finished(attempt);
+    }
+    this.#troubles.set(place.id, (this.#troubles.get(place.id) ?? new Map()).set(offset, trouble));
+    // A stop or a lost partition may be the cause, so the record is not blamed.
+    if (failure === null || call.isInterrupted || stop.aborted) {
+      trouble.interruptions++;
+      return "left";
+    }
+    const { error } = failure;
+    this.#report(error, delivery);
+    // Every record would fail in the same way.
+    if (isMissingRight(error)) throw error;
+    const isQuick = ++trouble.failures <= policy.retries && original.delays === 0;
+    const isDelayed = retries?.hasDelayFor(original) === true;
+    if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
+      return this.#giveUp(attempt, error);
+    if (isQuick || retries === null) return { later: this.#backOff(attempt) };
+    return this.#moved(
+      attempt,
+      retries.postpone(batch, { ...original, attempts: delivery.attempt }, error),
+    );
+  }
+
+  async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
+    if (invalid.has(error as object)) return false;
+    const answer = this.#parts.policy.isRetryable?.(error);
+    return (isThenable(answer) ? await call.inTime("isRetryable", answer) : answer) ?? true;
+  }
+
+  /** The worker does not wait for `onError`, but stops if it fails. */
+  #report(error: unknown, delivery: Delivery): void {
+    const { policy, warn, stop, fail } = this.#parts;
+    const { topic, partition, offset } = delivery;
+    if (policy.onError === undefined)
+      warn(`failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`);
+    const result: unknown = policy.onError?.(error, delivery);
+    if (!isThenable(result)) return;
+    Promise.resolve(result).catch((failure) => {
+      if (stop.aborted) warn(`has an onError that failed: ${errorText(failure)}`);
+      else fail(failure);
+    });
+  }
+
+  #giveUp(attempt: Attempt, error: unknown): Result {
+    const { deadLetters } = this.#parts;
+    if (deadLetters === null) throw error;
+    const { lane, original, delivery } = attempt;
+    return this.#moved(
+      attempt,
+      deadLetters(lane.batch, { ...original, attempts: delivery.attempt }, error),
+    );
+  }
+
+  #moved(attempt: Attempt, isDurable: Promise<boolean>): Result {
+    const outcomeOf = (isMoved: boolean) => (isMoved ? this.#finished(attempt) : "left");
+    return { later: isDurable.then(outcomeOf, (error) => this.#stopWith(error)) };
+  }
+
+  /** Jitter keeps records from retrying in step. */
+  async #backOff({ lane, trouble }: Attempt): Promise<Outcome> {
+    const { backoffMs } = this.#parts.policy;
+    const doubledMs = backoffMs * 2 ** Math.min(trouble.failures - 1, 30);
+    const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
+    await lane.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+    return lane.ending.aborted ? "left" : "again";
+  }
+}
+
+const newScope = () => new AsyncResource("CairnHandler");
+
+/** The errors of records that fail their codec or schema, which no retry can fix. */
+const invalid = new WeakSet<object>();
+
+/** An asynchronous codec may only have failed to reach its registry. */
+function markInvalid(error: CairnError): never {
+  if (error.facts["codec"] !== "rejected") invalid.add(error);
+  throw error;
+}
+
+function interruptedTooOften({ interruptions }: Trouble): CairnError {
+  const what = `the partition was lost during ${interruptions} calls of the handler for this record`;
+  const why = "it may block the event loop for longer than sessionTimeoutMs";
+  return new CairnError("partition-not-owned", `${what}; ${why}`);
+}

@@ -1,0 +1,252 @@
+// A worker's work on one partition, for as long as it owns it. The lane admits records to its window
+// when they are due, offers those that may run, and commits the finished prefix. At a stop or a
+// handover it briefly closes the gaps, and leaves a note about any that remain.
+
+import { assert } from "../../base/assert.ts";
+import { onAbort, untilAborted } from "../abort-signals.ts";
+import type { LogRecord } from "../reads/reader.ts";
+import { CrashWatch } from "./crash-watch.ts";
+import type { LentBatch } from "./group-member.ts";
+import { LEASE_SHARE } from "./group-session.ts";
+import type { HandlerCall } from "./handler-call.ts";
+import { type Job, JobWindow } from "./job-window.ts";
+import type { GroupPartition, MemberClock } from "./member-ports.ts";
+import { OffsetNote } from "./offset-note.ts";
+import type { RetryTopics } from "./retry-topics.ts";
+import type { WorkPolicy } from "./worker-options.ts";
+
+export interface LanePorts {
+  readonly workerId: number;
+  readonly clock: MemberClock;
+  readonly policy: WorkPolicy;
+  readonly retries: RetryTopics | null;
+  readonly rebalanceTimeoutMs: number;
+  readonly stop: AbortSignal;
+  /** What all lanes of the worker hold. */
+  readonly held: { bytes: number; batches: number };
+  hasFailed(): boolean;
+  fail(error: unknown): void;
+  /** The lane may have a job to run, or has returned its batch. */
+  changed(lane: Lane): void;
+}
+
+/** A window takes another batch while it is below both limits. */
+const WINDOW_RECORDS = 1000;
+const WINDOW_BYTES = 16 * 1024 * 1024;
+/** About what a decoded record and its job need besides the record's bytes. */
+const JOB_BYTES = 300;
+/** A key with a long queue could otherwise delay a stop for the whole window. */
+const CLOSING_MS = 2000;
+/** A partition that waits longer than this for a retry is not read meanwhile. */
+const LONG_WAIT_MS = 1000;
+
+export class Lane {
+  readonly place: GroupPartition;
+  readonly crashes: CrashWatch;
+  /** The calls of the handler that are running. */
+  readonly calls: Set<HandlerCall> = new Set();
+  readonly #ports: LanePorts;
+  readonly #note: OffsetNote;
+  readonly #window = new JobWindow();
+  readonly #ending = new AbortController();
+  /** Undefined unless the partition belongs to a retry topic. */
+  readonly #delayMs: number | undefined;
+  #batch: Omit<LentBatch<LogRecord>, "records"> | null = null;
+  #bytes = 0;
+  #isAdmitting = false;
+  /** Jobs that were taken and are not settled. */
+  #taken = 0;
+  #highestTaken = -1;
+  /** While it is closing, only jobs in gaps begin. */
+  #state: "open" | "closing" | "closed" = "open";
+  #cancelHandover: (() => void) | undefined;
+
+  /** The signals of a batch stay the same for as long as the member owns its partition. */
+  constructor({ place, lost, recalled, note, annotate }: LentBatch<LogRecord>, ports: LanePorts) {
+    const { clock, stop } = ports;
+    this.place = place;
+    this.#ports = ports;
+    this.#delayMs = ports.retries?.delayOf(place.topic);
+    this.#note = new OffsetNote({ note, annotate });
+    this.crashes = new CrashWatch(this.#note, clock, ports.policy, ports.workerId);
+    const forgetStop = onAbort(stop, () => this.#end());
+    onAbort(lost, () => {
+      for (const call of this.calls) call.partitionLost();
+    });
+    onAbort(recalled, () => {
+      forgetStop();
+      this.#end();
+      if (this.#batch === null) return;
+      // The cluster removes a member that keeps a partition for the whole timeout.
+      this.#cancelHandover = clock.alarm(LEASE_SHARE * ports.rebalanceTimeoutMs, () => {
+        for (const call of this.calls) call.handOver();
+      });
+    });
+    if (stop.aborted || recalled.aborted) this.#end();
+  }
+
+  /** Aborted at a stop, a handover or the loss of the partition. */
+  get ending(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  get batch(): Omit<LentBatch<LogRecord>, "records"> {
+    assert(this.#batch !== null, "a lane with jobs has a batch");
+    return this.#batch;
+  }
+
+  get hasJob(): boolean {
+    const job = this.#window.nextReady;
+    if (job === undefined || this.#batch === null) return false;
+    if (this.crashes.isSearching) return this.#state === "open" && job === this.#window.first;
+    if (this.#state === "open") return true;
+    if (this.#batch.lost.aborted || this.#ports.hasFailed()) return false;
+    return job.offset < this.#highestTaken && this.#state === "closing";
+  }
+
+  begin({ records, ...batch }: LentBatch<LogRecord>): void {
+    this.#batch = batch;
+    this.#ports.held.batches++;
+    this.crashes.setIdle(false);
+    void this.#admit(records);
+  }
+
+  /** A job that is taken must be settled. */
+  take(): Job | null {
+    if (!this.hasJob) {
+      this.#update();
+      return null;
+    }
+    const job = this.#window.takeReady() as Job;
+    this.#taken++;
+    this.#highestTaken = Math.max(this.#highestTaken, job.offset);
+    return job;
+  }
+
+  /** A job is "left" to the partition's next owner. */
+  settle(job: Job, outcome: "finished" | "again" | "left"): void {
+    this.#taken--;
+    if (outcome === "finished") {
+      this.#count(-bytesOf(job.record as LogRecord));
+      this.#window.finish(job);
+    } else if (outcome === "again") this.#window.makeReady(job);
+    else assert(this.ending.aborted, "only a lane that ends leaves a record");
+    this.#update();
+  }
+
+  /** Ends early when the lane ends. */
+  async pause(ms: number): Promise<void> {
+    const { clock } = this.#ports;
+    // One timer of Node.js takes at most 24 days.
+    for (const end = clock.now() + ms; clock.now() < end && !this.ending.aborted; )
+      await untilAborted([this.ending], (wake) => clock.alarm(Math.ceil(end - clock.now()), wake));
+  }
+
+  /** Waits for a promise that never rejects. Ends early when the lane ends. */
+  until(stored: Promise<unknown>): Promise<void> {
+    return untilAborted([this.ending], (wake) => {
+      void stored.then(wake);
+      return () => undefined;
+    });
+  }
+
+  readonly #admit = async (records: readonly LogRecord[]): Promise<void> => {
+    const { clock, policy, retries } = this.#ports;
+    this.#isAdmitting = true;
+    for (const record of records) this.#count(bytesOf(record));
+    try {
+      const commit = () => this.until(this.#note.store());
+      const dueAt = this.#delayMs
+        ? await retries?.dueTimes(this.#delayMs, commit, this.ending)
+        : null;
+      for (const record of records) {
+        const isFinished = this.#note.isFinished(record.offset);
+        const dueMs = dueAt ? dueAt(record) - clock.now() : 0;
+        const waitMs = Math.max(dueMs, this.crashes.probationMs(record.offset));
+        if (waitMs > LONG_WAIT_MS) this.batch.pause();
+        if (waitMs > 0) {
+          this.#update();
+          await this.pause(waitMs);
+        }
+        const counted = this.crashes.begin();
+        if (counted !== null) await this.until(counted);
+        if (this.#state !== "open") break;
+        const key = policy.order === "key" ? keyOf(record) : "";
+        this.#window.add(record.offset, isFinished ? null : record, key);
+        if (isFinished) this.#count(-bytesOf(record));
+      }
+    } catch (error) {
+      if (!this.ending.aborted) this.#ports.fail(error);
+    }
+    this.#isAdmitting = false;
+    this.#update();
+  };
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    // Retries that wait for hours must leave room for other partitions.
+    if (this.#delayMs === undefined) this.#ports.held.bytes += bytes;
+  }
+
+  #end(): void {
+    const { clock, rebalanceTimeoutMs } = this.#ports;
+    if (this.#state !== "open") return;
+    this.#state = "closing";
+    if (this.#window.size > 0)
+      clock.alarm(Math.min(CLOSING_MS, rebalanceTimeoutMs / 4), () => {
+        this.#state = "closed";
+        this.#update();
+      });
+    this.#ending.abort(null);
+    this.crashes.end();
+    // The other lanes must end, too, before the worker looks for a job.
+    void Promise.resolve().then(() => this.#update());
+  }
+
+  #update(): void {
+    const [batch, window] = [this.#batch, this.#window];
+    if (batch === null) return;
+    const next = window.slide();
+    if (next !== null) {
+      batch.advance(next);
+      this.#note.passed(next);
+      this.crashes.progressed();
+    }
+    if (!this.#isAdmitting) {
+      if (this.#taken === 0 && !this.hasJob) this.#release();
+      else if (this.#hasRoom) batch.more(this.#admit);
+    }
+    this.#ports.changed(this);
+  }
+
+  get #hasRoom(): boolean {
+    const { order, concurrency } = this.#ports.policy;
+    if (order !== "key" || this.#state !== "open") return false;
+    const { size } = this.#window;
+    const isNarrow = size < Math.max(WINDOW_RECORDS, 2 * concurrency);
+    return isNarrow && this.#bytes + size * JOB_BYTES < WINDOW_BYTES;
+  }
+
+  #release(): void {
+    const { batch } = this;
+    assert(this.#window.size === 0 || this.ending.aborted, "a lane that goes on skips no record");
+    this.#batch = null;
+    this.#note.addFinished(this.#window.finishedRanges());
+    this.#count(-this.#bytes);
+    this.#ports.held.batches--;
+    this.#cancelHandover?.();
+    this.crashes.setIdle(true);
+    batch.release();
+  }
+}
+
+function keyOf({ key }: LogRecord): string | null {
+  if (key === undefined) return null;
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}
+
+function bytesOf({ value, key, headers }: LogRecord): number {
+  let bytes = JOB_BYTES + value.length + (key?.length ?? 0);
+  if (headers !== undefined) for (const header of headers) bytes += JOB_BYTES + header.value.length;
+  return bytes;
+}

@@ -1,0 +1,187 @@
+// Which dead letters of a topic still wait. A compacted topic, NAME.replayed, has the next offset of
+// each partition, and the letters beyond it that were retried or discarded singly.
+//
+// Nodes do not read that topic. For metrics and the console, the group NAME.waiting mirrors it: the
+// group's lag is the number of waiting letters. No replay depends on the group.
+
+import { waitingGroupOf } from "../../base/dead-letters.ts";
+import type { TopicDescription } from "../../proto/rpc-messages.ts";
+import { RPC } from "../../proto/rpcs.ts";
+import type { RecordInput } from "../arguments.ts";
+import { callOf } from "../calls.ts";
+import { CairnError, remedyOf } from "../errors.ts";
+import { type GroupClient, LEADER, offsetsOf } from "./remote-group.ts";
+
+interface Place {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** An operator may delete the group, or let it expire. */
+const RECHECK_MS = 600_000;
+const TOMBSTONES_MAX = 1000;
+
+export class LetterProgress {
+  readonly name: string;
+  readonly letters: TopicDescription;
+  /** The id of the topic of progress; 0 if there is none. */
+  id = 0;
+  /** How far that topic has been read. */
+  end = 0;
+  readonly #client: GroupClient;
+  readonly #until: { readonly signal?: AbortSignal };
+  /** The offset after the letters that a key stands for. */
+  readonly #values = new Map<string, number>();
+
+  constructor(
+    client: GroupClient,
+    letters: TopicDescription,
+    until: { readonly signal?: AbortSignal },
+  ) {
+    this.name = `${letters.name}.replayed`;
+    this.letters = letters;
+    this.#client = client;
+    this.#until = until;
+  }
+
+  async open(mayCreate: boolean): Promise<void> {
+    const [{ topics }, { name }] = [this.#client, this];
+    const settings = { cleanup: "compact" } as const;
+    if (mayCreate)
+      await topics.create(name, { settings, partitions: 1, ifMissing: true, ...this.#until });
+    const topic = await topics.describe(name, this.#until).catch((error: CairnError) => {
+      if (!mayCreate && error.code === "unknown-topic") return null;
+      throw error;
+    });
+    if (topic === null) return;
+    if (topic.settings.cleanup !== "compact") {
+      const what = `the topic ${name} holds the progress of replays, so its cleanup must be compact`;
+      throw new CairnError("malformed", what);
+    }
+    this.id = topic.id;
+    await this.read();
+  }
+
+  /** The read waits for the open transaction of another replay. */
+  async read(): Promise<void> {
+    const topic = this.#client.topics.get(this.name);
+    const place = { partition: 0, ...this.#until };
+    const end = await topic.checkTail(place);
+    for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" }))
+      this.apply([{ key: Buffer.from(record.key ?? []).toString(), value: record.text() }]);
+    this.end = end;
+  }
+
+  apply(changes: readonly RecordInput[]): void {
+    for (const { key, value } of changes) {
+      if (value === "") this.#values.delete(`${key}`);
+      else this.#values.set(`${key}`, Number(value));
+    }
+  }
+
+  /** Keys begin with the id of the letters' topic, so one that is created again begins anew. */
+  keyOf(partition: number, offset?: number): string {
+    return `${this.letters.id}/${partition}${offset === undefined ? "" : `/${offset}`}`;
+  }
+
+  nextOf(partition: number): number {
+    return this.#values.get(this.keyOf(partition)) ?? 0;
+  }
+
+  isWaiting({ partition, offset }: Place): boolean {
+    return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
+  }
+
+  /** The records that settle one letter, or all up to it. They delete the keys that are obsolete then. */
+  changesFor({ partition, offset }: Place, isSingle: boolean): RecordInput[] {
+    const first = isSingle ? this.#firstOf(partition) : offset + 1;
+    const obsolete = this.#singlesOf(partition).filter((each) => each < first);
+    return [
+      { key: this.keyOf(partition, isSingle ? offset : undefined), value: `${offset + 1}` },
+      ...obsolete
+        .slice(0, TOMBSTONES_MAX)
+        .map((each) => ({ key: this.keyOf(partition, each), value: "" })),
+    ];
+  }
+
+  /** Updates the group, if a worker has created it. A failure only causes a warning. */
+  async updateCount(): Promise<void> {
+    const { name } = this.letters;
+    try {
+      if (!(await isCounted(this.#client, name, this.#until.signal))) return;
+      await this.read();
+      await this.commitCount(false);
+    } catch (error) {
+      warnOfCount(name, error as CairnError);
+    }
+  }
+
+  commitCount(forwardOnly: boolean): Promise<void> {
+    const { name: topic, partitions } = this.letters;
+    const offsets = partitions.map((_, partition) => {
+      const first = this.#firstOf(partition);
+      const offset = first + this.#singlesOf(partition).filter((each) => each >= first).length;
+      return { partition: { id: 0, topic, partition }, offset, metadata: "" };
+    });
+    const commit = {
+      group: waitingGroupOf(topic),
+      member: "",
+      generation: 0,
+      offsets,
+      forwardOnly,
+    };
+    return this.#client.call(
+      callOf(RPC.CommitOffsets, commit, { signal: this.#until.signal, ...LEADER }),
+    );
+  }
+
+  #firstOf(partition: number): number {
+    return Math.max(this.nextOf(partition), this.letters.partitions[partition]?.startOffset ?? 0);
+  }
+
+  #singlesOf(partition: number): number[] {
+    const prefix = `${this.keyOf(partition)}/`;
+    return [...this.#values].flatMap(([key, next]) => (key.startsWith(prefix) ? [next - 1] : []));
+  }
+}
+
+/** For a worker, before each letter: creates the group if it is missing. Never rejects. */
+export function counterOf(
+  client: GroupClient,
+  name: string,
+): (signal: AbortSignal) => Promise<void> {
+  let [checked, checkAt] = [Promise.resolve(), -Infinity];
+  const check = async (signal: AbortSignal) => {
+    if (await isCounted(client, name, signal)) return;
+    const progress = new LetterProgress(client, await client.topics.describe(name, { signal }), {
+      signal,
+    });
+    // Without the right to read the progress, all letters count until the next replay.
+    await progress.open(false).catch((error: CairnError) => {
+      if (error.code !== "permission-denied") throw error;
+    });
+    await progress.commitCount(true);
+  };
+  return (signal) => {
+    if (performance.now() < checkAt) return checked;
+    checkAt = performance.now() + RECHECK_MS;
+    checked = check(signal).catch((error: CairnError) => {
+      if (remedyOf(error) !== "give-up") checkAt = -Infinity;
+      if (!signal.aborted && error.code !== "cursor-mismatch") warnOfCount(name, error);
+    });
+    return checked;
+  };
+}
+
+async function isCounted(
+  client: GroupClient,
+  name: string,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  return (await offsetsOf(client, waitingGroupOf(name), signal)).length > 0;
+}
+
+function warnOfCount(name: string, { message }: CairnError): void {
+  const what = `the console and the alert may miscount the dead letters of ${name}: ${message}`;
+  process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_LETTERS_UNCOUNTED" });
+}
