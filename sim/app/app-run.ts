@@ -25,6 +25,8 @@ export interface Outcome {
   readonly story: Story;
   readonly digest: string;
   readonly struck: readonly AppFault[];
+  /** How many the program has spawned. */
+  readonly processes: number;
   readonly failure: Failure | null;
 }
 
@@ -47,6 +49,7 @@ class AppHost extends ProgramHost {
 export async function runApp(plan: AppPlan, app: App, limits: RunLimits): Promise<Outcome> {
   let failure: Failure | null = null;
   let struck: ReadonlySet<AppFault> = new Set();
+  let processes = 0;
   const realIo = new Set<string>();
   const program = async (environment: Environment): Promise<void> => {
     const { loop, prng } = environment;
@@ -70,6 +73,7 @@ export async function runApp(plan: AppPlan, app: App, limits: RunLimits): Promis
     loop.atEnd(() => hook.disable());
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, limits.limitMs);
+    processes = supervisor.spawned;
     if (failure?.code === "never-ends" && realIo.size > 0) {
       const why = `Real files, sockets and threads never answer, and it has used ${[...realIo].join(", ")}.`;
       failure = { ...failure, cause: `${failure.cause} ${why}` };
@@ -88,5 +92,12 @@ export async function runApp(plan: AppPlan, app: App, limits: RunLimits): Promis
     CURRENT.disable();
   }
   const { digest } = world;
-  return { plan, story, digest, failure, struck: plan.faults.filter((one) => struck.has(one)) };
+  return {
+    plan,
+    story,
+    digest,
+    failure,
+    processes,
+    struck: plan.faults.filter((one) => struck.has(one)),
+  };
 }

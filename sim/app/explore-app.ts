@@ -72,5 +72,11 @@ async function shrink(
     const shorter = SHORT_DURATIONS_MS.filter((forMs) => forMs < fault.forMs);
     await takesFirst(shorter.map((forMs) => best.plan.faults.with(nth, { ...fault, forMs })));
   }
+  // A seed draws any number for a process, which counts modulo those that were spawned.
+  const { processes, plan } = best;
+  const renumber = (fault: AppFault) =>
+    fault.process && processes > 0 ? { ...fault, process: fault.process % processes } : fault;
+  if (plan.faults.some((fault) => renumber(fault).process !== fault.process))
+    await takesFirst([plan.faults.map(renumber)]);
   return best;
 }

@@ -82,6 +82,10 @@ export class Supervisor implements ProcessEvents {
     });
   }
 
+  get spawned(): number {
+    return this.#services.length;
+  }
+
   /** Ends with the program, or with the first failure of any process. */
   async run(app: App, faults: readonly AppFault[], limitMs: number): Promise<Failure | null> {
     const { loop } = this.#environment;

@@ -51,6 +51,7 @@ export const HANDLER_WAYS = [
   "commits",
   "commits-and-throws",
   "commits-and-hangs",
+  "kills",
 ] as const;
 
 export const program = z.discriminatedUnion("kind", [
@@ -100,7 +101,11 @@ export const program = z.discriminatedUnion("kind", [
     partitions: z.int().min(1).default(2),
     concurrency: z.int().min(1).default(1),
     retries: count.default(1),
-    /** A process is killed or cut off within this time. Null: never. */
+    /** With "key", the handlers run no transactions. */
+    order: z.enum(["partition", "key"]).default("partition"),
+    retryDelaysMs: z.array(count).default([]),
+    commitIntervalMs: count.default(0),
+    /** A process is stopped, killed or cut off within this time. Null: never. */
     killMs: z.int().min(1).nullable().default(null),
   }),
   /** Creates its topic. Each time it appends, commits and makes a mistake. One record has `bytes`. */

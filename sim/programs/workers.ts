@@ -1,17 +1,20 @@
-// Workers whose handlers throw, take too long, hang, or commit a transaction and then throw, while
-// an operator replays their dead letters. Processes are killed and cut off meanwhile. Once the
-// faults are over, the committed log must show that:
+// Workers whose handlers throw, take too long, hang, kill their process, or commit a transaction and
+// then throw, while an operator replays their dead letters. Processes are stopped, killed and cut off
+// meanwhile. Once the faults are over, the calls and the committed log must show that:
 //
 // - every record is done or has a dead letter, and a letter names the handler's cause;
 // - a record that a transaction has committed has its output once;
+// - records began in the order of their partition or key, and no retry came early;
 // - every dead letter was replayed once.
 
+import { stopperOf } from "../../src/client/abort-signals.ts";
 import {
   type CairnClient,
   CairnError,
   type Delivery,
   type TopicRecord,
 } from "../../src/client/client.ts";
+import { retryTopicName } from "../../src/client/groups/retry-topics.ts";
 import { type HANDLER_WAYS, type ProgramOf, WORKERS_PREFIX } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { repeat, report } from "./schedule.ts";
@@ -28,13 +31,26 @@ interface Letter {
   readonly isTrimmed: boolean;
 }
 
+/** One call of a handler. */
+interface Call {
+  readonly place: string;
+  readonly text: string;
+  readonly attempt: number;
+  readonly atMs: number;
+  /** When it returned or threw, or else when the worker may give it up. */
+  endMs: number;
+}
+
 const TIMEOUT_MS = 1000;
+const ROUNDING_MS = 0.001;
+/** Delays count in log time, and the clocks of two leaders differ. */
+const CLOCK_ERROR_MS = 100;
 const POLL_MS = 150;
 const CAUSE = "Error: the database is down";
 const FAILURE = new Error("the handler failed", { cause: new Error("the database is down") });
 const NEVER = new Promise<never>(() => undefined);
 /** A record that is handled in one of these ways never succeeds. Its replayed copy does. */
-const HOPELESS: readonly Way[] = ["throws", "slow", "hangs", "hangs-in-transaction"];
+const HOPELESS: readonly Way[] = ["throws", "slow", "hangs", "hangs-in-transaction", "kills"];
 
 export class Workers {
   readonly #environment: Environment;
@@ -46,6 +62,8 @@ export class Workers {
   readonly #origins = new Map<string, string>();
   /** The places of the records whose handler has returned. */
   readonly #returned = new Set<string>();
+  readonly #calls: Call[] = [];
+  readonly #retryTopics: readonly string[];
   readonly #over = new AbortController();
 
   constructor(environment: Environment, planned: ProgramOf<"workers">, id: number) {
@@ -54,6 +72,9 @@ export class Workers {
     this.#jobs = `${WORKERS_PREFIX}${id}`;
     this.#dead = `${this.#jobs}-dead`;
     this.#outputs = `${this.#jobs}-outputs`;
+    this.#retryTopics = planned.retryDelaysMs.map((ms) =>
+      retryTopicName(this.#jobs, ms, this.#jobs),
+    );
   }
 
   async run(): Promise<void> {
@@ -91,7 +112,9 @@ export class Workers {
       outcomeOf(
         client
           .topic(this.#jobs)
-          .append([{ value: `${way} ${nth}` }], { partition: nth % partitions }),
+          .append([{ value: `${way} ${nth}`, key: keyOf(`${way} ${nth}`) }], {
+            partition: nth % partitions,
+          }),
       );
     const replays: Promise<unknown>[] = [];
     await Promise.all([
@@ -108,6 +131,8 @@ export class Workers {
     const [jobs, outputs] = [this.#logged(this.#jobs), this.#logged(this.#outputs)];
     const letters = this.#logged(this.#dead);
     for (const job of jobs) this.#checkEnd(job, letters, outputs);
+    this.#checkOrder(jobs);
+    this.#checkRetries(jobs);
     this.#checkReplays(
       jobs,
       letters.filter(({ offset }) => offset < (next[0] ?? 0)),
@@ -132,11 +157,14 @@ export class Workers {
   }
 
   async #awaitWork(client: CairnClient): Promise<void> {
-    const findWork = async () => {
-      const from = await client.group(this.#jobs).committed(this.#jobs);
-      return all(client.topic(this.#jobs).read({ from, limit: 1, ifTrimmed: "earliest" }));
-    };
-    while ((await this.#persist(findWork)).length > 0) await sleep(POLL_MS);
+    // Records only move on to later topics of this list.
+    for (const topic of [this.#jobs, ...this.#retryTopics]) {
+      const findWork = async () => {
+        const from = await client.group(this.#jobs).committed(topic);
+        return all(client.topic(topic).read({ from, limit: 1, ifTrimmed: "earliest" }));
+      };
+      while ((await this.#persist(findWork)).length > 0) await sleep(POLL_MS);
+    }
   }
 
   async #persist<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -151,25 +179,30 @@ export class Workers {
   /** Starts a process whenever the last one has ended. */
   async #supervise(): Promise<void> {
     const { context, connect, prng, stage } = this.#environment;
-    const { retries, concurrency, killMs } = this.#planned;
+    const { retries, concurrency, killMs, order, retryDelaysMs, commitIntervalMs } = this.#planned;
     for (; !this.#over.signal.aborted; await sleep(POLL_MS)) {
       const line = { cutUntil: 0 };
       const client = connect({ attemptTimeoutMs: 500 }, line);
+      const stop = stopperOf(this.#over.signal, []);
       const strike = () => {
         if (context.isClosing) return;
-        if (prng.chance(1, 2)) client.close();
-        else line.cutUntil = stage.now + prng.between(300, 1500) * 1000;
+        const how = prng.pick(["stop", "kill", "cut"]);
+        if (how === "stop") return stop.abort();
+        // A client that is closed leaves its group, unless that call is held up.
+        line.cutUntil = stage.now + (how === "kill" ? 5000 : prng.between(300, 1500)) * 1000;
+        if (how === "kill") client.close();
       };
       if (killMs !== null) setTimeout(strike, prng.below(killMs));
       const hasDeadLetters = context.isClosing || prng.chance(3, 4);
       const options = {
         ...{ retries, concurrency, backoffMs: 40, batchTimeoutMs: TIMEOUT_MS },
-        ...{ sessionTimeoutMs: context.isClosing ? 3000 : 1000, signal: this.#over.signal },
+        ...{ sessionTimeoutMs: context.isClosing ? 3000 : 1000, signal: stop.signal },
+        ...{ order, commitIntervalMs, ...(retryDelaysMs.length > 0 && { retryDelaysMs }) },
         ...(hasDeadLetters && { deadLetter: this.#dead }),
       };
       await client
         .group(this.#jobs)
-        .work(this.#jobs, (record, delivery) => this.#handle(client, record, delivery), options)
+        .work(this.#jobs, (record, delivery) => this.#record(client, record, delivery), options)
         .catch((error) => {
           if (!(error instanceof CairnError) && (hasDeadLetters || error !== FAILURE)) throw error;
         });
@@ -177,13 +210,33 @@ export class Workers {
     }
   }
 
+  async #record(client: CairnClient, record: TopicRecord, delivery: Delivery): Promise<void> {
+    const [atMs, { attempt }] = [performance.now(), delivery];
+    const call = {
+      place: placeOf(delivery),
+      text: record.text(),
+      attempt,
+      atMs,
+      endMs: atMs + TIMEOUT_MS,
+    };
+    this.#calls.push(call);
+    await this.#handle(client, record, delivery).finally(() => {
+      call.endMs = Math.min(call.endMs, performance.now());
+    });
+  }
+
   async #handle(client: CairnClient, record: TopicRecord, consumes: Delivery): Promise<void> {
     const [text, place] = [record.text(), placeOf(record)];
     if (!this.#origins.has(text)) this.#origins.set(text, place);
     const way = this.#wayOf(text, place);
     if (way === "throws" || (way === "flaky" && consumes.attempt === 1)) throw FAILURE;
+    if (way === "kills") {
+      client.close();
+      throw FAILURE;
+    }
     await sleep(way === "slow" ? TIMEOUT_MS + 100 : 5);
     if (way === "hangs") await NEVER;
+    if (this.#planned.order === "key" && way === "slow") return;
     if (way === "slow" || way.includes("transaction") || way.startsWith("commits")) {
       await client.transaction(
         async (tx) => {
@@ -199,10 +252,52 @@ export class Workers {
   }
 
   #wayOf(text: string, place: string): Way {
-    return (this.#origins.get(text) ?? place) === place ? (text.split(" ")[0] as Way) : "returns";
+    if ((this.#origins.get(text) ?? place) !== place) return "returns";
+    const way = text.split(" ")[0] as Way;
+    return this.#planned.order === "key" && /commits|transaction/.test(way) ? "flaky" : way;
   }
 
   // ---- checks ----
+
+  #checkOrder(jobs: readonly Letter[]): void {
+    const callsOf = (job: Letter) => this.#calls.filter(({ place }) => place === placeOf(job));
+    const lastOf = new Map<string, Letter>();
+    for (const job of jobs.filter(({ isTrimmed }) => !isTrimmed)) {
+      const key = this.#planned.order === "key" ? keyOf(job.value) : "";
+      if (key === undefined) continue;
+      const [before, [first]] = [lastOf.get(`${job.partition}/${key}`), callsOf(job)];
+      lastOf.set(`${job.partition}/${key}`, job);
+      if (before === undefined || first === undefined) continue;
+      if (callsOf(before).some(({ endMs }) => endMs <= first.atMs + ROUNDING_MS)) continue;
+      const began = `${this.#jobs}/${first.place} began at ${first.atMs} ms`;
+      report(
+        this.#environment,
+        "handled-in-order",
+        began,
+        `no call for ${placeOf(before)} had ended`,
+      );
+    }
+  }
+
+  #checkRetries(jobs: readonly Letter[]): void {
+    const { retries, retryDelaysMs } = this.#planned;
+    for (const { place, text, attempt, atMs } of this.#calls) {
+      const fail = (but: string) =>
+        report(
+          this.#environment,
+          "retried-when-due",
+          `"${text}" had attempt ${attempt} as ${place}`,
+          but,
+        );
+      if (!jobs.some((job) => placeOf(job) === place && job.value === text))
+        fail(`${this.#jobs} has no such record`);
+      const delaysMs = retryDelaysMs.slice(0, Math.max(0, attempt - retries - 1));
+      const dueMs = delaysMs.reduce((sum, ms) => sum + ms, 0);
+      const afterMs = atMs - (this.#calls.find((first) => first.place === place) as Call).atMs;
+      if (afterMs < dueMs - CLOCK_ERROR_MS)
+        fail(`that was ${afterMs} ms after its first, not ${dueMs}`);
+    }
+  }
 
   #checkEnd(job: Letter, all: readonly Letter[], outputs: readonly Letter[]): void {
     const place = placeOf(job);
@@ -237,6 +332,11 @@ export class Workers {
       report(this.#environment, "replayed-once", first, `${this.#jobs} has ${copies} copies of it`);
     }
   }
+}
+
+/** Every third job has no key. */
+function keyOf(text: string): string | undefined {
+  return [undefined, "a", "b"][Number(text.split(" ")[1]) % 3];
 }
 
 function placeOf({ partition, offset }: { partition: number; offset: number }): string {

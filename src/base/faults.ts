@@ -63,7 +63,8 @@ export type Fault =
   | GroupFault
   | TransactionFault
   | { readonly code: "record-too-large"; readonly bytes: number; readonly bytesMax: number }
-  | { readonly code: "malformed"; readonly what: string }
+  /** `storedCount`: the sequence was used for a batch with this other number of records. */
+  | { readonly code: "malformed"; readonly what: string; readonly storedCount?: number }
   | {
       readonly code: "permission-denied";
       readonly subject: string;

@@ -55,6 +55,11 @@ export async function runLetter(
   await printResult(flags, { [done]: isChanged }, `${letter} was ${outcome}`);
 }
 
+function numberOf(name: string, text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new CommandError(`${name}: expected a whole number from 0 on, got "${text}"`, EXIT.usage);
+}
+
 function draw(name: string, result: ReplayResult, isDry: boolean): readonly string[] {
   const [replayed, skipped] = isDry ? ["would replay", "would skip"] : ["replayed", "skipped"];
   const letters = (count: number) => `${grouped(count)} dead letter${count === 1 ? "" : "s"}`;

@@ -97,9 +97,9 @@ function changesOf(client: CairnClient) {
     replay: ({ topic, to, skipRefused, dryRun }) =>
       client.replayDeadLetters(topic, { skipRefused, dryRun, ...(to !== "" && { to }) }),
     retryLetter: ({ topic, partition, offset }) =>
-      client.retryDeadLetter(topic, { partition, offset }),
+      client.retryDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
     discardLetter: ({ topic, partition, offset }) =>
-      client.discardDeadLetter(topic, { partition, offset }),
+      client.discardDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
     async resetGroup({ name, topic, partition, to }) {
       const place = withoutFlags(() => placeOf(`${to}`, Date.now()));
       const target = place === "begin" ? "earliest" : place === "end" ? "latest" : place;

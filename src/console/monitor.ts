@@ -138,6 +138,7 @@ export class Monitor {
     for (const { name, members, positions } of await this.client.listGroups()) {
       const only = (kind: ReturnType<typeof kindOfLag>) =>
         positions.filter(({ topic }) => kindOfLag(name, topic) === kind);
+      const retries = sum(only("retries"), lagOf);
       const dead = only("dead-letters");
       if (dead[0] !== undefined) letters.push({ topic: dead[0].topic, waiting: sum(dead, lagOf) });
       else
@@ -145,7 +146,7 @@ export class Monitor {
           name,
           members: members.length,
           lag: sum(only("records"), lagOf),
-          retries: sum(only("retries"), lagOf),
+          ...(retries > 0 && { retries }),
         });
     }
     this.letters = letters.filter(({ waiting }) => waiting > 0);

@@ -191,7 +191,11 @@ export class ProducerTable {
     if (batch.count === count) return { kind: "duplicate", batch };
     if (isKafka(known.id)) return refuseGap(known.nextSequence, sequence, lastBatch(known).index);
     const what = `sequence ${sequence} was used for ${batch.count} records before`;
-    return { kind: "refused", fault: { code: "malformed", what }, dependsOn: batch.index };
+    return {
+      kind: "refused",
+      fault: { code: "malformed", what, storedCount: batch.count },
+      dependsOn: batch.index,
+    };
   }
 
   #checkNewProducer(append: ProducerAppend, mayResume: boolean): ProducerVerdict {

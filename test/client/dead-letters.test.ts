@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeEach, expect, test, vi } from "vitest";
 import { CairnError, type RecordInput } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
+import { lagOf } from "../../src/console/monitor.ts";
 import { startCluster } from "../../src/exports/testing.ts";
 
 const cluster = await startCluster({ kafka: false, electionTimeoutMs: 1000 });
@@ -147,4 +148,40 @@ test("a replay to a compacted topic, where it may replace newer values, must nam
   await bury({ ...letter(0, prices), key: "apple" });
   await expect(client.replayDeadLetters(dead)).rejects.toThrow("newer value");
   expect((await client.replayDeadLetters(dead, { to: prices })).replayed).toEqual({ [prices]: 1 });
+});
+
+test.each(["jobs", "default"])(
+  "a single letter of %s is retried once, or discarded",
+  async (to) => {
+    const topic = to === "jobs" ? jobs : to;
+    const before = (await values(topic)).length;
+    await bury(...[0, 1, 2, 3].map((offset) => letter(offset, topic)));
+    const at = (offset: number) => ({ partition: 0, offset });
+    const racing = await Promise.all(
+      [2, 2].map((offset) => client.retryDeadLetter(dead, at(offset))),
+    );
+    expect(racing.sort()).toEqual([false, true]);
+    expect(await client.discardDeadLetter(dead, at(1))).toBe(true);
+    expect(await client.retryDeadLetter(dead, at(1))).toBe(false);
+    await client.replayDeadLetters(dead);
+    expect(await client.retryDeadLetter(dead, at(2))).toBe(false);
+    expect((await values(topic)).slice(before)).toEqual(["2", "0", "3"]);
+    await expect(client.discardDeadLetter(dead, at(4))).rejects.toThrow("no record at offset 4");
+    await expect(client.discardDeadLetter(dead, { offset: 0 })).rejects.toThrow("2 partitions");
+  },
+);
+
+test("the lag of NAME.waiting counts the letters that wait", async () => {
+  const name = `${dead}-new`;
+  const waiting = async () =>
+    (await client.group(`${name}.waiting`).describe()).positions.map(lagOf);
+  await client
+    .topic(jobs)
+    .append([{ value: "a" }, { value: "b" }, { value: "c" }], { partition: 0 });
+  await failWith([1, 2, 3]);
+  expect(await waiting()).toEqual([3]);
+  await client.discardDeadLetter(name, { offset: 2 });
+  expect(await waiting()).toEqual([2]);
+  await client.replayDeadLetters(name);
+  expect(await waiting()).toEqual([0]);
 });

@@ -206,6 +206,31 @@ describe.skipIf(isExcused)("the console", () => {
     expect(await page.locator(".details pre").textContent()).toBe("bad");
   });
 
+  test("shows waiting letters on the first page, and retries or discards one", async () => {
+    const { client } = cluster;
+    await client.createTopic("mails");
+    await client.topic("mails").append(["ann", "bob", "end"].map((value) => ({ value })));
+    const stop = new AbortController();
+    await client
+      .group("mail")
+      .work(
+        "mails",
+        ({ offset }) => (offset < 2 ? Promise.reject(new Error(`bounce ${offset}`)) : stop.abort()),
+        { retries: 0, deadLetter: "mails-dead", signal: stop.signal },
+      );
+    const { page, click, sees } = await open("#/");
+    await page.getByRole("row", { name: "mails-dead 2", exact: true }).getByRole("link").click();
+    await page.getByText("bounce 0").click();
+    await click("button", "Retry");
+    await sees("Replayed.");
+    await page.getByText("bounce 0").first().click();
+    await page.getByText("bounce 1").click();
+    await click("button", "Discard");
+    await sees("Discarded.");
+    expect((await client.replayDeadLetters("mails-dead")).replayed).toEqual({});
+    expect(await client.topic("mails").checkTail()).toBe(4);
+  });
+
   test("shows a member that is down", async () => {
     const page = await browser.newPage();
     await cluster.kill("n3");

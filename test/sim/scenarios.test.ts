@@ -695,6 +695,12 @@ const OCCURRED: Readonly<
   "consumers-hang-and-are-cut-off": ({ library }) => {
     expect(library.faults).toContain("unknown-member");
   },
+  "keys-retries-and-a-fatal-record": ({ library }) => {
+    expect([...library.appendedTo].join()).toMatch(/retry-9s/);
+  },
+  "workers-stop-with-gaps": ({ library }) => {
+    expect([...library.appendedTo].join()).toMatch(/-dead/);
+  },
   "handlers-fail-in-every-way": ({ library }) => {
     // The jobs, their outputs, their dead letters, and the progress of the replays.
     expect([...library.appendedTo].filter((topic) => topic.startsWith("jobs-"))).toHaveLength(4);

@@ -3,38 +3,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 
-import { type AppTools, simulateApp } from "../../sim/sim.ts";
-import type { CairnClient, Delivery, Transaction, TypedRecord } from "../../src/client/client.ts";
+import { simulateApp } from "../../sim/sim.ts";
+import type { CairnClient, Delivery, Transaction } from "../../src/client/client.ts";
 import { cases } from "../effort.ts";
-
-const numbers = (length: number) => Array.from({ length }, (_, n) => n);
-
-async function until(isTrue: () => boolean | Promise<boolean>) {
-  while (!(await isTrue())) await sleep(50);
-}
-
-async function fill(client: CairnClient, partitions: number, each: number) {
-  await client.createTopic("jobs", { partitions, ifMissing: true });
-  const records = numbers(each).map((n) => ({ value: `${n}` }));
-  for (const partition of numbers(partitions))
-    await client.topic("jobs").append(records, { partition });
-}
-
-async function deadLetters(client: CairnClient) {
-  const all: TypedRecord<string>[] = [];
-  for await (const record of client.topic<string>("dead", { codec: "text" }).read())
-    all.push(record);
-  return all;
-}
-
-/** Runs without faults. */
-const calm =
-  (body: (client: CairnClient, stop: AbortController, tools: AppTools) => Promise<void>) => () =>
-    simulateApp(
-      { seed: "1", faults: [] },
-      (tools) => body(tools.connect(), new AbortController(), tools),
-      { limitMs: 60_000 },
-    );
+import { calm, deadLetters, fill, numbers, until } from "./worker-tools.ts";
 
 test(
   "a stop finishes the record, commits it, and begins no other",
@@ -133,7 +105,7 @@ test(
       "record-too-large",
       "no",
     ]);
-    expect(await client.group("g").committed("jobs")).toEqual([]);
+    expect(await client.group("g").committed("jobs")).toEqual([0]);
   }),
 );
 

@@ -106,13 +106,19 @@ export const LIBRARY = {
     // Below this level, an empty group loses its offsets when log time leaps.
     if ((s.options.featureLevelMax ?? 0) < AGEING_LEVEL) s.exclude("wrong clocks");
     s.tune({ producersMax: 1024 });
+    const isByKey = s.oneIn(2);
+    const ways = s.prng.shuffled(HANDLER_WAYS).slice(0, s.prng.between(3, 6));
+    const neighbours = Array<"returns">(isByKey ? 8 : 2).fill("returns");
     s.programs.push({
       kind: "workers",
       atMs: 0,
       ...s.spread(3),
-      ways: s.prng.shuffled(HANDLER_WAYS).slice(0, s.prng.between(3, 6)),
-      partitions: s.pick(2, 3),
-      concurrency: s.pick(1, 2),
+      ways: s.prng.shuffled([...ways, ...neighbours]),
+      order: isByKey ? "key" : "partition",
+      partitions: isByKey ? s.pick(1, 2) : s.pick(2, 3),
+      concurrency: isByKey ? s.pick(2, 8) : s.pick(1, 2),
+      retryDelaysMs: [...s.pick([], [600], [200, 1200])],
+      commitIntervalMs: s.pick(0, 0, 250),
       retries: s.pick(0, 1),
       killMs: s.pick(null, 2 * s.forMs, s.forMs),
     });

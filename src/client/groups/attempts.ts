@@ -202,7 +202,7 @@ export class Attempts {
     this.#report(error, delivery);
     // Every record would fail in the same way.
     if (isMissingRight(error)) throw error;
-    const isQuick = ++trouble.failures <= policy.retries && original.delays === 0;
+    const isQuick = trouble.failures < policy.retries && original.delays === 0;
     const isDelayed = retries?.hasDelayFor(original) === true;
     if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
       return this.#giveUp(attempt, error);
@@ -251,7 +251,7 @@ export class Attempts {
   /** Jitter keeps records from retrying in step. */
   async #backOff({ lane, trouble }: Attempt): Promise<Outcome> {
     const { backoffMs } = this.#parts.policy;
-    const doubledMs = backoffMs * 2 ** Math.min(trouble.failures - 1, 30);
+    const doubledMs = backoffMs * 2 ** Math.min(trouble.failures++, 30);
     const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
     await lane.pause(Math.max(1, ms * (1 - Math.random() / 4)));
     return lane.ending.aborted ? "left" : "again";

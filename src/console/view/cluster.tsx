@@ -103,8 +103,8 @@ function Groups(): VNode {
           Name: ({ name }) => <Link to="groups" name={name} />,
           Members: ({ members }) => members,
           "Lag in offsets": ({ lag }) => lag,
-          ...(groups?.rows.some(({ retries }) => retries > 0) && {
-            "Waiting retries": ({ retries }) => retries,
+          ...(groups?.rows.some(({ retries }) => retries) && {
+            "Waiting retries": ({ retries = 0 }) => retries,
           }),
         }}
       />

@@ -28,7 +28,7 @@ export function LetterActions({ letter }: { letter: RecordPlace & { topic: strin
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
       if (!confirm(question)) return "";
-      return (await call(name, letter)) ? done : "It was replayed or discarded before.";
+      return (await call(name, letter)).isChanged ? done : "It was replayed or discarded before.";
     };
   const retry = settle("retryLetter", "Append this letter to its own topic again?", "Replayed.");
   const discard = settle(

@@ -82,7 +82,8 @@ export interface GroupRow {
   readonly members: number;
   /** Without the retries that wait in the group's retry topics. */
   readonly lag: number;
-  readonly retries: number;
+  /** Absent if there are none. */
+  readonly retries?: number;
 }
 
 export interface LettersRow {
@@ -246,9 +247,9 @@ export interface Api {
   replay(request: Replay): Promise<Replayed>;
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;
-  /** Both return false if the letter was replayed or discarded before. */
-  retryLetter(request: RecordPlace & { topic: string }): Promise<boolean>;
-  discardLetter(request: RecordPlace & { topic: string }): Promise<boolean>;
+  /** Nothing changes if the letter was replayed or discarded before. */
+  retryLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
+  discardLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
   resetGroup(request: GroupReset): Promise<void>;
   deleteGroup(request: { name: string }): Promise<void>;
   abortTransaction(request: { id: string }): Promise<void>;
