@@ -96,6 +96,17 @@ export class JetStreamCluster {
     return consumer.consume({ max_messages: 10_000 });
   }
 
+  /** The messages of a durable, replicated consumer. Each must be acknowledged. */
+  async jobs(): Promise<AsyncIterable<JsMsg>> {
+    const manager = await this.#connection.jetstreamManager();
+    const { name } = await manager.consumers.add(STREAM, {
+      durable_name: "workers",
+      ack_policy: AckPolicy.Explicit,
+    });
+    const consumer = await this.#connection.jetstream().consumers.get(STREAM, name);
+    return consumer.consume({ max_messages: 500 });
+  }
+
   async records(): Promise<number> {
     const manager = await this.#connection.jetstreamManager();
     return (await manager.streams.info(STREAM)).state.messages;

@@ -80,6 +80,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "appends over many partitions, and a consumer of thousands, on three agents",
     load: async () => sized((await import("./partitions.ts")).runPartitionsBench),
   },
+  workers: {
+    what: "slow handlers, and the time from an append to its handler, beside BullMQ and NATS",
+    load: async () => sized((await import("./workers/workers.ts")).runWorkersBench),
+  },
   sim: {
     what: "the simulator: simulated time and events per second, what seeds take, memory",
     load: async () => (await import("./sim-process.ts")).runSimBench,
