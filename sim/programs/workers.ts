@@ -110,11 +110,9 @@ export class Workers {
     const { ways, partitions } = this.#planned;
     const append = (way: Way, nth: number) =>
       outcomeOf(
-        client
-          .topic(this.#jobs)
-          .append([{ value: `${way} ${nth}`, key: keyOf(`${way} ${nth}`) }], {
-            partition: nth % partitions,
-          }),
+        client.topic(this.#jobs).append([{ value: `${way} ${nth}`, key: keyOf(`${way} ${nth}`) }], {
+          partition: nth % partitions,
+        }),
       );
     const replays: Promise<unknown>[] = [];
     await Promise.all([

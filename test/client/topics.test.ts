@@ -43,7 +43,7 @@ describe("an append to a topic", () => {
     expect(await readAll(orders)).toHaveLength(keys.length + 1);
   });
 
-  test("without keys uses every partition, one for each batch", async () => {
+  test("without keys uses every partition, one for each call", async () => {
     const { client, orders } = await begin();
     const partitions = new Set<number>();
     for (let round = 0; round < 3; round++) {
@@ -56,8 +56,8 @@ describe("an append to a topic", () => {
     }
     expect([...partitions].sort()).toEqual([0, 1, 2]);
     const together = await Promise.all([1, 2, 3].map(() => orders.append([{ value: "c" }])));
-    expect(new Set(together.map(([{ partition }]) => partition)).size).toBe(1);
-    expect(client.counts).toMatchObject({ batches: 4, records: 9 });
+    expect(new Set(together.map(([{ partition }]) => partition)).size).toBe(3);
+    expect(client.counts).toMatchObject({ batches: 6, records: 9 });
   });
 
   test("is carried out once and in order, even if answers are lost", async () => {

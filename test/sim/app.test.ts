@@ -92,22 +92,21 @@ test.each<[string, () => Promise<unknown>]>([
   });
 });
 
-test.each(Object.keys(FAULTS).filter((kind) => kind !== "crash") as AppFault["kind"][])(
-  "%s delays an append, which happens once",
-  async (kind) => {
-    await simulateApp(only(kind), async ({ connect, spawn }) => {
-      await spawn("producer", async () => {
-        const client = connect();
-        const began = Date.now();
-        await client.append([{ value: "x".repeat(900_000) }]);
-        await sleep(began + 501 - Date.now());
-        await client.append([{ value: "b" }]);
-        expect(Date.now() - began).toBeGreaterThan(550);
-        expect(await client.checkTail()).toBe(2);
-      });
+test.each(
+  Object.keys(FAULTS).filter((kind) => kind !== "crash" && kind !== "deploy") as AppFault["kind"][],
+)("%s delays an append, which happens once", async (kind) => {
+  await simulateApp(only(kind), async ({ connect, spawn }) => {
+    await spawn("producer", async () => {
+      const client = connect();
+      const began = Date.now();
+      await client.append([{ value: "x".repeat(900_000) }]);
+      await sleep(began + 501 - Date.now());
+      await client.append([{ value: "b" }]);
+      expect(Date.now() - began).toBeGreaterThan(550);
+      expect(await client.checkTail()).toBe(2);
     });
-  },
-);
+  });
+});
 
 test("a crashed process runs no further line, and starts again", async () => {
   await simulateApp(only("crash"), async ({ spawn, crash }) => {

@@ -425,13 +425,11 @@ describe("the library", () => {
         return offset === 2 && sleep(5000);
       };
       await storage.run("program", () =>
-        client
-          .group("g")
-          .work("jobs", handle, {
-            batchTimeoutMs: 1000,
-            signal: stop.signal,
-            onError: () => stop.abort(),
-          }),
+        client.group("g").work("jobs", handle, {
+          batchTimeoutMs: 1000,
+          signal: stop.signal,
+          onError: () => stop.abort(),
+        }),
       );
       storage.disable();
       expect([stores, signals.map(({ aborted }) => aborted)]).toEqual([

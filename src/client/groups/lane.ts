@@ -150,7 +150,7 @@ export class Lane {
     });
   }
 
-  readonly #admit = async (records: readonly LogRecord[]): Promise<void> => {
+  async #admit(records: readonly LogRecord[]): Promise<void> {
     const { clock, policy, retries } = this.#ports;
     this.#isAdmitting = true;
     for (const record of records) this.#count(bytesOf(record));
@@ -180,7 +180,7 @@ export class Lane {
     }
     this.#isAdmitting = false;
     this.#update();
-  };
+  }
 
   #count(bytes: number): void {
     this.#bytes += bytes;
@@ -214,7 +214,7 @@ export class Lane {
     }
     if (!this.#isAdmitting) {
       if (this.#taken === 0 && !this.hasJob) this.#release();
-      else if (this.#hasRoom) batch.more(this.#admit);
+      else if (this.#hasRoom) batch.more((records) => void this.#admit(records));
     }
     this.#ports.changed(this);
   }
