@@ -58,6 +58,23 @@ export function unpackedLengthOf(entry: Entry): number {
   return Math.max(bodyLength, dataViewOf(body).getUint32(bodyLength - 4, true));
 }
 
+/** Decompression may add this many bytes to the entries of one step. */
+const STEP_GROWTH_MAX = 4 * 1024 * 1024;
+
+/** The first of `entries` that one step may decompress, and at least one. */
+export function firstStepOf(
+  entries: readonly Entry[],
+  isUnpacked: (entry: Entry) => boolean = () => true,
+): readonly Entry[] {
+  let growth = 0;
+  const end = entries.findIndex((entry, nth) => {
+    if (entry.codec !== 0 && isUnpacked(entry))
+      growth += unpackedLengthOf(entry) - entry.bodyLength;
+    return nth > 0 && growth > STEP_GROWTH_MAX;
+  });
+  return end === -1 ? entries : entries.slice(0, end);
+}
+
 /**
  * An entry for a batch of a Kafka producer. It copies the body, unless `isInPlace`: then it takes over
  * the body's memory, and that before it for its header.

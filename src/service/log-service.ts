@@ -118,9 +118,12 @@ const NO_CONDITIONS: AppendRequest = {
 
 const TOO_MUCH_TO_UNPACK: Fault = {
   code: "overloaded",
-  what: "compressed batches of one call",
+  what: "compressed batches that arrive together",
   retryAfterMs: 0,
 };
+
+/** Many short gzip batches may arrive in one turn. They decompress to at most this between two answers. */
+const TURN_UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
 
 export class LogService implements Clients {
   readonly #options: LogServiceOptions;
@@ -146,6 +149,8 @@ export class LogService implements Clients {
   readonly #readiness: Readiness;
   readonly #packing: Packing;
   readonly #places = new AppendPlaces();
+  /** What the admission had decompressed when the node last had a turn. */
+  #unpackedBefore = 0;
   #cluster: string | null = null;
   #clusterUntil = 0 as Instant;
 
@@ -196,6 +201,7 @@ export class LogService implements Clients {
   }
 
   answer(answer: Answer): void {
+    this.#unpackedBefore = this.#admission.unpackedBytes;
     this.#node.inFlight.answer(answer);
   }
 
@@ -250,6 +256,7 @@ export class LogService implements Clients {
   /** Answers requests whose deadline has passed. Call it several times a second. */
   expire(): void {
     const now = this.#clock.now();
+    this.#unpackedBefore = this.#admission.unpackedBytes;
     this.#node.inFlight.expire(now);
     this.#node.reads.expire(now);
   }
@@ -523,6 +530,8 @@ export class LogService implements Clients {
 
   /** Only the leader knows the present limits, so only it refuses an append for its size. */
   #admit(request: AppendRequest, place: TopicPlace): AdmittedBatch | Fault {
+    const unpackedBytes = this.#admission.unpackedBytes - this.#unpackedBefore;
+    if (request.gzip !== null && unpackedBytes > TURN_UNPACKED_BYTES_MAX) return TOO_MUCH_TO_UNPACK;
     const found = this.#node.partition({ name: place.name, partition: 0 });
     const settings = "code" in found ? undefined : found.settings;
     const bounds = this.limits.of(settings);

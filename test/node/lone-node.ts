@@ -13,6 +13,7 @@ import type { NodeOptions } from "../../src/node/protocol.ts";
 import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import type { Disk } from "../../src/ports/disk.ts";
 import type { ObjectStorePort } from "../../src/ports/object-store.ts";
+import type { Packing } from "../../src/ports/packing.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";
 
@@ -32,6 +33,7 @@ export interface LoneNode {
   /** Called before the node starts. */
   readonly before?: (host: NodeHost) => void;
   readonly machine?: StateMachine;
+  readonly packing?: Packing;
   readonly micros?: number;
   readonly options?: Partial<NodeOptions>;
   /** That of the store, or of other nodes. */
@@ -72,6 +74,7 @@ export function runAlone(node: LoneNode) {
         recorder: recorder ?? null,
         crashPoints: null,
         machine,
+        ...(node.packing && { packing: node.packing }),
         stopped: () => undefined,
       },
     );

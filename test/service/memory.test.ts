@@ -17,6 +17,14 @@ import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 import { until } from "./stock-client.ts";
 
+const PLAIN = {
+  records: [],
+  producerId: 0,
+  epoch: 0,
+  sequence: 0,
+  expectedEndOffset: null,
+  fencingToken: null,
+};
 const root = () => new Caller("root");
 const turns = async () => {
   for (let n = 0; n < 5; n++) await new Promise(setImmediate);
@@ -44,8 +52,7 @@ describe("responses", () => {
     service.attach(new MemoryNode(cluster, "n1", service));
     await service.produce(root(), new Uint8Array(10));
     await service.append(root(), {
-      ...{ records: [], producerId: 0, epoch: 0, sequence: 0 },
-      ...{ expectedEndOffset: null, fencingToken: null },
+      ...PLAIN,
       gzip: gzipSync(encodeBatch([{ value: new Uint8Array(100_000) }])),
     });
     unpacked.length = 0;
@@ -121,6 +128,16 @@ describe("responses", () => {
     await turns();
     expect([counts, service.node.memory.bytes, service.inFlight]).toEqual([[0, 1], 0, 1]);
   });
+});
+
+test("gzip batches that arrive in one turn decompress to about 64 MiB, and the rest is retried", async () => {
+  const server = await TestServer.start("n1", new MemoryCluster());
+  onTestFinished(() => server.kill());
+  const gzip = gzipSync(encodeBatch([{ value: new Uint8Array(1_000_000) }]));
+  const append = () => server.service.append(root(), { ...PLAIN, gzip });
+  const answers = await Promise.all(Array.from({ length: 70 }, append));
+  expect(answers.slice(67, 69)).toMatchObject([{ offset: 67 }, { fault: { code: "overloaded" } }]);
+  expect(await append()).toMatchObject({ offset: 68 });
 });
 
 test("a full pool of requests refuses slow calls, then new ones, and lets the largest exceed it", () => {

@@ -7,9 +7,10 @@ import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
 import { bodyOf, type Entry, type EntryHead } from "../../entries/entry.ts";
+import { firstStepOf } from "../../entries/entry-records.ts";
 import type { Sees } from "../context.ts";
 import { isFull } from "../disk-space.ts";
-import { DiskError, type Flow } from "../flow.ts";
+import { attempt, DiskError, type Flow } from "../flow.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
@@ -375,8 +376,15 @@ export class Merger implements MergeView {
     const marks = new Map<PartitionId, CompactionMark>();
     const removed = new Map<PartitionId, number>();
     const isWanted = (head: EntryHead) => isNeeded(head, startOf, request);
-    const write = (entries: readonly Entry[]) =>
-      writer.add(entries.flatMap((entry) => compacted(entry, request, marks, removed) ?? []));
+    function* write(entries: readonly Entry[]): Flow<void> {
+      for (let rest = entries; rest.length > 0; ) {
+        const step = request.compaction === undefined ? rest : firstStepOf(rest);
+        yield* writer.add(step.flatMap((entry) => compacted(entry, request, marks, removed) ?? []));
+        rest = rest.slice(step.length);
+        // A flow gives up its turn only by waiting for the disk.
+        if (rest.length > 0) yield* attempt({ kind: "space" });
+      }
+    }
     for (const file of files) yield* this.#readAll(file, isWanted, write);
     return { marks: [...marks.values()], removed };
   }

@@ -23,6 +23,7 @@ import {
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Entry, EntryHead } from "../../entries/entry.ts";
+import { firstStepOf } from "../../entries/entry-records.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
@@ -458,7 +459,7 @@ function take(
   isHeld: (entry: Entry) => boolean,
   keysBytesMax: number,
 ): Chosen["state"] {
-  for (const entry of entries) {
+  for (const entry of firstStepOf(entries)) {
     if (isHeld(entry)) {
       chosen.held = { index: entry.index, timestamp: entry.timestamp };
       chosen.lastIndex = (entry.index - 1) as LogIndex;

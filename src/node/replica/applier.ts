@@ -20,9 +20,10 @@ import {
   type Entry,
   KAFKA_CODEC,
   type PartitionSpan,
+  partitionOf,
   spanOf,
 } from "../../entries/entry.ts";
-import { recordsIn } from "../../entries/entry-records.ts";
+import { firstStepOf, recordsIn } from "../../entries/entry-records.ts";
 import { withRecords } from "../../entries/record-batch.ts";
 import type { IndexRange } from "../../log/archive/summary.ts";
 import type { LogOpened, LogRead } from "../../log/protocol.ts";
@@ -137,7 +138,8 @@ export class Applier {
       this.#againAt = after(now, AGAIN_AFTER);
       return;
     }
-    for (const entry of read.entries) {
+    const step = firstStepOf(read.entries, (entry) => this.#places.has(partitionOf(entry)));
+    for (const entry of step) {
       const isNext =
         read.through === undefined
           ? entry.index === this.#appliedIndex + 1
@@ -146,7 +148,8 @@ export class Applier {
       if (!this.#call("apply", () => this.#applyEntry(entry))) return;
       this.#appliedIndex = entry.index;
     }
-    this.#appliedIndex = read.through ?? this.#appliedIndex;
+    if (step.length < read.entries.length) this.#againAt = after(now, millis(1));
+    else this.#appliedIndex = read.through ?? this.#appliedIndex;
   }
 
   #applyEntry(entry: Entry): void {

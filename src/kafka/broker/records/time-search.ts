@@ -5,7 +5,7 @@
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
 import { type Entry, spanOf } from "../../../entries/entry.ts";
-import { maxTimestampOf, recordsIn } from "../../../entries/entry-records.ts";
+import { maxTimestampOf, recordsIn, unpackedLengthOf } from "../../../entries/entry-records.ts";
 import { timeOf } from "../../../entries/record-batch.ts";
 import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
 import type { Call } from "../handler.ts";
@@ -142,7 +142,7 @@ export class TimeSearch {
       const time = maxTimestampOf(entry, packing);
       next = offset + count;
       this.#times.add(next, time, ENTRY_BYTES + entry.bodyLength);
-      unpackedBytes += entry.rawLength;
+      unpackedBytes += unpackedLengthOf(entry);
       if (visit(entry, time) || unpackedBytes > TURN_BYTES) break;
     }
     return next;
