@@ -13,6 +13,7 @@ import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
 import type { Caller } from "../../service/caller.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { Arrivals, ArrivingCall } from "./arrivals.ts";
+import { showProgress } from "./gathered-writes.ts";
 import { callerOf } from "./grpc-gate.ts";
 import {
   beginWatches,
@@ -107,6 +108,7 @@ export abstract class DirectCall implements ArrivingCall {
       if (this.#isDiscarding) return;
       this.decoder.push(chunk);
       this.received();
+      if (this.decoder.bytes < (this.decoder.length ?? 0)) showProgress(stream.session);
     });
     // A stream that the client resets ends, too.
     stream.on("end", () => this.isOver || this.requestsEnded());

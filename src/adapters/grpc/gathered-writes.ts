@@ -9,6 +9,7 @@
 import {
   constants,
   type Http2Server,
+  type Http2Session,
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from "node:http2";
@@ -73,11 +74,22 @@ export function streamOf(call: object): ServerHttp2Stream | null {
   return streamBelow((call as { call?: object }).call);
 }
 
-/** The same for what an interceptor gets. */
-export function streamBelow(call: object | undefined): ServerHttp2Stream | null {
+/** Lets an answer that is on its way arrive after the deadline. The client still keeps its own. */
+export function endDeadline(call: object): void {
+  const holder = holderBelow((call as { call?: object }).call);
+  clearTimeout(holder?.["deadlineTimer"] as NodeJS.Timeout | undefined);
+}
+
+function holderBelow(call: object | undefined): Record<string, unknown> | undefined {
   let holder = call as Record<string, unknown> | undefined;
   while (holder !== undefined && holder["stream"] === undefined)
     holder = holder["nextCall"] as Record<string, unknown> | undefined;
+  return holder;
+}
+
+/** As `streamOf`, for what an interceptor gets. */
+export function streamBelow(call: object | undefined): ServerHttp2Stream | null {
+  const holder = holderBelow(call);
   const stream = holder?.["stream"] as ServerHttp2Stream | undefined;
   return typeof stream?.write === "function" && typeof stream.end === "function" ? stream : null;
 }
@@ -203,4 +215,19 @@ export function widenWindows(server: object, bytesMax: number): void {
     });
     return made;
   };
+}
+
+const PROGRESS_EVERY_MS = 200;
+const progressShownMs = new WeakMap<Http2Session, number>();
+
+/**
+ * Shows a client that its long request is still arriving (src/client/connection/silence.ts). One more
+ * byte of window is a frame that every client and proxy accepts.
+ */
+export function showProgress(session: Http2Session | undefined): void {
+  const nowMs = performance.now();
+  if (session === undefined || session.destroyed) return;
+  if (nowMs - (progressShownMs.get(session) ?? 0) < PROGRESS_EVERY_MS) return;
+  progressShownMs.set(session, nowMs);
+  session.setLocalWindowSize((session.state.effectiveLocalWindowSize ?? WINDOW_BYTES_MIN) + 1);
 }

@@ -13,6 +13,7 @@ import {
 } from "../../service/memory/responses.ts";
 import type { Faulted } from "../../service/node-requests.ts";
 import type { FramedMessages } from "./framed-messages.ts";
+import { endDeadline } from "./gathered-writes.ts";
 import type {
   DuplexCall,
   DuplexListener,
@@ -86,6 +87,7 @@ export function large<Request, Answer>(
       isUnread = false;
     };
     call.once("cancelled", sent);
+    endDeadline(call);
     caller.responses?.writing();
     writeFramed(call, framed, () => {
       sent();

@@ -6,6 +6,7 @@
 
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 import type { ClientTime } from "../client-time.ts";
+import { alarmOnSilence } from "../connection/silence.ts";
 import type { CairnError } from "../errors.ts";
 
 export type AppendCall = ClientDuplexStream<Buffer, Buffer>;
@@ -110,12 +111,14 @@ export class AppendStream {
   /** Only when it is open and not busy. Rejects with a CairnError, which also ends the stream. */
   send(request: Buffer, timeoutMs: number): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      const stopAlarm = this.#ports.time.alarm?.(timeoutMs, () => {
+      const giveUp = (): void => {
         this.#hasFailed = !this.#hasResponded;
         this.#take()?.reject(this.#ports.late(timeoutMs));
         this.#isOpen = false;
         this.#call.cancel();
-      });
+      };
+      const { time } = this.#ports;
+      const stopAlarm = alarmOnSilence(time, this.#call, timeoutMs, giveUp, request.length);
       this.#waiting = {
         resolve: (response) => {
           stopAlarm?.();

@@ -29,6 +29,7 @@ import { CairnError, errorOfCall } from "../errors.ts";
 import { beginSpan, type CallSpan } from "../span.ts";
 import { compareAuthorities, OTHER_AUTHORITY, reasonOf } from "./connection-errors.ts";
 import { Connections, dialerTarget } from "./dialer.ts";
+import { alarmOnSilence, LARGE_REQUEST_BYTES } from "./silence.ts";
 
 /** Contents of PEM files. */
 export interface ClientCredentials {
@@ -171,9 +172,11 @@ export class Channel {
     const sent = typeof request === "function" ? request() : request;
     const { metadata, ended } = this.#begin(path);
     // gRPC's own deadline would also pass while the program is busy and the answer has arrived.
-    const alarm = this.#time?.alarm?.bind(this.#time);
-    const options: CallOptions = alarm === undefined ? { deadline } : {};
-    if (alarm !== undefined) metadata.set("grpc-timeout", grpcTimeout(timeoutMs));
+    const time = this.#time?.alarm === undefined ? null : this.#time;
+    const options: CallOptions = time === null ? { deadline } : {};
+    // The server would count the time of the upload, too.
+    if (time !== null && sent.length <= LARGE_REQUEST_BYTES)
+      metadata.set("grpc-timeout", grpcTimeout(timeoutMs));
     const bytes = await new Promise<Buffer>((resolve, reject) => {
       let isLate = false;
       const call = client.makeUnaryRequest(
@@ -194,10 +197,11 @@ export class Channel {
       );
       call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
       const settled = signal === undefined ? null : onAbort(signal, () => call.cancel());
-      const stopAlarm = alarm?.(timeoutMs, () => {
+      const giveUp = (): void => {
         isLate = true;
         call.cancel();
-      });
+      };
+      const stopAlarm = time && alarmOnSilence(time, call, timeoutMs, giveUp, sent.length);
       this.#calls.add(call);
     });
     return this.#answered(path, bytes, decode);

@@ -31,6 +31,8 @@ export interface FetchListener {
 }
 
 export interface FetchCall {
+  /** The gRPC call, if there is only one. */
+  readonly stream?: object;
   send(request: FetchRequest): void;
   cancel(): void;
 }
@@ -63,6 +65,7 @@ export async function openFetch(
   });
   call.on("end", () => listener.failed(broken(channel, "the stream ended")));
   return {
+    stream: call,
     send: (request) => call.write(RPC.Fetch.request.encode(request)),
     cancel: () => call.cancel(),
   };

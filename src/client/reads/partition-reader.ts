@@ -9,6 +9,7 @@ import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import type { Channel } from "../connection/channel.ts";
 import type { Routes } from "../connection/routes.ts";
+import { alarmOnSilence } from "../connection/silence.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { type Arrival, type FetchCall, openFetch } from "./fetch-call.ts";
 import { type Origin, type Polled, ReadAhead } from "./read-ahead.ts";
@@ -242,16 +243,17 @@ export class PartitionReader {
   /** A server that is cut off from its cluster sends nothing, just like one without new records. */
   #watch(session: Session): (() => void) | undefined {
     const { time, attemptTimeoutMs } = this.#ports;
+    const alarm = (ms: number, act: () => void) =>
+      alarmOnSilence(time, session.call.stream, ms, act);
     const stalled = () =>
       session.end(
         new CairnError("deadline-exceeded", "the server sends no records, or has no leader"),
       );
     const [first] = this.#bySubscription.values();
-    if (first?.end !== null && first?.heldAt === null)
-      return time.alarm?.(attemptTimeoutMs, stalled);
-    return time.alarm?.(session.idleMs, () => {
+    if (first?.end !== null && first?.heldAt === null) return alarm(attemptTimeoutMs, stalled);
+    return alarm(session.idleMs, () => {
       session.idleMs = Math.min(2 * session.idleMs, IDLE_ATTEMPTS_MAX * attemptTimeoutMs);
-      this.#stopAlarm = time.alarm?.(attemptTimeoutMs, stalled);
+      this.#stopAlarm = alarm(attemptTimeoutMs, stalled);
       session.call.send(CHECK);
     });
   }
