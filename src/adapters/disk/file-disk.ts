@@ -23,12 +23,12 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-
 import { assert, unreachable } from "../../base/assert.ts";
 import type { DiskErrorCode, DiskOperation, DiskResult, FileRange } from "../../base/disk.ts";
 import { freeze } from "../../base/encoding/bytes.ts";
 import type { Disk, DiskInbox } from "../../ports/disk.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { blockBytesOf } from "./block-size.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";
 import { readEach, readNow, writeFully } from "./file-transfer.ts";
@@ -429,8 +429,9 @@ export class FileDisk implements Disk {
   }
 
   async #space(): Promise<DiskResult> {
-    const { bsize, bavail, blocks } = await statfsAsync(this.#directory);
-    return { kind: "space", freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    const found = await statfsAsync(this.#directory);
+    const unit = await blockBytesOf(this.#directory, found);
+    return { kind: "space", freeBytes: found.bavail * unit, totalBytes: found.blocks * unit };
   }
 
   #path(file: string): string {
