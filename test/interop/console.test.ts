@@ -53,6 +53,17 @@ describe.skipIf(isExcused)("the console", () => {
     };
   }
 
+  test("keeps its token when a link has a wrong one", async () => {
+    const { page } = await open();
+    await page.waitForResponse(/api/);
+    await page.waitForResponse(/api/);
+    const refused = page.waitForResponse((response) => response.status() === 403);
+    await page.goto(server.url.replace(/=.*/, "=wrong"));
+    await refused;
+    await page.reload();
+    await page.waitForResponse((response) => response.url().includes("/api/") && response.ok());
+  });
+
   test("says that a plot has no data yet", async () => {
     const { page, sees } = await open();
     await sees("No data yet");

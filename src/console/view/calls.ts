@@ -15,7 +15,8 @@ const SAVE_MS = 60_000;
 export function takeToken(): void {
   const [, token, place = "/"] = /^#token=([\w-]+)#?(\/.*)?/.exec(location.hash) ?? [];
   if (token === undefined) return;
-  localStorage.setItem("token", token);
+  // It replaces the token of the open tabs only once the server has accepted it.
+  localStorage.setItem("offered", token);
   history.replaceState(null, "", `#${place}`);
 }
 
@@ -37,13 +38,19 @@ export async function download(fileName: string, request: Request<"download">): 
 }
 
 async function post(name: keyof Api, request: object): Promise<Response> {
-  const headers = { authorization: `Bearer ${localStorage.getItem("token")}` };
+  const offered = localStorage.getItem("offered");
+  const headers = { authorization: `Bearer ${offered ?? localStorage.getItem("token")}` };
   const body = JSON.stringify(request);
   const response = await fetch(`/api/${name}`, { method: "POST", headers, body }).catch(() => {
     throw new Error(
       "The console has stopped. Start it again, and open the address that it prints.",
     );
   });
+  if (offered !== null) {
+    if (response.status !== 403) localStorage.setItem("token", offered);
+    if (localStorage.getItem("offered") === offered) localStorage.removeItem("offered");
+    if (response.status === 403) return post(name, request);
+  }
   if (!response.ok) throw new Error(await response.text());
   return response;
 }
