@@ -1,6 +1,7 @@
 // Splits a Zstandard stream (RFC 8878) into its frames, which the host decodes. Node's decoder ends
-// after one frame and accepts one that is cut short, so the structure is checked here. Each member
-// then takes the same streams, whichever decoder it has.
+// after one frame and accepts one that is cut short, so the structure is checked here. The two
+// decoders then agree on every valid stream. They may differ on a block that its producer corrupted
+// before it computed the batch's checksum; a member that cannot decode one reports the batch as damaged.
 
 import { concat } from "../../base/encoding/bytes.ts";
 import { check, fail, Input, orFailure, type UnpackFailure } from "./streams.ts";
