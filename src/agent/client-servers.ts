@@ -47,7 +47,13 @@ export class ClientServers implements CertificateUser {
     this.#rest =
       rest === null
         ? null
-        : new RestServer(service, { ...restBoundsOf(config), ...rest, tls, telemetry });
+        : new RestServer(service, {
+            ...restBoundsOf(config),
+            ...rest,
+            tls,
+            telemetry,
+            logins: this.#grpc.logins,
+          });
   }
 
   get connections(): number {
@@ -77,6 +83,7 @@ export class ClientServers implements CertificateUser {
       ...this.#parts,
       service: this.#service,
       table: this.#grpc.table,
+      logins: this.#grpc.logins,
       dataDir: this.#config.dataDir,
     });
     await this.#kafka.listen();

@@ -23,6 +23,7 @@ const SMALLEST = 4;
 /** Shares of what the log leaves. Clients get the rest. */
 const SHARES: Readonly<Partial<Record<LimitName, number>>> = {
   "peer-connections": 1 / 4,
+  "login-connections": 1 / 8,
   "silent-connections": 1 / 8,
   "rest-connections": 1 / 8,
 };

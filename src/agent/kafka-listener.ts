@@ -16,7 +16,10 @@ import { bracketed, isLoopback } from "./config/member-names.ts";
 import { Reloader, type ReloadSource } from "./security/reload.ts";
 import { readUsers } from "./security/users-file.ts";
 
-type Parts = Pick<KafkaServerOptions, "tls" | "telemetry" | "observers" | "table" | "dataDir"> &
+type Parts = Pick<
+  KafkaServerOptions,
+  "tls" | "telemetry" | "observers" | "table" | "logins" | "dataDir"
+> &
   Pick<BrokerContext, "service" | "clock">;
 
 const COMPARE_EVERY_MS = 5000;

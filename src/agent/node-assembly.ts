@@ -37,6 +37,7 @@ import { ClientServers } from "./client-servers.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { nodeOptionsOf, PEER_FRAME_BYTES_MAX, serviceBoundsOf } from "./config/node-options.ts";
 import { fitToDescriptors } from "./descriptor-share.ts";
+import { afterAccepts } from "./held-answers.ts";
 import type { TlsPems } from "./security/tls-files.ts";
 
 const SEND_BYTES_MAX = 16 * 1024 * 1024;
@@ -156,7 +157,7 @@ export class NodeAssembly {
       disk: parts.measured(this.#disk),
       store: parts.store ?? undefined,
       network: parts.network?.(this.links) ?? this.links,
-      clients: this.#service,
+      clients: afterAccepts(this.#service),
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: new Prng(seed),
       recorder: parts.recorder?.(options, seed) ?? null,
@@ -289,7 +290,11 @@ export class NodeAssembly {
       silentMax: limits["silent-connections"],
       // One more than the sum, so that a peer can still connect when clients use up their limit.
       connectionsMax:
-        limits.connections + limits["peer-connections"] + limits["silent-connections"] + 1,
+        limits.connections +
+        limits["login-connections"] +
+        limits["peer-connections"] +
+        limits["silent-connections"] +
+        1,
     });
   }
 }

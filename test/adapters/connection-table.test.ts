@@ -4,12 +4,19 @@ import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ConnectionTable } from "../../src/adapters/sockets/connection-table.ts";
+import { LoginTable } from "../../src/adapters/sockets/login-table.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-function fill(hosts: string) {
-  const table = new ConnectionTable(hosts.length, "clients", () => undefined);
+function fill(
+  hosts: string,
+  table: ConnectionTable | LoginTable = new ConnectionTable(
+    hosts.length,
+    "clients",
+    () => undefined,
+  ),
+) {
   const connect = (remoteAddress: string) => {
     const socket = Object.assign(new EventEmitter(), {
       remoteAddress,
@@ -63,4 +70,11 @@ test("a closed connection makes room", () => {
   const { sockets, admits, closed } = fill("ab");
   sockets[0]?.emit("close");
   expect([admits("c"), closed()]).toEqual([true, []]);
+});
+
+test("before the login, the host with most connections gives way, and old ones do even if they send", () => {
+  const { admits, closed, use } = fill("abbb", new LoginTable(4, () => undefined));
+  expect([[..."bcc"].map(admits), closed()]).toEqual([[false, true, false], [1]]);
+  use(0, 2, 3);
+  expect([admits("b"), closed()]).toEqual([true, [0, 1]]);
 });

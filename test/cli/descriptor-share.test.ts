@@ -16,6 +16,7 @@ describe("descriptors", () => {
       const { limits, openFilesMax, wanted } = shareDescriptors(DEFAULT_LIMITS, limit, 40);
       const promised =
         limits.connections +
+        limits["login-connections"] +
         limits["peer-connections"] +
         limits["silent-connections"] +
         limits["rest-connections"];

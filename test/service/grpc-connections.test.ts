@@ -167,6 +167,15 @@ describe("a connection", () => {
     expect(await client.call(produce, { record: { value: "" } })).toEqual({ offset: 1 });
   });
 
+  test("that has not logged in takes no place of a client", async () => {
+    const server = await startServer({ grpc: { connectionsMax: 1 } });
+    const stranger = connectTcp(Number(server.address.split(":")[1]), "127.0.0.1");
+    await until(() => server.grpc.logins.size === 1);
+    await clientOf(server).call(produce, { record: { value: "" } });
+    expect([server.grpc.logins.size, server.grpc.table.size]).toEqual([1, 1]);
+    stranger.destroy();
+  });
+
   test("that sends garbage is dropped, and the server continues", async () => {
     const server = await startServer();
     const port = Number(server.address.split(":")[1]);

@@ -57,6 +57,7 @@ export class TestServer {
       messageBytesMax: 8 * 1024 * 1024,
       arrivingBytesMax: 256 * 1024 * 1024,
       connectionsMax: 100,
+      loginsMax: 100,
       callsMax: 1000,
       handshakeMsMax: 10_000,
       idleMsMax: 600_000,

@@ -470,8 +470,11 @@ describe("a limit", () => {
 
   test("on connections drops the next one", async () => {
     const desk = await start({ connectionsMax: 1 });
-    const first = connect(desk.port, "127.0.0.1");
-    await once(first, "connect");
+    const first = new Agent({ keepAlive: true });
+    await once(
+      httpsRequest({ ...optionsFor(desk, "root"), path: "/records", agent: first }).end(),
+      "response",
+    );
     await expect(ask(desk, "GET", "/records")).rejects.toThrow();
     await until(() => notices.length > 0);
     expect(notices[0]?.facts["why"]).toBe("more than 1 connections of REST clients");
@@ -755,5 +758,23 @@ describe("a REST server that stops", () => {
     await until(() => desk.service.inFlight === 1);
     await desk.rest.close(50);
     await failed;
+  });
+});
+
+describe("a browser", () => {
+  test.each([
+    [{ origin: "http://other.test" }, 403, 403],
+    [{ origin: "null" }, 403, 403],
+    [{ origin: "http://localhost:1", host: "localhost:2" }, 403, 403],
+    [{ "sec-fetch-site": "same-site" }, 403, 403],
+    [{ host: "other.test:80", "sec-fetch-site": "same-origin" }, 403, 200],
+    [{ origin: "http://localhost:1", host: "localhost:1" }, 200, 200],
+    [{ origin: "https://proxy.test", "sec-fetch-site": "same-origin" }, 200, 200],
+    [{ host: "[::1]:80", "sec-fetch-site": "none" }, 200, 200],
+  ])("with %j gets %i without TLS, and %i with it", async (headers, ...expected) => {
+    const plain = await start({ tls: null }, { anonymousSubject: "root" });
+    const first = await ask(plain, "GET", "/records", { headers, subject: null });
+    const second = await ask(await start(), "GET", "/records", { headers });
+    expect([first.status, second.status]).toEqual(expected);
   });
 });

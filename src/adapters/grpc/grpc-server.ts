@@ -9,8 +9,9 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
+import { LoginTable } from "../sockets/login-table.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
-import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
+import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { Arrivals } from "./arrivals.ts";
 import { serveDirectly } from "./direct-calls.ts";
 import { widenWindows } from "./gathered-writes.ts";
@@ -29,6 +30,8 @@ export interface GrpcServerOptions {
   /** The requests of all calls that have not begun yet. */
   readonly arrivingBytesMax: number;
   readonly connectionsMax: number;
+  /** Connections that have not logged in yet. */
+  readonly loginsMax: number;
   /** Concurrent calls of one connection. */
   readonly callsMax: number;
   /** Unary answers that one connection has not read. Further calls are refused. */
@@ -44,7 +47,7 @@ export interface GrpcServerOptions {
   readonly ageMsMax: number;
   /** How long a connection may be idle before it is pinged. Default 30 s. */
   readonly keepaliveMs?: number;
-  /** How long to wait for the answer to a ping before the connection is closed. Default 10 s. */
+  /** How long to wait for the answer to a ping before the connection is closed. Default 60 s. */
   readonly keepaliveAnswerMs?: number;
   /** Is notified of refused connections. */
   readonly telemetry: Telemetry;
@@ -55,7 +58,8 @@ export interface GrpcServerOptions {
 
 /** A consumer at the end of the log sends nothing: only pings show whether it is still there. */
 const KEEPALIVE_MS = 30_000;
-const KEEPALIVE_ANSWER_MS = 10_000;
+/** On a slow link, a ping waits behind a whole window of records. */
+const KEEPALIVE_ANSWER_MS = 60_000;
 /** How long calls may continue on a connection that has reached its maximum age. */
 const AGE_GRACE_MS = 5_000;
 const EXPIRE_EVERY_MS = 250;
@@ -68,6 +72,8 @@ export class GrpcServer {
   readonly methods: readonly string[];
   /** Kafka's listeners share it. */
   readonly table: ConnectionTable;
+  /** The listeners of Kafka and REST share it. */
+  readonly logins: LoginTable;
   readonly arrivals: Arrivals;
   readonly #service: LogService;
   readonly #server: Server;
@@ -127,10 +133,11 @@ export class GrpcServer {
     widenWindows(this.#server, options.arrivingBytesMax);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     const { tls, handshakeMsMax } = options;
-    const opened = (socket: Duplex) => this.#injector.injectConnection(socket);
+    const opened = (socket: Socket) => this.#serve(socket, true);
     const refused = (why: string, remote: string | null) => this.#refuse(why, remote);
     this.#refusals = new RefusalLog(options.telemetry);
     this.table = new ConnectionTable(options.connectionsMax, "clients", refused);
+    this.logins = new LoginTable(options.loginsMax, refused);
     this.#tlsAcceptor =
       tls === null ? null : new TlsAcceptor({ tls, handshakeMsMax, opened, refused });
     this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => service.expire());
@@ -156,14 +163,21 @@ export class GrpcServer {
   inject(socket: Socket): void {
     socket.on("error", () => socket.destroy());
     if (this.#isClosed) socket.destroy();
-    if (socket.destroyed || !this.table.maybeAdd(socket)) return;
+    if (socket.destroyed || !this.logins.maybeAdd(socket)) return;
     this.#connections.add(socket);
     socket.once("close", () => {
       this.#connections.delete(socket);
       if (this.#connections.size === 0) this.#emptied();
     });
-    if (this.#tlsAcceptor === null) this.#injector.injectConnection(socket);
+    if (this.#tlsAcceptor === null)
+      this.#serve(socket, this.#service.options.anonymousSubject !== null);
     else this.#tlsAcceptor.take(socket);
+  }
+
+  #serve(socket: Socket, isLoggedIn: boolean): void {
+    const tcp = tcpOf(socket);
+    if (isLoggedIn && this.logins.remove(tcp) && !this.table.maybeAdd(tcp, socket)) return;
+    this.#injector.injectConnection(socket);
   }
 
   #refuse(why: string, remote: string | null): void {

@@ -16,9 +16,10 @@ import { readInto } from "../peers/socket-reads.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import type { ConnectionTable } from "../sockets/connection-table.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
+import type { LoginTable } from "../sockets/login-table.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { subjectOf } from "../tls/subject.ts";
-import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
+import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { CheckThreadPool } from "./check-threads.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
 import { Sasl } from "./sasl.ts";
@@ -50,6 +51,7 @@ export interface KafkaServerOptions {
   readonly threadsMax: number;
   /** The connections of all clients of the node. */
   readonly table: ConnectionTable;
+  readonly logins: LoginTable;
   readonly telemetry: Telemetry;
   readonly observers: Observers | null;
 }
@@ -148,9 +150,9 @@ export class KafkaServer {
   }
 
   #admit(socket: Socket, listener: ListenerOptions, acceptor: TlsAcceptor | null): void {
-    const { table, limits } = this.#options;
+    const { logins, limits } = this.#options;
     socket.on("error", () => socket.destroy());
-    if (!table.maybeAdd(socket)) return;
+    if (!logins.maybeAdd(socket)) return;
     this.#sockets.add(socket);
     socket.once("close", () => this.#sockets.delete(socket));
     if (acceptor === null) this.#serve(socket, listener, listener.subject);
@@ -158,7 +160,17 @@ export class KafkaServer {
   }
 
   #serve(socket: Socket, listener: Listener, subject: string | null): void {
-    const client = { host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0, subject };
+    const { logins, table } = this.#options;
+    const tcp = tcpOf(socket);
+    const loggedIn = (): boolean => !logins.remove(tcp) || table.maybeAdd(tcp, socket);
+    const client = {
+      host: socket.remoteAddress ?? "",
+      port: socket.remotePort ?? 0,
+      subject,
+      loggedIn,
+    };
+    // A certificate counts at once. Without one, even an anonymous client must first send a request.
+    if (tcp !== socket && subject !== null && !loggedIn()) return;
     const transport = new SocketTransport(socket, () => connection.drained());
     const connection: Connection = this.#broker.accept(client, transport, listener);
     socket.allowHalfOpen = true;

@@ -27,6 +27,7 @@ export class HttpRefusal {
 export const UNIMPLEMENTED = [12, "UNIMPLEMENTED"] as const;
 export const MALFORMED = [GRPC.invalidArgument, "MALFORMED"] as const;
 export const TOO_LARGE = [GRPC.invalidArgument, "RECORD_TOO_LARGE"] as const;
+export const PERMISSION_DENIED = [GRPC.permissionDenied, "PERMISSION_DENIED"] as const;
 export const TOO_LATE = [GRPC.deadlineExceeded, "DEADLINE_EXCEEDED"] as const;
 export const PRECONDITION_FAILED = [GRPC.failedPrecondition, "PRECONDITION_FAILED"] as const;
 

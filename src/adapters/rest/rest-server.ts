@@ -2,7 +2,7 @@
 // those of the gRPC port. rest-requests.ts parses the requests.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -18,9 +18,11 @@ import { REQUEST_ID } from "../grpc/grpc-status.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
 import { preconditionOf, targetOf } from "../sockets/http-rules.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
+import { LoginTable } from "../sockets/login-table.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { subjectOf } from "../tls/subject.ts";
-import { type ServerTls, TlsAcceptor } from "../tls/tls-acceptor.ts";
+import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
+import { refusalOfPage } from "./foreign-pages.ts";
 import {
   answerError,
   answerJson,
@@ -54,6 +56,8 @@ export interface RestServerOptions extends BodyLimits {
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
   readonly tls: ServerTls | null;
   readonly connectionsMax: number;
+  /** Has the connections during their TLS handshake. Absent: a table of `connectionsMax`. */
+  readonly logins?: LoginTable;
   readonly handshakeMsMax: number;
   /** Timeout for receiving a request with its body. */
   readonly requestMsMax: number;
@@ -87,6 +91,8 @@ export class RestServer {
   readonly #connections = new Set<Socket>();
   /** When each connection made its first request, by performance.now(). */
   readonly #begunMs = new WeakMap<Socket, number>();
+  /** Null unless it listens on loopback without TLS. */
+  #localHost: string | null = null;
   #openRequests = 0;
   #isClosing = false;
 
@@ -121,8 +127,12 @@ export class RestServer {
   }
 
   /** Resolves with the port; rejects with an Error for the operator if it cannot listen. */
-  listen(): Promise<number> {
-    return listenOn(this.#server, this.#options, ({ message }) => this.#refuse(message, null));
+  async listen(): Promise<number> {
+    await listenOn(this.#server, this.#options, ({ message }) => this.#refuse(message, null));
+    const { address, port } = this.#server.address() as AddressInfo;
+    if (this.#options.tls === null && /^(127\.|::1$)/.test(address))
+      this.#localHost = this.#options.host;
+    return port;
   }
 
   /** Applies to new connections. Throws an Error and keeps the old ones if they are invalid. */
@@ -151,15 +161,20 @@ export class RestServer {
   #accept(): TlsAcceptor | null {
     const { tls, handshakeMsMax, connectionsMax } = this.#options;
     const [serve] = this.#server.listeners("connection");
-    const opened = (socket: Socket) => serve?.call(this.#server, socket);
     const refused = (why: string, remote: string | null) => this.#refuse(why, remote);
     const table = new ConnectionTable(connectionsMax, "REST clients", refused);
+    const { logins = new LoginTable(connectionsMax, refused) } = this.#options;
+    const opened = (socket: Socket): void => {
+      const tcp = tcpOf(socket);
+      if (logins.remove(tcp) && !table.maybeAdd(tcp, socket)) return;
+      serve?.call(this.#server, socket);
+    };
     const protocols = ["http/1.1", "http/1.0"];
     const acceptor = tls && new TlsAcceptor({ tls, handshakeMsMax, protocols, opened, refused });
     this.#server.removeAllListeners("connection");
     this.#server.on("connection", (socket) => {
       socket.on("error", () => undefined);
-      if (!table.maybeAdd(socket)) return;
+      if (!logins.maybeAdd(socket)) return;
       this.#connections.add(socket);
       socket.once("close", () => this.#connections.delete(socket));
       if (acceptor === null) opened(socket);
@@ -210,7 +225,7 @@ export class RestServer {
     if (this.#isClosing || this.#isOld(request.socket)) response.setHeader("connection", "close");
     // An answer may change with the next append, and is for this client only.
     response.setHeader("cache-control", "private, no-cache");
-    const parsed = parsedOf(request);
+    const parsed = refusalOfPage(request.headers, this.#localHost) ?? parsedOf(request);
     if (parsed instanceof HttpRefusal) {
       if (request.method === "OPTIONS" && parsed.status === 405) answerOptions(response, parsed);
       else answerError(request, response, parsed);

@@ -1,4 +1,4 @@
-// The open connections of clients, up to a limit. In a full table a newcomer replaces a connection
+// The connections that have logged in, up to a limit. In a full table a newcomer replaces one
 // that has gone quiet, or one of a host that has most of the table. So neither stalled connections
 // nor a program that leaks them lock other clients out. Clients reconnect when they need to.
 
@@ -35,11 +35,14 @@ export class ConnectionTable {
     return this.#sockets.size;
   }
 
-  /** False if there is no room, and the socket was closed. The table forgets closed sockets. */
-  maybeAdd(socket: Socket): boolean {
+  /**
+   * False if there is no room, and the socket was closed. The table forgets closed sockets. `outer` is
+   * the TLS socket above it: Node.js crashes if the lower one is closed during an event of that one.
+   */
+  maybeAdd(socket: Socket, outer: Socket = socket): boolean {
     const host = socket.remoteAddress ?? "";
     if (this.size >= this.#sizeMax && !this.#makeRoomFor(host)) {
-      socket.destroy();
+      outer.destroy();
       this.#closed(this.#full, host);
       return false;
     }

@@ -1,6 +1,7 @@
 // How every TCP server of an agent begins to listen.
 
 import type { AddressInfo, Server, Socket } from "node:net";
+import { ACCEPT_BURSTS } from "./accept-bursts.ts";
 
 /** Connections that wait to be accepted. With fewer, a crowd makes others repeat their attempts. */
 const BACKLOG = 4096;
@@ -25,6 +26,7 @@ export function listenOn(
       server.off("error", refuse);
       // Without a listener, an error would end the process.
       server.on("error", lost);
+      server.on("connection", ACCEPT_BURSTS.accepted);
       resolve((server.address() as AddressInfo).port);
     };
     server.once("error", refuse);

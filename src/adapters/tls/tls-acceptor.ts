@@ -120,8 +120,12 @@ export class TlsAcceptor {
 
 /** A TLS socket without a connection no longer knows the address, but the one below it does. */
 function remoteOf(socket: TLSSocket): string | null {
-  const { _parent: below } = socket as { readonly _parent?: Partial<Socket> };
-  return socket.remoteAddress ?? below?.remoteAddress ?? null;
+  return socket.remoteAddress ?? tcpOf(socket).remoteAddress ?? null;
+}
+
+/** The connection as it was accepted: the one below a TLS socket, or else the socket itself. */
+export function tcpOf(socket: Socket): Socket {
+  return (socket as { readonly _parent?: Socket | null })._parent ?? socket;
 }
 
 /** Why a handshake failed: the certificate's error if there is one, or OpenSSL's reason. */

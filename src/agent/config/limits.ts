@@ -16,10 +16,15 @@ const GIB = 1024 * MIB;
 
 export const LIMITS = {
   /**
-   * Client connections to the gRPC and Kafka ports, including TLS handshakes in progress. Beyond it,
+   * Client connections to the gRPC and Kafka ports that have logged in. Beyond it,
    * a new one replaces one that has been quiet for 5 s, or one of a host that has more than half.
    */
   connections: { standard: 4096, low: 1, high: 65_536 },
+  /**
+   * Client connections to all ports that have not logged in yet. Beyond it, a new one replaces one of
+   * the host that has most, or one that is 3 s old.
+   */
+  "login-connections": { standard: 2048, low: 1, high: 65_536 },
   /** Connections to the gRPC port that have sent nothing yet. */
   "silent-connections": { standard: 256, low: 1, high: 65_536 },
   /** Connections from peers. */

@@ -127,6 +127,7 @@ export function grpcBoundsOf(config: AgentConfig): GrpcBounds {
     messageBytesMax: batchBytesMax(config) + MIB,
     arrivingBytesMax: limits["grpc-arriving-bytes"],
     connectionsMax: limits.connections,
+    loginsMax: limits["login-connections"],
     callsMax: limits.calls,
     handshakeMsMax: limits["handshake-ms"],
     idleMsMax: limits["idle-ms"],

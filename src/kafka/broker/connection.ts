@@ -45,6 +45,8 @@ export interface Client {
   readonly port: number;
   /** Null if the client must authenticate with a password. */
   readonly subject: string | null;
+  /** Called once, when the client has a subject and has sent a request. False: there is no room for it. */
+  readonly loggedIn?: () => boolean;
 }
 
 export interface Transport {
@@ -111,6 +113,7 @@ export class Connection {
   #congestedAt: Instant | null = null;
   #isPaused = false;
   #isYielding = false;
+  #isAdmitted = false;
   /** "ended": the client sends no more. "finishing": no more requests begin. */
   #state: "open" | "ended" | "finishing" | "closed" = "open";
 
@@ -258,7 +261,16 @@ export class Connection {
     return false;
   }
 
+  /** False if that has closed the connection. */
+  #admit(): boolean {
+    if (this.#isAdmitted || this.#session.subject === null) return true;
+    this.#isAdmitted = this.#client.loggedIn?.() ?? true;
+    if (!this.#isAdmitted) this.close();
+    return this.#isAdmitted;
+  }
+
   #maybeBegin(frame: Uint8Array): boolean {
+    if (!this.#admit()) return false;
     const handler = this.#session.handlerOf(((frame[0] ?? 0) << 8) | (frame[1] ?? 0));
     const isPipelined = handler?.isPipelined === true;
     const upload = this.#upload;
@@ -374,6 +386,7 @@ export class Connection {
   }
 
   #respond(): void {
+    this.#admit();
     this.#activeAt = this.#shared.context.clock.now();
     while (this.#state !== "closed" && this.#running[0]?.outcome != null) {
       const outcome = this.#running.shift()?.outcome as Outcome;

@@ -164,7 +164,9 @@ test("Kafka and gRPC share the limit on connections, and a closed one makes room
   expect(await served(root)).toBeNull();
   const handshake = async () => {
     const socket = connect({ host: "127.0.0.1", port: rpc, ALPNProtocols: ["h2"], ...root });
-    await once(socket, "secureConnect").finally(() => socket.destroy());
+    // A server that has room sends its settings.
+    socket.on("end", () => socket.destroy(new Error("closed")));
+    await once(socket, "data").finally(() => socket.destroy());
   };
   await expect(handshake()).rejects.toThrow();
   for (const client of admitted) {

@@ -1,0 +1,25 @@
+// Passes the node's answers to the service, but not during a burst of new connections
+// (src/adapters/sockets/accept-bursts.ts).
+
+import { ACCEPT_BURSTS } from "../adapters/sockets/accept-bursts.ts";
+import type { Clients } from "../ports/clients.ts";
+import { sizeOf } from "../service/memory/charged-reads.ts";
+
+/** No pool counts the records of held answers. */
+const HELD_BYTES_MAX = 16 * 1024 * 1024;
+
+export function afterAccepts(service: Clients): Clients {
+  let heldBytes = 0;
+  return {
+    answer(answer) {
+      if (!ACCEPT_BURSTS.isHolding) return service.answer(answer);
+      if (answer.kind === "fetched-partitions")
+        heldBytes += sizeOf(answer.parts, "kafka", 0).memoryBytes;
+      ACCEPT_BURSTS.hold(() => {
+        heldBytes = 0;
+        service.answer(answer);
+      });
+      if (heldBytes > HELD_BYTES_MAX) ACCEPT_BURSTS.release();
+    },
+  };
+}
