@@ -38,8 +38,7 @@ async function clusterOf({ context, connect, partsFor, stage }: Environment) {
     const calm = Object.create(parts.context, { isClosing: { value: true } });
     return new KafkaSocket(parts.findService() as never, { ...parts, context: calm });
   };
-  const consumerAt = (place: number) => {
-    const socket = socketTo(place);
+  const consumerAt = (place: number, socket = socketTo(place)) => {
     return async (fetchOffset: number, asked: Asked = {}): Promise<Outcome> => {
       const { rack = "west", topic = "orders", partition = 0, maxWaitMs = 0 } = asked;
       const partitions = [{ partition, fetchOffset, partitionMaxBytes: 10_000 }];
@@ -255,4 +254,24 @@ test("a member that is cut off stays a broker only for librdkafka, and sends its
     expect(await seenBy("confluent-kafka-python")).toEqual({ brokers: 3, offline: 1 });
     const held = socketTo(WEST).send(Metadata, { topics: [] }, 10_000);
     expect(await Promise.race([held, sleep(1500).then(() => "still held")])).toBeNull();
+  }));
+
+test("franz-go finds the leader under the id of its dead follower, and then learns the leader's id", () =>
+  run(cutOff(100_000), async ({ consumerAt, socketTo, until }) => {
+    const connect = async () => {
+      const socket = socketTo(LEADER);
+      await socket.send(
+        ApiVersions,
+        { clientSoftwareName: "kgo", clientSoftwareVersion: "1" },
+        1000,
+        3,
+      );
+      return socket;
+    };
+    expect(await consumerAt(LEADER, await connect())(0)).toEqual({ sentTo: WEST });
+    await until(5000);
+    const metadata = await (await connect()).send(Metadata, { topics: [] });
+    expect(metadata?.brokers.map(({ rack }) => rack)).toEqual(["east", "north", "east"]);
+    const fetch = consumerAt(LEADER, await connect());
+    expect([await fetch(0), await fetch(0)]).toEqual([{ sentTo: LEADER }, { offsets: [0] }]);
   }));

@@ -1,6 +1,9 @@
 // What the metadata says about a member that has stopped. Most clients keep trying a broker while it
-// is listed, so it leaves the list at once, as in Kafka. Two libraries have bugs that need more.
+// is listed, so it leaves the list at once, as in Kafka. Three libraries need more.
 
+import { crc32c } from "../../base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../../base/encoding/utf8.ts";
+import { after, type Instant, millis } from "../../base/ids.ts";
 import type { Call } from "./handler.ts";
 
 /**
@@ -18,4 +21,40 @@ export function isLibrdkafka({ software, clientId }: Call): boolean {
  */
 export function mayBeKafkajs({ software, version }: Call): boolean {
   return software === "" && version === 6;
+}
+
+/** franz-go asks the leader again after 30 minutes. */
+const FRANZ_STAYS = millis(31 * 60_000);
+const FRANZ_CLIENTS_MAX = 10_000;
+
+interface Sent {
+  readonly followers: readonly number[];
+  readonly until: Instant;
+}
+
+/** By host and client id, because franz-go asks for metadata on another connection. The oldest first. */
+const sentByService = new WeakMap<Call["service"], Map<number, Sent>>();
+
+const isFranz = ({ software }: Call): boolean => software.startsWith("kgo ");
+const keyOf = ({ clientHost, clientId }: Call): number =>
+  crc32c(encodeUtf8(`${clientHost} ${clientId}`));
+
+/**
+ * The followers to which this member has sent a consumer of franz-go. That stays with a dead one,
+ * listed or not, so the metadata gives it the leader's address for them. Tools see no such broker.
+ */
+export function followersOfFranz(call: Call): readonly number[] {
+  const sent = isFranz(call) ? sentByService.get(call.service)?.get(keyOf(call)) : undefined;
+  return sent !== undefined && sent.until > call.clock.now() ? sent.followers : [];
+}
+
+export function noteFollowers(call: Call, ids: readonly number[]): void {
+  if (!isFranz(call)) return;
+  const clients = sentByService.get(call.service) ?? new Map<number, Sent>();
+  sentByService.set(call.service, clients);
+  const followers = [...new Set([...followersOfFranz(call), ...ids])];
+  const key = keyOf(call);
+  clients.delete(key);
+  clients.set(key, { followers, until: after(call.clock.now(), FRANZ_STAYS) });
+  if (clients.size > FRANZ_CLIENTS_MAX) clients.delete(clients.keys().next().value as number);
 }

@@ -9,7 +9,7 @@ import { type Founding, inheritedDigits } from "../../entries/founding.ts";
 import type { TopicInfo } from "../../entries/topics.ts";
 import type { NodeStatus } from "../../ports/client-requests.ts";
 import { inSlices } from "../../service/requests/topics.ts";
-import { isLibrdkafka } from "./client-kinds.ts";
+import { followersOfFranz, isLibrdkafka } from "./client-kinds.ts";
 import { type Call, Disconnect } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
 
@@ -76,8 +76,11 @@ export function brokersFor(
   call: Call,
   { brokers, leader, liveReplicas }: Cluster,
 ): readonly BrokerAddress[] {
-  if (!isLibrdkafka(call))
-    return brokers.filter((each) => each === leader || liveReplicas.includes(each.nodeId));
+  if (!isLibrdkafka(call)) {
+    const live = brokers.filter((each) => each === leader || liveReplicas.includes(each.nodeId));
+    const gone = followersOfFranz(call).filter((id) => !live.some(({ nodeId }) => nodeId === id));
+    return leader === null ? live : [...live, ...gone.map((nodeId) => ({ ...leader, nodeId }))];
+  }
   const earlier = call.history
     .beforeChanges()
     .flatMap((status) => clusterOf(status, call.listener).brokers);

@@ -8,6 +8,7 @@ import { millis, type PartitionId } from "../../../base/ids.ts";
 import { ANY_RACK } from "../../../base/kafka-addresses.ts";
 import type { NodeStatus } from "../../../ports/client-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
+import { followersOfFranz, noteFollowers } from "../client-kinds.ts";
 import { brokerIdsOf, clusterOf } from "../cluster.ts";
 import type { Call } from "../handler.ts";
 import { addressOn } from "../listener.ts";
@@ -58,6 +59,12 @@ export async function rackRoute(call: Call, rack: string): Promise<Route> {
 
 function sendingRoute(call: Call, status: NodeStatus, rack: string): Route {
   const followers = followersIn(rack, status, call);
+  if (followers.length > 0) noteFollowers(call, followers);
+  else if (followersOfFranz(call).length > 0) {
+    // It may have come under the id of a dead follower, which other members do not list.
+    const own = clusterOf(status, call.listener).leader;
+    if (own !== null) followers.push(own.nodeId);
+  }
   if (followers.length === 0) return leaderRoute(call);
   // Partitions take turns, and consumers of the same ones begin with different followers.
   const first = crc32c(encodeUtf8(`${call.clientHost} ${call.clientId}`));
