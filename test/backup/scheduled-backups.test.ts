@@ -175,3 +175,14 @@ test.each([true, false])(
     expect(store.puts).toHaveLength(puts);
   },
 );
+
+test("a copy with a shorter backup-keep deletes nothing until its original has been gone for a day", async () => {
+  const original = start("n1", { keepMs: 100 * HOUR_MS });
+  const copy = start("n2", { keepMs: HOUR_MS });
+  await pass(28 * HOUR_MS);
+  expect(said(copy)).not.toContain("backups-deleted");
+  original.role = null;
+  store.nowMs += 24 * HOUR_MS;
+  await pass(2 * HOUR_MS);
+  expect(said(copy)).toContain("backups-deleted");
+});

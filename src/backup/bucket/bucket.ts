@@ -16,6 +16,7 @@ import {
   decodeCluster,
   encodeObject,
   FILES_PREFIX,
+  KEEP_PREFIX,
   type ListedBackup,
   listedBackup,
   UNFINISHED_KEY,
@@ -29,6 +30,7 @@ export const BACKUP_MS_MAX = 24 * HOUR_MS;
  * was older than a day when it began, so after three days nothing can need it.
  */
 const UNNAMED_MS = 3 * BACKUP_MS_MAX;
+const DEMAND_MS = 24 * HOUR_MS;
 
 export class BackupBucket {
   readonly store: ObjectStore;
@@ -113,18 +115,32 @@ export class BackupBucket {
     return all;
   }
 
+  /** For a day, no member deletes younger backups, not even one in a copy of the cluster. Null: none at all. */
+  async demandKeep(keepMs: number | null): Promise<void> {
+    const ms = String(keepMs ?? Number.MAX_SAFE_INTEGER);
+    await this.store.put(KEEP_PREFIX + ms, Buffer.from(ms));
+  }
+
   /**
-   * Deletes the backups that are older than `keepMs`, and the files that no other backup names.
+   * Deletes the backups that are older than `ownMs` and than any member demands,
+   * and the files that no other backup names.
    * Always keeps the newest, and any that a backup under way may continue: those that were the
    * newest within the last day. Returns how many backups were deleted.
    *
    * The time is that of the newest backup by the store's clock, so that a machine with a wrong
    * clock deletes nothing too early. Call it after a backup.
    */
-  async prune(keepMs: number): Promise<number> {
+  async prune(ownMs: number): Promise<number> {
     const files = await this.files();
     const backups = await this.backups();
     const nowMs = Math.max(0, ...backups.map(({ writtenMs }) => writtenMs));
+    const demands = (await this.#all(KEEP_PREFIX)).filter(
+      ({ writtenMs }) => writtenMs > nowMs - DEMAND_MS,
+    );
+    const keepMs = Math.max(
+      ownMs,
+      ...demands.map(({ key }) => Number(key.slice(KEEP_PREFIX.length)) || 0),
+    );
     const old = backups.filter(({ writtenMs }, at) => {
       const next = backups[at + 1];
       if (next === undefined || writtenMs >= nowMs - keepMs) return false;

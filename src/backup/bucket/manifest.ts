@@ -5,6 +5,7 @@
 //   files/<name>-<checksum>             base checkpoints and segments
 //   backups/<time>-<index>-<random>.json   a complete backup; written last
 //   unfinished.json                     how far an interrupted backup came
+//   keep/<ms>                           a running member keeps backups for so long
 // running.json the member that takes a scheduled backup now
 
 import { z } from "zod";
@@ -19,6 +20,7 @@ import { type BackupKey, type BackupKeys, macOf } from "./keys.ts";
 export const CLUSTER_KEY = "cluster.json";
 export const UNFINISHED_KEY = "unfinished.json";
 export const BACKUPS_PREFIX = "backups/";
+export const KEEP_PREFIX = "keep/";
 export const FILES_PREFIX = "files/";
 /** Segments in the bucket belong to no particular member. */
 export const NO_INSTANCE = "0".repeat(32);

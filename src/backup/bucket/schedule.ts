@@ -44,6 +44,7 @@ const CLOCKS_MS = 5 * 60_000;
 /** How often a node that cannot be copied checks whether it can be. */
 const ROLE_MS = 10_000;
 const LOOK_MS_MAX = 600_000;
+const DEMAND_EVERY_MS = 3_600_000;
 const RETRY_MS = 30_000;
 const RETRY_MS_MAX = 3_600_000;
 
@@ -52,6 +53,7 @@ export class ScheduledBackups {
   readonly #parts: ScheduledParts;
   #newestMs: number | null = null;
   #notedMs = 0;
+  #demandedMs = Number.NEGATIVE_INFINITY;
 
   constructor(schedule: BackupSchedule, parts: ScheduledParts) {
     this.#schedule = schedule;
@@ -100,12 +102,22 @@ export class ScheduledBackups {
     const { bucket, time, nodeName, founding } = this.#parts;
     const nowMs = time.now();
     const backups = await bucket.backups();
-    await bucket.checkOwner(founding());
+    const isOwn = await bucket.checkOwner(founding());
+    if (isOwn && Math.abs(nowMs - this.#demandedMs) >= DEMAND_EVERY_MS) await this.#demand(nowMs);
     this.#newestMs = backups.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
     const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
     if (dueInMs > 0) return dueInMs;
     const { node, atMs } = runningOf(await bucket.store.get(RUNNING_KEY));
     return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
+  }
+
+  /** A failure does not hold up the backup. Members write the same object, which some stores throttle. */
+  async #demand(nowMs: number): Promise<void> {
+    const demanding = this.#parts.bucket.demandKeep(this.#schedule.keepMs);
+    this.#demandedMs = await demanding.then(
+      () => nowMs,
+      () => this.#demandedMs,
+    );
   }
 
   async #takeOne(): Promise<void> {
