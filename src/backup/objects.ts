@@ -47,6 +47,8 @@ export interface DamagedObject extends ObjectDamage {
 export interface ObjectCheck {
   /** Gets the address in the backup. Null if no object may be read. */
   readonly open: ((address: string) => Procedure<ObjectStore>) | null;
+  /** Where the operator says that the objects are. */
+  readonly address?: string | undefined;
   /** Read every byte, instead of the directory and the last byte. */
   readonly isThorough: boolean;
   readonly progress?: (done: number, total: number) => void;

@@ -16,6 +16,7 @@ import { forEach, type Procedure } from "../offline/procedure.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { State } from "../state/state.ts";
 import type { BackupCheck, BackupSource } from "./check.ts";
+import { findNewer, type NewerRecords } from "./newer-records.ts";
 import {
   type DamagedObject,
   DamagedObjectsError,
@@ -81,6 +82,7 @@ export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
   readonly objects: NeededObjects | null;
   /** Those of them that cannot be read. */
   readonly damaged: readonly DamagedObject[];
+  readonly newer: NewerRecords | null;
 }
 
 const ALLOW_MISSING = "to restore without these records, add --allow-missing";
@@ -131,7 +133,8 @@ export function* restoreInto(
   const isKnown = point.index === at.index && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
   const end = { term, address: address ?? manifest.address, record, checkpoint };
-  return { ...whole, end, point, ...losses, ...objects };
+  const newer = yield* findNewer(state, lastIndex, options.objects);
+  return { ...whole, end, point, newer, ...losses, ...objects };
 }
 
 /** An object that was stored after the cut cannot be used, because it may have later records too. */

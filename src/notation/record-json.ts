@@ -14,14 +14,18 @@ export function jsonOf(record: ReadRecord): string {
   const place = partition === undefined ? { offset } : { partition, offset };
   const fields: Record<string, unknown> = { ...place, time, ...textOrBase64("value", value) };
   if (key !== undefined) Object.assign(fields, textOrBase64("key", key));
-  if (headers !== undefined && headers.length > 0) {
-    fields["headers"] = headers.map((header) => ({
-      name: header.name,
-      ...textOrBase64("value", header.value),
-      isNull: header.isNull,
-    }));
-  }
+  fields["headers"] = headersJsonOf(headers);
   return JSON.stringify(withExtras(fields, record.isNull, record.createdMs));
+}
+
+/** Undefined if there are none. */
+export function headersJsonOf(headers: ReadRecord["headers"] = []): object[] | undefined {
+  if (headers.length === 0) return undefined;
+  return headers.map(({ name, value, isNull }) => ({
+    name,
+    ...textOrBase64("value", value),
+    isNull,
+  }));
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

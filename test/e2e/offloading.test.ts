@@ -388,16 +388,28 @@ test("only old objects of this cluster that no topic lists are removed as orphan
   ]);
 });
 
-test("a restored cluster borrows the objects until it adopts them, and that run can be replayed", async () => {
+test("a restored cluster imports newer objects and adopts the borrowed ones, and that run can be replayed", async () => {
   await offloadedTopic("restored");
   const { writer = "" } = (await cluster.client.status()).offload ?? {};
   const [name = ""] = cluster.local.names;
   const address = cluster.local.addressOf(name);
   await cluster.run("backup --to backup");
+  await cluster.client.createTopic("later", { partitions: 2, settings: { localRetentionMs: 1 } });
+  const messages = range(0, 4).map((nth) => ({
+    ...{ partition: nth % 2, key: `k${nth}`, value: nth === 0 ? null : "v".repeat(400_000) },
+    ...{ headers: { trace: `t${nth}` }, timestamp: String(1_700_000_000_000 + nth) },
+  }));
+  const producer = cluster.kafka.producer();
+  await producer.connect();
+  await producer.send({ topic: "later", messages }).finally(() => producer.disconnect());
+  await cluster.offloaded("later", 2, 2);
+  const consumeLater = async () =>
+    (await cluster.run("consume --topic later --json")).trim().split("\n").sort();
+  const later = await consumeLater();
   await cluster.local.stopAll();
-  await cluster.run(
-    `restore backup copy --offload-key-file ${keys} --node-name ${name} --address ${address}`,
-  );
+  const restore = `restore backup copy --offload-key-file ${keys} --node-name ${name} --address ${address}`;
+  const { stderr } = await cairn(restore.split(" "), { cwd });
+  expect(stderr).toContain("topic later, partition 1: offsets 0 to 1");
   const flags = `--record recording --data-dir copy --certs-dir .cairn/certs --node-name ${name} --peers ${name}=${address}`;
   const agent = start(
     `agent ${flags} --offload-to ${store} --offload-key-file ${keys}`.split(" "),
@@ -405,6 +417,9 @@ test("a restored cluster borrows the objects until it adopts them, and that run 
   );
   await agent.says(/became-leader/);
   expect(await cluster.run("offload")).toMatch(/borrowed: \d+ object/);
+  const [printed = ""] = /offload import .*--topic later.*/.exec(stderr) ?? [];
+  expect(await cluster.run(printed)).toContain("appended 4 records");
+  expect(await consumeLater()).toEqual(later);
   expect(await cluster.run("offload adopt --yes")).toContain("the cluster is independent");
   rmSync(path.join(store, writer), { recursive: true });
   const client = connect({ addresses: [address], credentials: cluster.credentials });

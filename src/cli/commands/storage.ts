@@ -127,7 +127,7 @@ function withObjects(command: Command): Command {
     .addOption(rare("--check-objects <HOW>", "quick, full (every byte) or none [quick]"));
 }
 
-function withServer(command: Command): Command {
+export function withServer(command: Command): Command {
   return command
     .addOption(rare("--s3-credentials-dir <DIR>", "has the files AWS_ACCESS_KEY_ID, ..."))
     .addOption(rare("--s3-endpoint <URL>", "server of an s3:// address [Amazon's]"));

@@ -2,6 +2,7 @@
 
 import type { Command } from "../../terminal/help.ts";
 import { adderTo, rare } from "./shared.ts";
+import { withServer } from "./storage.ts";
 
 const withSettings = (command: Command) =>
   command
@@ -80,6 +81,22 @@ export function addOffload(root: Command): void {
     .option("--remove", "delete those that are more than a day old")
     .option("--yes", "do not ask")
     .action(async (flags) => (await module()).runOrphans(flags));
+  const imported =
+    "Append the records of a lost cluster's objects to a topic. FOLDER has the objects of one topic; `cairn restore` names it.";
+  withServer(
+    adderTo(offload)(
+      "import <FOLDER>",
+      imported,
+      "import s3://records/1f0c5a9e7b3d2c48/7 --topic orders",
+    ),
+  )
+    .option("--topic <NAME>", "the topic that gets them; it is created if necessary")
+    .option("--after <INDEX>", "leave out what the log had up to this entry [0]")
+    .addOption(rare("--offload-key-file <FILE>", "keys that encrypt the objects [none]"))
+    .addOption(rare("--allow-missing", "go on without records that cannot be read"))
+    .action(async (folder, flags) =>
+      (await import("../storage/object-import.ts")).runImport(folder, flags),
+    );
 }
 
 export function addGroups(root: Command): void {

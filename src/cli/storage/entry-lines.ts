@@ -5,7 +5,7 @@ import type { PartitionId, Position } from "../../base/ids.ts";
 import { listedSpanOf } from "../../entries/abort-list.ts";
 import { type EntryHead, isMarker, spanOf } from "../../entries/entry.ts";
 import { recordsOfBody } from "../../entries/entry-records.ts";
-import { textOrBase64 } from "../../notation/record-json.ts";
+import { headersJsonOf, textOrBase64 } from "../../notation/record-json.ts";
 import type { TransactionLabel } from "../../offline/transaction-outcomes.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { Output } from "../../terminal/terminal.ts";
@@ -59,9 +59,10 @@ export async function printEntry(
   const body = isBatch ? await readBody() : null;
   const records = body === null ? null : (recordsOfBody(head, body, REAL_PACKING) ?? []);
   if (json === true) {
-    const shown = records?.map(({ key, value, isNull, createdMs }) => ({
+    const shown = records?.map(({ key, value, headers, isNull, createdMs }) => ({
       ...(key === null ? {} : textOrBase64("key", key)),
       ...textOrBase64("value", value),
+      headers: headersJsonOf(headers),
       isNull,
       createdMs,
     }));

@@ -1,9 +1,12 @@
 // Offloaded objects for the commands that work without a cluster: opens their store, and says what a
 // backup or a new cluster needs of it.
 
+import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import type { OffloadStore } from "../../adapters/object-store/offload-store.ts";
 import { openOffloadStore, readObjectKeys } from "../../adapters/object-store/open.ts";
+import type { NewerRecords } from "../../backup/newer-records.ts";
 import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
+import { describeGap } from "../../backup/rewind/losses.ts";
 import { mebibytes } from "../../offline/log-files.ts";
 import { awaited } from "../../offline/procedure.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -60,6 +63,7 @@ export async function withObjectCheck<Result>(
   try {
     return await use({
       open: depth === "none" ? null : open,
+      address: offloadTo,
       isThorough: depth === "full",
       progress,
     });
@@ -111,7 +115,7 @@ export function describeNeeds(
 /** For the operator of a restored or recovered cluster. `flags` are for the command that starts it. */
 export function describeBorrowed(
   needs: NeededObjects | null,
-  { offloadTo, offloadKeyFile = "FILE", s3Endpoint, s3CredentialsDir }: ObjectFlags = {},
+  { offloadTo, offloadKeyFile = "FILE", ...server }: ObjectFlags = {},
 ): { readonly facts: object; readonly lines: readonly string[]; readonly flags: string } {
   if (needs === null) return { facts: {}, lines: [], flags: "" };
   const { objects, bytes, keyIds } = needs;
@@ -119,18 +123,53 @@ export function describeBorrowed(
   const isEncrypted = keyIds.length > 0;
   const keys = isEncrypted ? ` and the keys ${keyIds.join(", ")}` : "";
   const keyFlag = isEncrypted ? ` ${KEY_FLAG} ${quoted(offloadKeyFile)}` : "";
-  const server = Object.entries({
-    "s3-endpoint": s3Endpoint,
-    "s3-credentials-dir": s3CredentialsDir,
-  })
-    .map(([name, value]) => (value === undefined ? "" : ` --${name} ${quoted(value)}`))
-    .join("");
   return {
     facts: { borrowed: { address, objects: objects.length, bytes, keyIds } },
     lines: [
       `It borrows ${describeObjects(needs, address)}. Every member needs that store${keys}.`,
       "It never deletes them, but the old cluster may. `cairn offload adopt` makes copies of its own.",
     ],
-    flags: ` --offload-to ${quoted(address)}${server}${keyFlag}`,
+    flags: ` --offload-to ${quoted(address)}${storeFlagsOf(server)}${keyFlag}`,
   };
+}
+
+/** The flags that a suggested command needs for the same store. Each begins with a space. */
+function storeFlagsOf({ s3Endpoint, s3CredentialsDir, offloadKeyFile }: StoreFlags): string {
+  return Object.entries({
+    "--s3-endpoint": s3Endpoint,
+    "--s3-credentials-dir": s3CredentialsDir,
+    [KEY_FLAG]: offloadKeyFile,
+  })
+    .map(([name, value]) => (value === undefined ? "" : ` ${name} ${quoted(value)}`))
+    .join("");
+}
+
+/** Names the records that were offloaded after a backup, and the commands that bring them back. */
+export function describeNewer(
+  { address, writer, after, topics, problem }: NewerRecords,
+  flags: StoreFlags,
+): string[] {
+  const base = address.replace(/\/+$/, "") || "STORE";
+  const { offloadKeyFile } = flags;
+  const more = storeFlagsOf(
+    isBucketAddress(base) ? flags : { ...(offloadKeyFile && { offloadKeyFile }) },
+  );
+  const commandFor = (folder: string, topic: string | null) =>
+    `  cairn offload import ${quoted(`${base}/${folder}`)} --after ${after} --topic ${topic ?? "NAME"}${more}`;
+  if (problem !== null) {
+    return [
+      `warning: the store was not searched for records that were offloaded after this backup: ${problem}`,
+      "each topic has a numbered folder there, and this command brings its records back:",
+      commandFor(`${writer}/NUMBER`, null),
+    ];
+  }
+  return [
+    "warning: these records are not restored, but newer objects in the store have them:",
+    ...topics.flatMap((each) => [
+      ...each.offsets.map(describeGap),
+      ...(each.problem === null ? [] : [`  ${each.problem}`]),
+    ]),
+    "to bring them back, start the cluster, and run this before its producers start:",
+    ...topics.map(({ folder, topic }) => commandFor(folder, topic)),
+  ];
 }

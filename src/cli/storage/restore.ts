@@ -41,7 +41,13 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { startHint } from "../hints.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
-import { describeBorrowed, describeNeeds, type ObjectFlags, withObjectCheck } from "./offloaded.ts";
+import {
+  describeBorrowed,
+  describeNeeds,
+  describeNewer,
+  type ObjectFlags,
+  withObjectCheck,
+} from "./offloaded.ts";
 
 export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly allowMissing?: boolean;
@@ -262,6 +268,7 @@ async function printRestored(
       "readers get an error at these objects, until you put them back; a trim past them also deletes all earlier records";
     printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
   }
+  if (losses.newer !== null) printNote(describeNewer(losses.newer, flags).join("\n"));
   const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
   if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
