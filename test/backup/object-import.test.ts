@@ -109,11 +109,11 @@ test("neither an orphan nor a repeated import doubles a record", async () => {
 });
 
 test("a gap is an error unless it is allowed", async () => {
-  await offload("ab", "cd", "ef");
+  await offload("a", "b", "c");
   renameSync(fileOf(1), newPath());
-  await expect(run()).rejects.toThrow("offsets 2 to 3");
+  await expect(run()).rejects.toThrow("partition 0: offset 1");
   expect((await run({ allowMissing: true })).missing).toHaveLength(1);
-  expect(await importedKeys()).toBe("abef");
+  expect(await importedKeys()).toBe("ac");
 });
 
 test("the objects of a cluster and of its copy are not mixed", async () => {

@@ -40,6 +40,8 @@ beforeAll(async () => {
     keys,
   ];
   cluster = await offloadingCluster(cwd, () => flags);
+  // After a change of leader, a lower value would take two hours to apply.
+  await cluster.client.changeSettings({ "offload-keep-ms": "1s" });
 });
 afterAll(() => cluster?.close());
 afterEach(() => expect(cluster.deaths).toEqual([]));
@@ -352,7 +354,6 @@ test("a store that is away costs old reads, and after the backlog the appends of
 test("retention and deletion reach the store, and the topics go on", async () => {
   const { client } = cluster;
   const objects = [...(await offloadedTopic("expiring")), ...(await offloadedTopic("again"))];
-  await client.changeSettings({ "offload-keep-ms": "1s" });
   await client.configureTopic("expiring", { settings: { localRetentionMs: 1, retentionMs: 1000 } });
   await client.deleteTopic("again");
   await offloadedTopic("again");
@@ -403,9 +404,12 @@ test("a restored cluster imports newer objects and adopts the borrowed ones, and
   await producer.connect();
   await producer.send({ topic: "later", messages }).finally(() => producer.disconnect());
   await cluster.offloaded("later", 2, 2);
-  const consumeLater = async () =>
-    (await cluster.run("consume --topic later --json")).trim().split("\n").sort();
+  const consumeLater = () =>
+    Promise.all(
+      [0, 1].map((nth) => cluster.run(`consume --topic later --partition ${nth} --json`)),
+    );
   const later = await consumeLater();
+  expect(later[1]).toContain('"key":"k3","headers":[{"name":"trace","value":"t3"}]');
   await cluster.local.stopAll();
   const restore = `restore backup copy --offload-key-file ${keys} --node-name ${name} --address ${address}`;
   const { stderr } = await cairn(restore.split(" "), { cwd });

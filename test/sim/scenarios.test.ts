@@ -490,6 +490,14 @@ const OCCURRED: Readonly<
     expect(marks["offloaded-read"]).toBeGreaterThan(0);
     expect(counts.leaders).toBeGreaterThanOrEqual(2);
   },
+  "first-leader-has-no-key": ({ archives }, { marks }) => {
+    expect(archives.count("offload-store-wrong")).toBeGreaterThan(0);
+    expect(marks["object-listed"]).toBeGreaterThan(0);
+  },
+  "dead-objects-and-wrong-path": ({ archives }, { marks }) => {
+    expect(archives.count("offload-held")).toBeGreaterThan(0);
+    expect(marks["object-deleted"]).toBeGreaterThan(0);
+  },
   "object-is-never-listed": ({ archives }, { counts, marks }) => {
     expect(archives.count("disk-room")).toBeGreaterThanOrEqual(2);
     expect(archives.count("trim-repeated")).toBe(0);

@@ -57,8 +57,10 @@ export class StoredObjects extends Checker {
   afterTurn(): void {
     const { committed, topics, safety } = this.#truth;
     if (this.#committedAtMs.length > committed.lastIndex) return;
-    while (this.#committedAtMs.length <= committed.lastIndex)
+    while (this.#committedAtMs.length <= committed.lastIndex) {
+      this.#checkSwitchedOff(this.#committedAtMs.length);
       this.#committedAtMs.push(this.stage.now / 1000);
+    }
     this.#wasAlone ||= safety.memberships.committed?.voters.length === 1;
     const { objects } = topics.offload;
     for (const object of objects.slice(this.#checked)) this.#checkListed(object);
@@ -100,6 +102,22 @@ export class StoredObjects extends Checker {
     this.#fetches.delete(answer.requestId);
     for (const [fetch, part] of byPartition(request, answer))
       if (part.kind === "fault") this.#checkFault(node, fetch, part.fault);
+  }
+
+  /** A topic that stops offloading gets no limit by size that its operator has not given it. */
+  #checkSwitchedOff(index: number): void {
+    const { committed, topics } = this.#truth;
+    const control = committed.at(index as LogIndex)?.control;
+    if (control?.kind !== "topic" || control.change.kind !== "configure") return;
+    const { name, settings } = control.change;
+    const bytes = topics.topicAt(name, index)?.settings.retentionBytes;
+    if (bytes && !settings.retentionBytes && topics.topicAt(name, index - 1)?.local)
+      this.fail(
+        "topic-retention-keeps",
+        null,
+        `entry ${index} ends the offloading of ${name}`,
+        `its backlog is cut to ${bytes} bytes`,
+      );
   }
 
   #checkListed(object: ListedObject): void {

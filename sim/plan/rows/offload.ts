@@ -64,14 +64,19 @@ export function restoredObjects(s: Script): void {
 
 /** Members restart with a wrong store, path or key, and get the leadership. */
 export function wrongStores(s: Script): void {
-  addLastingTopic(s, 7000, storeSettings(s));
+  addLastingTopic(s, 7000, { ...storeSettings(s), "topic-retention-bytes": 2 ** 30 });
   addStore(s);
   s.set({ store: { ...s.settings.store, isEncrypted: true } });
   addTopic(s, 600);
+  // An operator switches offloading off, as the manual offers for an outage.
+  const topic = s.topic();
+  s.send(900, { kind: "create-topic", topic, offload: true, retentionBytes: 0 });
+  s.send(3000, { kind: "configure-topic", topic, offload: false });
   // The first mistake may come before the first object.
   for (const atMs of [s.pick(300, 2000), 4200]) {
     const node = atMs > 300 && s.oneIn(2) ? null : s.node();
-    const how = s.pick("path", "path", "key", "no-key", "no-key", "no-store");
+    const usual = atMs === 300 ? "no-key" : "path";
+    const how = s.pick(usual, usual, "key", "no-key", "path", "no-store");
     s.strike(atMs, { kind: "wrong-store", node, how, forMs: 2000 });
     if (node !== null) s.send(atMs + 300, { kind: "transfer", to: node, times: 2, everyMs: 400 });
   }
