@@ -152,6 +152,8 @@ export const program = z.discriminatedUnion("kind", [
     writers: z.array(z.enum(TRANSACTION_PROTOCOLS)),
     copier: z.enum(TRANSACTION_PROTOCOLS).nullable().default(null),
     timeoutMs: z.int().min(1).default(1000),
+    /** Writers rest until this time of the run before their last transaction. */
+    lastAtMs: count.optional(),
     /** Each transaction draws one. */
     faults: z.array(z.enum(TRANSACTION_FAULTS)).min(1).default(["none"]),
     /** EndTxn also comes late in the old protocol, which no broker can detect (KAFKA-17754). */

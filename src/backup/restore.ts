@@ -26,8 +26,15 @@ import {
   type ObjectCheck,
   objectsNeededBy,
 } from "./objects.ts";
-import { describeGap, type Gap, type Losses, noLosses } from "./rewind/losses.ts";
-import { PointInTime, type TakeContent } from "./rewind/point-in-time.ts";
+import {
+  adviseTime,
+  describeGap,
+  describeLosses,
+  type Gap,
+  type Losses,
+  noLosses,
+} from "./rewind/losses.ts";
+import { PointInTime, type TakeContent, type Until } from "./rewind/point-in-time.ts";
 
 export interface VerifiedBackup {
   readonly manifest: BackupManifest;
@@ -63,8 +70,7 @@ export interface RestoreSources {
 }
 
 export interface RestoreOptions {
-  /** `text` is how the user gave it. */
-  readonly until: { readonly ms: number; readonly text: string } | null;
+  readonly until: Until | null;
   /** Undefined: that of the member whose backup it is. */
   readonly address: string | undefined;
   readonly now: () => number;
@@ -100,7 +106,7 @@ export function* restoreInto(
       return (yield* readBackup(earlier, newCheck(), take)).check.state;
     };
   const older = { index: olderIndex, read };
-  const cut = until && new PointInTime(until.ms, older, (kept) => log.take(kept));
+  const cut = until && new PointInTime(until, older, (kept) => log.take(kept));
   const whole = yield* readBackup(source, newCheck(), (content) => (cut ?? log).take(content));
   const { manifest, check } = whole;
   const { point } = cut ?? check;
@@ -112,6 +118,7 @@ export function* restoreInto(
     ? yield* cut.end(check, options.objects.open)
     : { state: check.state, losses: { ...noLosses(), trims: check.trims }, offloaded: new Set() };
   const { trims, ...losses } = all;
+  if (until?.isExact) expectExact(losses, until, point.index === check.point.index ? whole : null);
   const lacking = [...losses.missing, ...losses.doubtful].filter(({ topic }) =>
     offloaded.has(topic),
   );
@@ -135,6 +142,24 @@ export function* restoreInto(
   const end = { term, address: address ?? manifest.address, record, checkpoint };
   const newer = yield* findNewer(state, lastIndex, options.objects);
   return { ...whole, end, point, newer, ...losses, ...objects };
+}
+
+/** `whole` is the backup, if all its entries are restored. */
+function expectExact(
+  losses: Omit<Losses, "trims">,
+  until: Until,
+  whole: VerifiedBackup | null,
+): void {
+  const lines: string[] = describeLosses(losses).flat();
+  if (whole !== null && endsBefore(whole, until.ms))
+    lines.push(`the backup is of ${whole.manifest.time}, so later records are missing`);
+  if (lines.length === 0) return;
+  const what = `--exact: ${until.text} cannot be restored exactly. Without --exact,`;
+  throw new Failure([what, ...lines, ...adviseTime(losses)], "bad-input");
+}
+
+export function endsBefore({ manifest, check }: VerifiedBackup, ms: number): boolean {
+  return ms > Math.max(Date.parse(manifest.time), check.point.timestamp);
 }
 
 /** An object that was stored after the cut cannot be used, because it may have later records too. */

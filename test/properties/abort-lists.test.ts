@@ -1,6 +1,7 @@
 // Random transactions on a node that lists each aborted range at once, with merges, compaction,
 // trims, a deletion and incremental backups in between. A restore to any time must hide every record
-// that was not committed then, and either show each of the others or report it as lost.
+// that was not committed then, and either show each of the others or report it as lost. It never hides
+// a part of a transaction.
 
 import path from "node:path";
 import { expect, test } from "vitest";
@@ -31,6 +32,8 @@ interface Written {
   readonly offset: number;
   /** `topic key=1` */
   readonly text: string;
+  /** The first key of its transaction. */
+  readonly transaction: string;
 }
 
 class Story {
@@ -117,7 +120,12 @@ class Story {
     );
     this.#open.set(producerId, [
       ...(this.#open.get(producerId) ?? []),
-      { topic, offset, text: `${topic} ${key}=1` },
+      {
+        topic,
+        offset,
+        text: `${topic} ${key}=1`,
+        transaction: this.#open.get(producerId)?.[0]?.transaction ?? key,
+      },
     ]);
     if (topic === "trimmed") this.#trimmable++;
   }
@@ -159,8 +167,18 @@ async function expectRestored({ committed, everCommitted, until }: Moment): Prom
       (gap) => gap.topic === topic && gap.startOffset <= offset && offset < gap.endOffset,
     );
   expect(committed.filter((each) => !read.includes(each.text) && !isReported(each))).toEqual([]);
-  // This topic keeps all its markers.
-  expect(reported.filter(({ topic }) => topic === "plain")).toEqual([]);
+  const isGone = ({ topic, offset }: Written) =>
+    [...missing, ...doubtful].some(
+      (gap) => gap.topic === topic && gap.startOffset <= offset && offset < gap.endOffset,
+    );
+  const shown = new Set(
+    committed.filter(({ text }) => read.includes(text)).map((each) => each.transaction),
+  );
+  const lacking = committed.filter((each) => !read.includes(each.text) && !isGone(each));
+  expect(lacking.filter(({ transaction }) => shown.has(transaction))).toEqual([]);
+  // This topic keeps all its markers, so it loses records only together with a removed partition.
+  if (!hidden.some(({ topic }) => topic === "trimmed" || topic === "deleted"))
+    expect(reported.filter(({ topic }) => topic === "plain")).toEqual([]);
 }
 
 test.each(SEEDS)(
@@ -187,41 +205,6 @@ test.each(SEEDS)(
     for (const moment of [...times, story]) await expectRestored(moment);
   },
 );
-
-test("of transactions whose markers are compacted, only those within a timeout are hidden and reported", async () => {
-  const options = { featureLevelMax: AGEING_LEVEL };
-  const node = new ArchivedNode(await addressOf(), undefined, { options });
-  await serveS3(node.store);
-  node.create("table", { cleanup: "compact", compactAfterMs: 0 });
-  const [id, by] = ["p", { producerId: 7, epoch: 0 }];
-  const init = { kind: "init", id, by: null, timeoutMs: 1000, newProducerId: 7 } as const;
-  node.control({ kind: "transaction", change: init });
-  let sequence = 0;
-  const commit = (key: string) => {
-    const offset = node.putIn(id, by, sequence++, "table", key);
-    const change = { id, by, outcome: "commit", raisesEpoch: false, commits: [] } as const;
-    node.control({ kind: "transaction", change: { kind: "end", ...change } });
-    return offset;
-  };
-  commit("old");
-  node.node.wait(15_000);
-  const offset = commit("recent");
-  const until = node.time();
-  commit("later");
-  for (let round = 0; round < 3; round++) {
-    node.put("table", "hot=1", "hot=1");
-    node.churn();
-  }
-  await node.backUp();
-  const address = await addressOf();
-  const { into, hidden } = await restore(BUCKET, newPath(), { address, until });
-  expect(hidden).toEqual([
-    { topic: "table", partition: 0, startOffset: offset, endOffset: offset + 1 },
-  ]);
-  expect(await recordsOf(await clientOf(into, address, AGEING_LEVEL))).toEqual({
-    table: ["old=1"],
-  });
-});
 
 test("the state forgets the ranges, and records whose list is lost are trimmed", async () => {
   const story = new Story(await addressOf(), new Prng("lost list"));

@@ -1,6 +1,7 @@
 // Restores each backup to a time of its history, and reads the result as a consumer of committed
 // records does. It must see nothing that was not committed then. It must see every record of that
-// time, unless compaction may have removed it or the restore has reported it as lost.
+// time, unless compaction has removed it or the restore has reported it as lost. Of the records that
+// the backup has, it must see all of a transaction or none.
 
 import type { RestoredLog } from "../../../src/backup/restore.ts";
 import { makesCompacted } from "../../../src/backup-format/files.ts";
@@ -40,6 +41,10 @@ import { describeCall } from "./client-log.ts";
 const ID = "1".repeat(32);
 const IDENTITY = { clusterId: ID, nodeName: "restored" as NodeId, instanceId: ID };
 
+/** Backups: a transaction counts as ended this long after its timeout. */
+const ABORT_DELAY_MS = 10_000;
+const TIMES_MAX = 12;
+
 export interface RestoreContext {
   /** All committed entries, in order. */
   readonly committed: readonly EntryHead[];
@@ -53,26 +58,53 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
   for (const call of calls) {
     const { facts } = call;
     if (facts?.kind !== "backup" || facts.files.length === 0 || facts.damage !== null) continue;
-    const what = faultOfRestore(facts, complete, context);
-    if (what !== null)
-      return { property: "restore-to-a-time", facts: [describeCall(call), what], node: facts.node };
+    for (const untilMs of timesOf(facts, context.committed)) {
+      const what = faultOfRestore(facts, untilMs, complete, context);
+      if (what !== null)
+        return {
+          property: "restore-to-a-time",
+          facts: [describeCall(call), what],
+          node: facts.node,
+        };
+    }
     complete.push(facts);
   }
   return null;
 }
 
+/** A random time, and times at which an archived batch has just outlived its transaction's timeout. */
+function timesOf({ cut, frames = [] }: BackupFacts, committed: readonly EntryHead[]): number[] {
+  const all = committed.slice(0, cut.index);
+  // After log time was set back, a time does not name one place in the log.
+  if (all.length === 0 || all.some((head, nth) => head.timestamp < (all[nth - 1]?.timestamp ?? 0)))
+    return [];
+  const prng = new Prng(`restore ${cut.index} ${cut.timestamp}`);
+  const timeouts = timeoutsIn(all);
+  const edges = frames
+    .filter(({ transaction }) => transaction === "records")
+    .map((head) => head.timestamp + (timeouts.get(head.producerId) ?? 0) + ABORT_DELAY_MS + 1)
+    .filter((time) => time < cut.timestamp);
+  return [prng.pick(all).timestamp, ...prng.shuffled([...new Set(edges)])].slice(0, TIMES_MAX);
+}
+
+/** The longest timeout that each producer has had. */
+function timeoutsIn(all: readonly EntryHead[]): Map<number, number> {
+  const inits = all.flatMap(({ control }) =>
+    control?.kind === "transaction" && control.change.kind === "init" ? control.change : [],
+  );
+  const longest = (id: string) =>
+    Math.max(...inits.map((init) => (init.id === id ? init.timeoutMs : 0)));
+  return new Map(inits.map(({ id, newProducerId }) => [newProducerId, longest(id)]));
+}
+
 /** What is wrong with a restore of `backup`; null if nothing. `others` are the complete backups. */
 function faultOfRestore(
   backup: BackupFacts,
+  untilMs: number,
   others: readonly BackupFacts[],
   { committed, producersMax, store: sim }: RestoreContext,
 ): string | null {
   const all = committed.slice(0, backup.cut.index);
-  // After log time was set back, a time does not name one place in the log.
-  if (all.length === 0 || all.some((head, nth) => head.timestamp < (all[nth - 1]?.timestamp ?? 0)))
-    return null;
-  const prng = new Prng(`restore ${backup.cut.index} ${backup.cut.timestamp}`);
-  const untilMs = prng.pick(all).timestamp;
   const baseIndex = backup.frames === undefined ? 0 : (backup.base?.at.index ?? 0);
   const earlier = others.findLast(({ cut }) => cut.timestamp <= untilMs && cut.index < baseIndex);
   // The run is over, and the cluster may have deleted objects of the backup by now.
@@ -82,7 +114,7 @@ function faultOfRestore(
     const { image, result } = restoredDisk(backup, as);
     if (result.damaged.length > 0) return `a restore needs ${JSON.stringify(result.damaged)}`;
     const then = all.filter(({ timestamp }) => timestamp <= untilMs);
-    const what = difference(visibleIn(image, producersMax, sim), then, all, result);
+    const what = difference(batchesIn(image, producersMax, sim), then, all, result, untilMs);
     return what && `a restore to the time ${untilMs}, after entry ${then.length}, ${what}`;
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
@@ -92,17 +124,20 @@ function faultOfRestore(
 }
 
 function difference(
-  visible: readonly EntryHead[],
+  { visible, stored }: Batches,
   then: readonly EntryHead[],
   all: readonly EntryHead[],
   { missing, doubtful, hidden }: RestoredLog,
+  untilMs: number,
 ): string | null {
   const state = State.empty(Number.MAX_SAFE_INTEGER);
   const undecided = new Map<number, EntryHead[]>();
   const decided = new Set<number>();
+  const transactions: EntryHead[][] = [];
   const settle = (producerId: number, isCommitted: boolean) => {
-    for (const { index } of isCommitted ? (undecided.get(producerId) ?? []) : [])
-      decided.add(index);
+    const batches = isCommitted ? (undecided.get(producerId) ?? []) : [];
+    for (const { index } of batches) decided.add(index);
+    transactions.push(batches);
     undecided.delete(producerId);
   };
   for (const head of then) {
@@ -122,6 +157,18 @@ function difference(
   });
   if (wrong !== undefined) return `shows ${printOf(wrong)}, which was not committed then`;
   const shown = new Set(visible.map(({ index }) => index));
+  const kept = new Set(stored.map(({ index }) => index));
+  for (const batches of transactions) {
+    const one = batches.find(
+      (head) => kept.has(head.index) && !shown.has(head.index) && !state.isTrimmed(head),
+    );
+    if (one === undefined) continue;
+    const other = batches.find(({ index }) => kept.has(index) && shown.has(index));
+    if (other !== undefined)
+      return `shows ${printOf(other)}, but hides ${printOf(one)} of the same transaction`;
+    if (isEndKnown(one, stored, all, untilMs))
+      return `hides ${printOf(one)}, although its end is known`;
+  }
   const compacted = all.filter(makesCompacted).map(({ control }) => {
     return control?.kind === "topic" ? control.change.name : "";
   });
@@ -136,9 +183,35 @@ function difference(
         gap.topic === topic && (gap.partition === partition || gap.endOffset === Infinity);
       return isHere && gap.startOffset < offset + count && offset < gap.endOffset;
     });
-    return !isReported && !compacted.includes(topic);
+    return !isReported && (kept.has(head.index) || !compacted.includes(topic));
   });
   return lost === undefined ? null : `lacks ${printOf(lost)}, and does not report that`;
+}
+
+/**
+ * Whether a marker, a new epoch or the end of its timeout follows a batch, and no trim or deletion
+ * has taken outcomes away.
+ */
+function isEndKnown(
+  batch: EntryHead,
+  stored: readonly EntryHead[],
+  all: readonly EntryHead[],
+  untilMs: number,
+): boolean {
+  const final = State.empty(Number.MAX_SAFE_INTEGER);
+  for (const head of all) final.append(head);
+  final.commit(all.length as LogIndex, () => undefined);
+  const own = stored.filter(({ producerId }) => producerId === batch.producerId);
+  if (own.some((head) => final.isTrimmed(head))) return false;
+  const { producerId, epoch } = batch;
+  const last =
+    all.findLast((head) => head.producerId === producerId && head.epoch === epoch) ?? batch;
+  const isKnown = final.transactions.all.some((row) => row.producerId === producerId);
+  const timeoutMs = timeoutsIn(all).get(producerId) ?? Infinity;
+  if (isKnown && last.timestamp + timeoutMs + ABORT_DELAY_MS < untilMs) return true;
+  return own.some(
+    (head) => head.index > batch.index && (isMarker(head) || head.epoch > batch.epoch),
+  );
 }
 
 function isOffloaded({ topics }: State, head: EntryHead): boolean {
@@ -166,8 +239,14 @@ function offloadedIn(state: State, store: SimStore | null): Entry[] {
   });
 }
 
-/** The batches that a reader of committed records gets from this directory and its objects. */
-function visibleIn(image: DiskImage, producersMax: number, store: SimStore | null): Entry[] {
+interface Batches {
+  /** What a reader of committed records gets from a directory and its objects. */
+  readonly visible: readonly EntryHead[];
+  /** All batches and markers in the directory that are not trimmed. */
+  readonly stored: readonly EntryHead[];
+}
+
+function batchesIn(image: DiskImage, producersMax: number, store: SimStore | null): Batches {
   const entries: Entry[] = [];
   const { result: state } = onQuickDisk(image, function* (disk) {
     const { log, opened } = yield* OfflineLog.opening(disk, smallOptions(IDENTITY));
@@ -194,10 +273,12 @@ function visibleIn(image: DiskImage, producersMax: number, store: SimStore | nul
     .filter(({ kind }) => kind === "abort-list")
     .map((entry) => decodeAbortList(entry, bodyOf(entry)) as AbortList);
   const { ranges } = state.topics;
-  const local = entries.filter((entry) => {
-    const span = spanOf(entry);
-    if (span === null || isMarker(entry) || isEmptied(entry) || state.isTrimmed(entry))
-      return false;
+  const stored = entries.filter(
+    (entry) => spanOf(entry) !== null && !isEmptied(entry) && !state.isTrimmed(entry),
+  );
+  const local = stored.filter((entry) => {
+    const span = spanOf(entry) as PartitionSpan;
+    if (isMarker(entry)) return false;
     if (entry.transaction === undefined) return true;
     if (ranges.abortedRangeOf(entry) !== null) return false;
     if (!ranges.isListed(span)) return true;
@@ -206,5 +287,5 @@ function visibleIn(image: DiskImage, producersMax: number, store: SimStore | nul
     );
     return list !== undefined && findRange(list.ranges, entry.producerId, span.offset) === null;
   });
-  return [...offloadedIn(state, store), ...local];
+  return { visible: [...offloadedIn(state, store), ...local], stored };
 }

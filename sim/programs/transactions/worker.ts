@@ -86,8 +86,10 @@ export class Worker {
 
   /** Pauses between two transactions. */
   async hasWork(): Promise<boolean> {
-    const { context, prng } = this.environment;
-    await sleep(prng.between(5, 5 + this.planned.everyMs));
+    const { context, prng, stage } = this.environment;
+    const { everyMs, times, lastAtMs = 0 } = this.planned;
+    const restMs = this.#count === times - 1 ? Math.max(0, lastAtMs - stage.now / 1000) : 0;
+    await sleep(restMs + prng.between(5, 5 + everyMs));
     if (this.group === null && (context.isClosing || this.#count >= this.planned.times))
       this.done.abort(null);
     return !this.done.signal.aborted;

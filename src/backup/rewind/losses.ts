@@ -24,6 +24,8 @@ export interface Losses {
   readonly rewound: string[];
   /** The topics whose settings of that time are unknown. They have later ones. */
   readonly reconfigured: string[];
+  /** A transaction counts as ended by a timeout that its producer had at another time. */
+  assumesTimeout?: true;
   /** The last time before the cut at which consumers and transactions are known exactly. */
   exactUntil?: string;
   /** They let the partitions begin after `missing`, since readers would wait for those records. */
@@ -35,6 +37,43 @@ export function describeGap({ topic, partition, startOffset, endOffset }: Gap): 
   const some = last === startOffset ? `offset ${last}` : `offsets ${startOffset} to ${last}`;
   const offsets = endOffset === Infinity ? `any from offset ${startOffset}` : some;
   return `  topic ${topic}, partition ${partition}: ${offsets}`;
+}
+
+/** Each kind of difference from the log of that time: a heading, and one line for each place. */
+export function describeLosses(losses: Omit<Losses, "trims">): [string, ...string[]][] {
+  const { missing, doubtful, hidden, rewound, reconfigured } = losses;
+  const indented = (name: string) => `  ${name}`;
+  const all: [string, ...string[]][] = [
+    [
+      "these records are missing, because they were removed from the disks or the object store:",
+      ...missing.map(describeGap),
+    ],
+    [
+      "these records are in no backup, and may be from before that time:",
+      ...doubtful.map(describeGap),
+    ],
+    [
+      "some of these records are restored as aborted, although they may have been committed by then; " +
+        "the markers of their transactions are gone:",
+      ...hidden.map(describeGap),
+    ],
+    ["these consumers are restored to an earlier position:", ...rewound.map(indented)],
+    ["these topics have the settings of a later time:", ...reconfigured.map(indented)],
+  ];
+  const found = all.filter(({ length }) => length > 1);
+  if (losses.assumesTimeout)
+    found.push([
+      "a transaction whose markers are gone is taken as ended by then, by its producer's usual timeout",
+    ]);
+  return found;
+}
+
+/** Names an earlier time at which transactions and consumers are known, if they are not at this one. */
+export function adviseTime(losses: Omit<Losses, "trims">): string[] {
+  const { hidden, rewound, assumesTimeout, exactUntil } = losses;
+  const isUnknown = hidden.length + rewound.length > 0 || assumesTimeout === true;
+  if (!isUnknown || exactUntil === undefined) return [];
+  return [`all transactions and consumers are known with --exact --until ${exactUntil}`];
 }
 
 export function noLosses(): Losses {

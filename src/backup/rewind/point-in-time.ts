@@ -32,6 +32,14 @@ import { RewoundAborts } from "./rewound-aborts.ts";
 
 export type TakeContent = (content: BackupContent) => Procedure;
 
+export interface Until {
+  readonly ms: number;
+  /** How the user gave it. */
+  readonly text: string;
+  /** Whether to refuse a time that cannot be restored exactly. */
+  readonly isExact?: boolean;
+}
+
 /** What a backup that ended before the cut contributes. */
 export interface OlderBackup {
   /** The entries up to this one are from it; 0 if none are. */
@@ -58,6 +66,7 @@ interface Removed {
 
 export class PointInTime {
   readonly #untilMs: number;
+  readonly #prefersExact: boolean;
   readonly #older: OlderBackup;
   readonly #write: TakeContent;
   #summary: ArchiveSummary | null = null;
@@ -70,8 +79,9 @@ export class PointInTime {
   #firstRecordMs: number | null = null;
 
   /** `write` gets what lies before the cut. */
-  constructor(untilMs: number, older: OlderBackup, write: TakeContent) {
-    this.#untilMs = untilMs;
+  constructor(until: Until, older: OlderBackup, write: TakeContent) {
+    this.#untilMs = until.ms;
+    this.#prefersExact = until.isExact === true;
     this.#older = older;
     this.#write = write;
   }
@@ -143,6 +153,7 @@ export class PointInTime {
       origin: newer.origin,
       later: this.#state,
       aborts,
+      prefersExact: this.#prefersExact,
     });
   }
 

@@ -7,6 +7,7 @@
 // the frames and from both states. It keeps the index of the later one, as if the entries after the
 // cut had changed nothing.
 
+import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { exactUtcText } from "../../base/encoding/utc.ts";
 import { Failure } from "../../base/failure.ts";
@@ -34,7 +35,7 @@ import type { ObjectCheck } from "../objects.ts";
 import type { Losses } from "./losses.ts";
 import type { RewoundAborts } from "./rewound-aborts.ts";
 import { RewoundObjects } from "./rewound-objects.ts";
-import { RewoundTransactions } from "./rewound-transactions.ts";
+import { type RewoundRanges, RewoundTransactions } from "./rewound-transactions.ts";
 
 export interface RewindSources {
   /** The state at the end of an older backup, whose records are restored first; or an empty one. */
@@ -46,6 +47,8 @@ export interface RewindSources {
   readonly later: State;
   /** It has taken the frames of the older backup. */
   readonly aborts: RewoundAborts;
+  /** Whether to leave out entries of the very same time as the earlier state, if some are missing. */
+  readonly prefersExact: boolean;
 }
 
 /** What the frames say about a partition. */
@@ -118,6 +121,7 @@ export class Rewind {
   #advance(entry: Entry): void {
     const earlier = this.#earlier;
     const isNext = entry.index === earlier.committed.index + 1;
+    if (!isNext) this.#maybeStopAtEarlier();
     this.#isOver ||= entry.timestamp > this.#untilMs;
     this.#isExact ||= isNext && this.#isOver;
     if (!this.#isOver) this.#point = pointAfter(entry);
@@ -129,6 +133,15 @@ export class Rewind {
       this.#traceChange(entry);
       this.#transactions.take(entry, this.#isOver);
     }
+  }
+
+  /** The entry after the earlier state is missing. This makes the time of `exactUntil` exact. */
+  #maybeStopAtEarlier(): void {
+    const { index, timestamp } = this.#earlier.committed;
+    if (!this.#sources.prefersExact || timestamp !== this.#untilMs || index !== this.#point.index)
+      return;
+    this.#isOver = true;
+    this.#isExact = true;
   }
 
   /** They are followed from where the earlier state has stopped. */
@@ -196,6 +209,13 @@ export class Rewind {
     losses: Losses,
     open: ObjectCheck["open"],
   ): Procedure<{ checkpoint: Checkpoint; offloaded: ReadonlySet<string> }> {
+    this.#maybeStopAtEarlier();
+    const isAtEarlier = this.#point.index === this.#earlier.committed.index;
+    assert(
+      isAtEarlier || !this.#isExact,
+      "an exact cut is at the earlier state",
+      this.#point.index,
+    );
     const objects = new RewoundObjects(this.#earlier, this.#later);
     yield* objects.extend(this.#point.index, open);
     const [earlier, later] = [committedOf(this.#earlier), committedOf(this.#later)];
@@ -234,13 +254,14 @@ export class Rewind {
         (gap) => gap.startOffset > (partitions.get(id)?.startOffset ?? 0),
       );
     const withGaps = offloaded.filter((topic) => topic.partitions.some(hasGap));
+    const ranges = this.#ranges(nearest, topics, partitions, losses);
     const state: StateAt = {
       ...later,
       offload: objects.checkpoint(topics, (id) => this.#tracedOf(id).discardedTo, withGaps),
       settings: this.#isExact ? earlier.settings : withLongerRetention(earlier, later),
-      transactions: this.#ranges(nearest, topics, partitions, losses),
+      transactions: ranges.checkpoint,
       ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
-      ...this.#consumers(earlier, nearest, partitions, losses),
+      ...this.#consumers(earlier, nearest, partitions, ranges.uncertainFrom, losses),
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
     };
     if (!this.#isExact && earlier.at.index > 0)
@@ -255,25 +276,24 @@ export class Rewind {
     topics: readonly Topic[],
     partitions: ReadonlyMap<PartitionId, Partition>,
     losses: Losses,
-  ): StateAt["transactions"] {
+  ): RewoundRanges {
     // The entry that gave a group its offsets may also have decided a transaction.
     const settled = groups.filter(({ timestamp }) => timestamp <= this.#untilMs);
     const cut = Math.max(this.#point.index, ...settled.map(({ index }) => index)) as LogIndex;
-    const { checkpoint, uncertain } = this.#transactions.end(
-      { cut, isExact: this.#isExact },
-      partitions,
-      (id) => this.#sources.aborts.end(id, [this.#sources.older, this.#earlier]),
+    const rewound = this.#transactions.end({ cut, isExact: this.#isExact }, partitions, (id) =>
+      this.#sources.aborts.end(id, [this.#sources.older, this.#earlier]),
     );
     for (const { name: topic, partitions: ids } of topics) {
       for (const [partition, id] of ids.entries()) {
-        const ranges = uncertain.get(id) ?? [];
+        const ranges = rewound.uncertain.get(id) ?? [];
         if (ranges.length === 0) continue;
         const startOffset = ranges.reduce((low, each) => Math.min(low, each.firstOffset), Infinity);
         const endOffset = ranges.reduce((high, each) => Math.max(high, each.endOffset), 0);
         losses.hidden.push({ topic, partition, startOffset, endOffset });
       }
     }
-    return checkpoint;
+    if (rewound.assumesTimeout) losses.assumesTimeout = true;
+    return rewound;
   }
 
   /** The topics at the cut. The arguments are the next partition ids of the two states. */
@@ -385,12 +405,14 @@ export class Rewind {
 
   /**
    * A cursor or group that moved after the cut returns to the earlier state, or else to the start of
-   * its partition. It then reads records twice, but skips none.
+   * its partition. It then reads records twice, but skips none. The same holds for a group that moved
+   * after `hiddenFrom`, because a transaction that is hidden may have moved it.
    */
   #consumers(
     earlier: StateAt,
     later: StateAt,
     partitions: ReadonlyMap<PartitionId, Partition>,
+    hiddenFrom: number,
     losses: Losses,
   ): Pick<StateAt, "cursors" | "groups"> {
     const { timestamp } = this.#point;
@@ -411,7 +433,9 @@ export class Rewind {
       const layers = [
         either.offsets.map(({ partition }) => ({ partition, offset: null, metadata: "" })),
         first?.offsets ?? [],
-        isExact("group", either.name, last) ? either.offsets : [],
+        isExact("group", either.name, either.index > hiddenFrom ? undefined : last)
+          ? either.offsets
+          : [],
       ];
       const offsets = [...new Map(layers.flat().map((one) => [one.partition, one])).values()]
         .filter(({ partition }) => partitions.has(partition))

@@ -2,14 +2,19 @@
 // transactions are gone (rewind.ts). Two kinds become aborted ranges:
 //
 // - Those that were aborted (rewound-aborts.ts).
-// - Those that were undecided at the cut: all that a producer wrote since the last known end of a
-//   transaction. So a transaction is hidden in all its partitions or in none.
+// - Those that may have been undecided at the cut, or whose outcome is unknown.
 //
-// Markers show where transactions end, but compaction and trims remove them. A record is known to
-// be undecided only if its partition lacks no frame up to the producer's next one after the cut.
-// Any other record may belong to an earlier transaction. It counts as decided if it is older than
-// the producer's timeout. Otherwise it is hidden, and the restore reports it.
+// The unit is a span: all that a producer wrote between two known ends of transactions. A marker or
+// a new epoch shows an end. Compaction and trims remove markers, so a span may be many transactions.
+// It is hidden in all its partitions or in none, and divided only at a pause that is longer than
+// the producer's timeout:
+//
+//   marker | a b . c d . <- pause -> e f . g | cut      e, f and g are hidden; a dot was a marker
+//
+// A record is known to be undecided only if its partition lacks no frame up to the producer's next
+// one after the cut. The restore reports all other records that it hides.
 
+import { assert } from "../../base/assert.ts";
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import { byProducerAndOffset } from "../../entries/abort-list.ts";
 import { type EntryHead, isMarker } from "../../entries/entry.ts";
@@ -21,6 +26,7 @@ import {
   type TransactionalProducer,
   type TransactionsCheckpoint,
 } from "../../state/transactions/checkpoint.ts";
+import { prefixLength } from "../../state/transactions/ranges.ts";
 import { END, type PartitionAborts, without } from "./rewound-aborts.ts";
 
 /** A leader may need this long to abort a transaction that has timed out. */
@@ -29,41 +35,66 @@ const ABORT_DELAY_MS = 10_000;
 interface Batch {
   readonly offset: Offset;
   readonly index: number;
-  /** The transaction's timeout had not passed at the cut. */
-  readonly isRecent: boolean;
 }
+
+type Moment = Pick<EntryHead, "index" | "term" | "timestamp">;
 
 /** A producer's batches in one partition. */
 interface Batches {
   readonly first: Batch;
-  firstRecent: Batch | null;
+  /** The first one after the span's last pause. It is outdated if its index is before that. */
+  resumed: Batch;
   /** The first one after the partition's last gap, and the number of gaps before it. */
   run: Batch;
   gaps: number;
   endOffset: Offset;
 }
 
-/** What a producer wrote between the last known end of a transaction and the cut. */
-interface Unmarked {
-  readonly epoch: number;
+interface Span extends ProducerEpoch {
   readonly partitions: Map<PartitionId, Batches>;
+  /** Those that were trimmed or deleted later, so that only a marker or list has their outcome. */
+  readonly removed: Set<PartitionId>;
+  /** The first batch after the last pause. */
+  resumedIndex: number;
+  last: Moment;
+  /** A batch after the cut may belong to its last transaction. */
+  mayGoOn: boolean;
   /** Unless `decidedBy` is before the cut, this batch and all later ones were undecided. */
   undecidedFrom: Batch | null;
   /** All were decided by this entry or an earlier one. */
   decidedBy: number;
 }
 
+interface Hidden {
+  readonly range: AbortedRange;
+  /** The records before this offset may have been committed before the cut. */
+  readonly uncertainTo: number;
+}
+
 export interface RewoundRanges {
   readonly checkpoint: TransactionsCheckpoint;
   /** The hidden records that may have been committed before the cut. */
   readonly uncertain: ReadonlyMap<PartitionId, readonly AbortedRange[]>;
+  /** No entry before this one has such records. */
+  readonly uncertainFrom: number;
+  /** A transaction counts as ended by the timeout that its producer had in another epoch. */
+  readonly assumesTimeout: boolean;
 }
 
 export class RewoundTransactions {
   readonly #earlier: State;
   readonly #later: State;
   readonly #untilMs: number;
-  readonly #unmarked = new Map<number, Unmarked>();
+  /** By producer id: the span without a known end, and the last one that may still get markers. */
+  readonly #unmarked = new Map<number, Span>();
+  readonly #latest = new Map<number, Span>();
+  /** The spans with `removed` partitions. */
+  readonly #exposed = new Set<Span>();
+  readonly #hidden = new Map<PartitionId, Hidden[]>();
+  #uncertainFrom = Infinity;
+  #assumesTimeout = false;
+  /** The first frame of the latest term. */
+  #termStart: Moment;
   readonly #frames = new Map<PartitionId, { endOffset: number; gaps: number }>();
   /** The rows of both states, by producer id. */
   readonly #producers: readonly ReadonlyMap<number, TransactionalProducer>[];
@@ -72,6 +103,7 @@ export class RewoundTransactions {
     this.#earlier = earlier;
     this.#later = later;
     this.#untilMs = untilMs;
+    this.#termStart = earlier.committed;
     this.#producers = [earlier, later].map(
       ({ transactions }) => new Map(transactions.all.map((each) => [each.producerId, each])),
     );
@@ -80,20 +112,29 @@ export class RewoundTransactions {
       const { endOffset } = earlier.topics.committedRecords(partition);
       for (const { producerId, firstOffset } of open) {
         const producer = this.#producers[0]?.get(producerId) as TransactionalProducer;
-        this.#add(producer, partition, firstOffset, endOffset);
+        this.#add(
+          { ...producer, ...momentOf(earlier.committed) },
+          partition,
+          firstOffset,
+          endOffset,
+        );
       }
     }
   }
 
   /** Takes the frames after the earlier state, on both sides of the cut. */
   take(head: EntryHead, isAfterCut: boolean): void {
+    if (head.term !== this.#termStart.term) this.#termStart = momentOf(head);
     if (head.partition === undefined || head.kind === "abort-list") return;
     const { id, offset, count } = head.partition;
     this.#follow(id, offset, offset + count);
     if (head.transaction === undefined) return;
     const { producerId, epoch } = head;
-    // A marker has the index of the deciding entry as its sequence.
+    const span = this.#latest.get(producerId);
+    if (isMarker(head) && span !== undefined) this.#marked(span, id);
     if (isAfterCut) {
+      if (!isMarker(head) && span?.epoch === epoch) span.mayGoOn ||= this.#mayContinue(span, head);
+      // A marker has the index of the deciding entry as its sequence.
       this.#continued(producerId, id, isMarker(head) ? head.sequence : Infinity);
       return;
     }
@@ -118,37 +159,69 @@ export class RewoundTransactions {
     frames.endOffset = endOffset;
   }
 
-  #add(
-    by: ProducerEpoch & Pick<EntryHead, "index" | "timestamp">,
-    id: PartitionId,
-    offset: Offset,
-    endOffset: Offset,
-  ): void {
-    const unmarked = this.#unmarked.get(by.producerId) ?? {
-      epoch: by.epoch,
-      partitions: new Map<PartitionId, Batches>(),
+  #add(by: ProducerEpoch & Moment, id: PartitionId, offset: Offset, endOffset: Offset): void {
+    const span = this.#unmarked.get(by.producerId) ?? this.#begin(by);
+    assert(span.epoch === by.epoch, "a span has one epoch", by.index);
+    if (!this.#mayContinue(span, by)) span.resumedIndex = by.index;
+    span.last = momentOf(by);
+    const batch = { offset, index: by.index };
+    const { gaps } = this.#framesOf(id);
+    const fresh = { first: batch, resumed: batch, run: batch, gaps, endOffset };
+    const batches = span.partitions.get(id) ?? fresh;
+    span.partitions.set(id, batches);
+    if (batches.gaps < gaps) batches.run = batch;
+    if (batches.resumed.index < span.resumedIndex) batches.resumed = batch;
+    Object.assign(batches, { gaps, endOffset });
+    if (this.#later.topics.isKept({ id, offset, count: 1 })) return;
+    span.removed.add(id);
+    this.#exposed.add(span);
+  }
+
+  #begin(by: ProducerEpoch & Moment): Span {
+    const { producerId, epoch, index } = by;
+    const span: Span = {
+      producerId,
+      epoch,
+      partitions: new Map(),
+      removed: new Set(),
+      resumedIndex: index,
+      last: momentOf(by),
+      mayGoOn: false,
       undecidedFrom: null,
       decidedBy: Infinity,
     };
-    this.#unmarked.set(by.producerId, unmarked);
-    const isRecent = by.timestamp + this.#timeoutOf(by) + ABORT_DELAY_MS >= this.#untilMs;
-    const batch = { offset, index: by.index, isRecent };
-    const { gaps } = this.#framesOf(id);
-    const fresh = { first: batch, firstRecent: null, run: batch, gaps, endOffset };
-    const batches = unmarked.partitions.get(id) ?? fresh;
-    unmarked.partitions.set(id, batches);
-    if (batches.gaps < gaps) batches.run = batch;
-    if (isRecent) batches.firstRecent ??= batch;
-    Object.assign(batches, { gaps, endOffset });
+    this.#unmarked.set(producerId, span);
+    this.#latest.set(producerId, span);
+    return span;
   }
 
-  /** A timeout changes only together with the epoch. */
-  #timeoutOf({ producerId, epoch }: ProducerEpoch): number {
-    const rows = this.#producers.map((each) => each.get(producerId));
+  /** Forgets a span once markers show all its outcomes, so that memory does not grow with the log. */
+  #marked(span: Span, id: PartitionId): void {
+    const batches = span.partitions.get(id);
+    if (batches?.gaps !== this.#framesOf(id).gaps || batches.run !== batches.first) return;
+    span.removed.delete(id);
+    if (span.removed.size === 0) this.#exposed.delete(span);
+  }
+
+  /** Whether a batch at this moment may be in the same transaction as the span's last one. */
+  #mayContinue(span: Span, { term, timestamp }: Moment): boolean {
+    const dueAt = span.last.timestamp + this.#timeoutsOf(span).most;
+    // A transaction outlasts its timeout while the cluster has no leader.
+    const ledSince = term === span.last.term ? 0 : this.#termStart.timestamp;
+    return timestamp <= Math.max(dueAt, ledSince) + ABORT_DELAY_MS;
+  }
+
+  /** A timeout can change with the epoch, but many producers raise that for each transaction. */
+  #timeoutsOf({ producerId, epoch }: ProducerEpoch): { usual: number; most: number } {
+    const rows = this.#producers.flatMap((each) => each.get(producerId) ?? []);
+    const own = rows.find((row) => row.epoch === epoch)?.timeoutMs;
+    if (own !== undefined) return { usual: own, most: own };
+    const known = rows.map(({ timeoutMs }) => timeoutMs);
     const limits = [this.#earlier, this.#later].map(
       ({ settings }) => settings.committed["transaction-timeout-max-ms"],
     );
-    return rows.find((row) => row?.epoch === epoch)?.timeoutMs ?? Math.max(...limits);
+    const most = Math.max(...limits, ...known);
+    return { usual: known.length > 0 ? Math.max(...known) : most, most };
   }
 
   /** The producer has a frame in this partition after the cut. */
@@ -178,23 +251,43 @@ export class RewoundTransactions {
     }
   }
 
-  /** The ranges that may have been undecided, with the end of the part that may also have been not. */
-  #undecided(isExact: boolean): Map<PartitionId, { range: AbortedRange; uncertainTo: number }[]> {
-    const found = new Map<PartitionId, { range: AbortedRange; uncertainTo: number }[]>();
-    for (const [producerId, { partitions, undecidedFrom }] of this.#unmarked) {
-      // A transaction outlasts its timeout while the cluster has no leader.
-      const isOverdue = isExact || undecidedFrom?.isRecent === false;
-      const certainFrom = isExact ? 0 : (undecidedFrom?.index ?? Infinity);
-      for (const [id, { first, firstRecent, run, endOffset }] of partitions) {
-        const from = isOverdue ? first : firstRecent;
-        if (from === null) continue;
-        const certain = [from, run].find(({ index }) => index >= certainFrom);
-        const range = { producerId, firstOffset: from.offset, endOffset: END };
-        const uncertainTo = certain?.offset ?? endOffset;
-        found.set(id, [...(found.get(id) ?? []), { range, uncertainTo }]);
-      }
+  /** Hides the part of a span that may have been undecided at the cut. */
+  #hideUndecided(span: Span, isExact: boolean): void {
+    const { producerId, undecidedFrom, resumedIndex } = span;
+    const certainFrom = isExact ? 0 : (undecidedFrom?.index ?? Infinity);
+    const { usual, most } = this.#timeoutsOf(span);
+    const silentMs = this.#untilMs - span.last.timestamp - ABORT_DELAY_MS;
+    if (certainFrom === Infinity && !span.mayGoOn && silentMs > usual) {
+      this.#assumesTimeout ||= silentMs <= most;
+      return;
     }
-    return found;
+    // The frames may prove that a transaction has outlasted the pause.
+    const isWhole = certainFrom < resumedIndex;
+    for (const [id, { first, resumed, run, endOffset }] of span.partitions) {
+      if (!isWhole && resumed.index < resumedIndex) continue;
+      const from = isWhole ? first : resumed;
+      const certain = [from, run].find(({ index }) => index >= certainFrom);
+      const range = { producerId, firstOffset: from.offset, endOffset: END };
+      this.#hide(id, from, { range, uncertainTo: certain?.offset ?? endOffset });
+    }
+  }
+
+  /** Hides a whole span if the outcome of one of its batches is unknown. */
+  #hideUnproven(span: Span, unprovenIn: (id: PartitionId) => readonly AbortedRange[]): void {
+    const { producerId } = span;
+    const parts = [...span.partitions].map(([id, { first, endOffset }]) => {
+      return { id, first, range: { producerId, firstOffset: first.offset, endOffset } };
+    });
+    if (!parts.some(({ id, range }) => overlaps(unprovenIn(id), range))) return;
+    for (const { id, first, range } of parts) this.#hide(id, first, { range, uncertainTo: END });
+  }
+
+  #hide(id: PartitionId, from: Batch, hidden: Hidden): void {
+    const all = this.#hidden.get(id) ?? [];
+    this.#hidden.set(id, all);
+    all.push(hidden);
+    if (hidden.uncertainTo > from.offset)
+      this.#uncertainFrom = Math.min(this.#uncertainFrom, from.index);
   }
 
   /**
@@ -207,14 +300,26 @@ export class RewoundTransactions {
     abortsIn: (id: PartitionId) => PartitionAborts,
   ): RewoundRanges {
     if (!isExact) this.#takeLater(cut);
-    const undecided = this.#undecided(isExact);
+    const aborts = new Map<PartitionId, PartitionAborts>();
+    for (const [id, partition] of partitions) {
+      const found = abortsIn(id);
+      aborts.set(id, { ...found, unproven: united(found.unproven, partition) });
+    }
+    for (const span of this.#unmarked.values()) this.#hideUndecided(span, isExact);
+    for (const span of this.#exposed)
+      this.#hideUnproven(span, (id) => aborts.get(id)?.unproven ?? []);
     const uncertain = new Map<PartitionId, AbortedRange[]>();
     const { index } = this.#later.committed;
     const ranges = [...partitions].flatMap(([id, partition]) => {
-      const { listedTo, aborted: decided, unproven } = abortsIn(id);
-      const own = undecided.get(id) ?? [];
+      const { listedTo, aborted: decided, unproven } = aborts.get(id) as PartitionAborts;
+      const own = this.#hidden.get(id) ?? [];
       const doubts = own.flatMap(({ range, uncertainTo }) => without(range, uncertainTo, END));
-      uncertain.set(id, united([...unproven, ...doubts], partition));
+      // At an exact cut, the open transactions are known to be undecided, whatever became of them.
+      const before = (range: AbortedRange) => {
+        const open = isExact ? this.#unmarked.get(range.producerId)?.partitions.get(id) : undefined;
+        return without(range, open?.first.offset ?? END, END);
+      };
+      uncertain.set(id, united([...unproven, ...doubts].flatMap(before), partition));
       const open = this.#later.topics.ranges
         .openIn(id)
         .map((each) => ({ ...each, endOffset: END }));
@@ -227,8 +332,24 @@ export class RewoundTransactions {
       return aborted.length === 0 ? [] : { partition: id, open: [], aborted };
     });
     ranges.sort((a, b) => a.partition - b.partition);
-    return { checkpoint: { ...NO_TRANSACTIONS, ranges }, uncertain };
+    return {
+      checkpoint: { ...NO_TRANSACTIONS, ranges },
+      uncertain,
+      uncertainFrom: isExact ? Infinity : this.#uncertainFrom,
+      assumesTimeout: this.#assumesTimeout,
+    };
   }
+}
+
+/** A copy, because a frame would keep its whole file in memory. */
+const momentOf = ({ index, term, timestamp }: Moment): Moment => ({ index, term, timestamp });
+
+/** Whether `range` shares an offset with one of the same producer in a result of `united`. */
+function overlaps(ranges: readonly AbortedRange[], range: AbortedRange): boolean {
+  const end = { ...range, firstOffset: range.endOffset };
+  const isBefore = (nth: number) => byProducerAndOffset(ranges[nth] as AbortedRange, end) < 0;
+  const last = ranges[prefixLength(ranges.length, isBefore) - 1];
+  return last?.producerId === range.producerId && last.endOffset > range.firstOffset;
 }
 
 /** The ranges within a partition, sorted by producer and offset, and without overlaps. */

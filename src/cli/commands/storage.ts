@@ -143,6 +143,11 @@ export function addRestore(root: Command): void {
         "cluster id. DIR is filled only if the whole backup is intact.",
     )
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
+    .addOption(
+      rare("--exact", "refuse an --until that cannot be restored exactly").conflicts(
+        "allowMissing",
+      ),
+    )
     .addOption(rare("--allow-missing", "go on without offloaded records that are lost"))
     .addOption(rare("--if-empty", "do nothing if DIR has a log"))
     .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))

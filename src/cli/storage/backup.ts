@@ -16,7 +16,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
-import { type BucketFlags, backUpTo, printTaken, withBucket } from "./bucket.ts";
+import { type BucketFlags, backUpTo, describeReach, printTaken, withBucket } from "./bucket.ts";
 import { describeNeeds } from "./offloaded.ts";
 
 export interface BackupFlags extends ClusterFlags, BucketFlags {
@@ -199,7 +199,7 @@ async function print(
   const what = filesAndBytes(files.length, bytes);
   const words = [
     `${where}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, verified: ${what}`,
-    `it has every record that was acknowledged before it began, up to offset ${grouped(endOffset)}`,
+    describeReach(endOffset),
     ...needs.lines,
   ];
   // Standard output may be the backup itself.

@@ -103,8 +103,7 @@ export async function printTaken(
     const what = `the log of ${nodeName} up to entry ${grouped(end.index)}, verified`;
     await output.line(`${name}/${key}: ${what}: ${filesAndBytes(all.length, total)}`);
     await output.line(
-      `${filesAndBytes(files, bytes)} written now; it has every record that was acknowledged ` +
-        `before it began, up to offset ${grouped(end.endOffset)}`,
+      `${filesAndBytes(files, bytes)} written now; ${describeReach(end.endOffset)}`,
     );
   }
   await output.flush();
@@ -150,4 +149,10 @@ function describeKeys(keys: NeededKeys | null): string[] {
   if (keys === null) return [];
   if (keys.keyIds.length === 0) return ["not encrypted"];
   return keys.keyIds.map((id) => `key ${id}${keys.missingKeyIds.includes(id) ? " (missing)" : ""}`);
+}
+
+/** `endOffset` is that of the topic `default`, which many clusters do not use. */
+export function describeReach(endOffset: number): string {
+  const reach = endOffset > 0 ? `, up to offset ${grouped(endOffset)} of default` : "";
+  return `it has every record that was acknowledged before it began${reach}`;
 }

@@ -21,13 +21,19 @@ import {
   objectsNeededBy,
 } from "../../backup/objects.ts";
 import {
+  endsBefore,
   type RestoredLog,
   type RestoreSources,
   readBackup,
   restoreInto,
   type VerifiedBackup,
 } from "../../backup/restore.ts";
-import { describeGap, type Losses } from "../../backup/rewind/losses.ts";
+import {
+  adviseTime,
+  describeGap,
+  describeLosses,
+  type Losses,
+} from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
 import { Failure } from "../../base/failure.ts";
@@ -52,6 +58,7 @@ import {
 export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly allowMissing?: boolean;
   readonly until?: string;
+  readonly exact?: boolean;
   readonly ifEmpty?: boolean;
   readonly ifNode?: string;
   readonly nodeName?: string;
@@ -81,12 +88,12 @@ export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): P
   const { files, ...fields } = manifest;
   const size = filesAndBytes(files.length, bytes);
   const needs = describeNeeds(objects, time, flags);
+  const offsets = `default has offsets ${grouped(startOffset)} to ${grouped(endOffset)}, `;
   const checked = objects === null ? [] : [CHECKED[flags.checkObjects ?? "quick"] ?? ""];
   const facts = { whole: true, ...fields, files: files.length, entries, bytes, ...needs.facts };
   await printResult({ json: json === true }, facts, [
     `${from}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, taken ${time}`,
-    `offsets ${grouped(startOffset)} to ${grouped(endOffset)}, ${grouped(entries)} entries, ` +
-      `${size}: whole`,
+    `${endOffset > 0 ? offsets : ""}${grouped(entries)} entries, ${size}: whole`,
     ...needs.lines,
     ...checked,
   ]);
@@ -151,7 +158,7 @@ export async function runRestore(
   const { ifNode, ifEmpty, nodeName } = flags;
   if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
   if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
-  await printRestored(await restore(from, directory, flags), flags);
+  await printRestored(await restore(from, directory, flags, warnOf), flags);
 }
 
 export interface Restored extends RestoredLog {
@@ -161,16 +168,23 @@ export interface Restored extends RestoredLog {
   readonly older: string | undefined;
 }
 
-/** Throws a CommandError that says what is wrong with the backup. Then nothing is created. */
+/**
+ * Throws a CommandError that says what is wrong with the backup. Then nothing is created. `warn` is
+ * called before the directory gets its log.
+ */
 export async function restore(
   from: string,
   directory: string,
   flags: RestoreFlags,
+  warn: (restored: RestoredLog) => void = () => undefined,
 ): Promise<Restored> {
+  const isExact = flags.exact === true;
+  if (isExact && flags.until === undefined)
+    throw new CommandError("--exact: it needs --until", EXIT.usage);
   checkAddress(flags.address);
   const into = await freeDirectory(directory, directory, "log");
   const ms = untilOf(flags.until);
-  const until = ms === null ? null : { ms, text: String(flags.until) };
+  const until = ms === null ? null : { ms, text: String(flags.until), isExact };
   const allowsMissing = flags.allowMissing === true;
   const options = { until, address: flags.address, now: Date.now, newCheck, allowsMissing };
   return withObjectCheck(flags, (objects) =>
@@ -181,6 +195,7 @@ export async function restore(
         const restored = await finish(
           restoreInto(log, { ...sources, source }, { ...options, objects }),
         );
+        warn(restored);
         return { ...restored, into, identity, older };
       });
     }),
@@ -200,31 +215,12 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
 }
 
 function warnOf(losses: Omit<Losses, "trims">): void {
-  const warn = (what: string, lines: readonly string[]) => {
-    if (lines.length > 0) printNote([`warning: ${what}:`, ...lines].join("\n"));
-  };
-  const { missing, doubtful, compacted, hidden, rewound, reconfigured, exactUntil } = losses;
-  const indented = (name: string) => `  ${name}`;
-  warn(
-    "these records are missing, because they were removed from the disks or the object store",
-    missing.map(describeGap),
-  );
-  warn(
-    "these records are in no backup, and may be from before that time",
-    doubtful.map(describeGap),
-  );
-  warn("compaction may have removed values or tombstones of that time", compacted.map(describeGap));
-  warn(
-    "some of these records are restored as aborted, although they may have been committed by then; " +
-      "the markers of their transactions are gone",
-    hidden.map(describeGap),
-  );
-  if (hidden.length > 0 && exactUntil !== undefined)
-    printNote(`all transactions are known with --until ${exactUntil}`);
-  warn("these consumers are restored to an earlier position", rewound.map(indented));
-  if (rewound.length > 0 && exactUntil !== undefined)
-    printNote(`to have no record processed twice, restore with --until ${exactUntil}`);
-  warn("these topics have the settings of a later time", reconfigured.map(indented));
+  const warnings = describeLosses(losses);
+  const compacted = losses.compacted.map(describeGap);
+  if (compacted.length > 0)
+    warnings.push(["compaction may have removed values or tombstones of that time:", ...compacted]);
+  for (const lines of warnings) printNote(`warning: ${lines.join("\n")}`);
+  for (const line of adviseTime(losses)) printNote(line);
 }
 
 function withProgress(label: string, source: BackupSource): BackupSource {
@@ -262,7 +258,6 @@ async function printRestored(
   const count = isWhole ? `all ${grouped(entries)}` : "the";
   const facts = { directory: into, ...end.record, entries, bytes, address: end.address };
   if (check.missing !== null) printNote(`warning: ${check.missing}; all others are here`);
-  warnOf(losses);
   if (losses.damaged.length > 0) {
     const what =
       "readers get an error at these objects, until you put them back; a trim past them also deletes all earlier records";
@@ -271,12 +266,12 @@ async function printRestored(
   if (losses.newer !== null) printNote(describeNewer(losses.newer, flags).join("\n"));
   const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
-  if (isWhole && (untilOf(flags.until) ?? 0) > Math.max(Date.parse(time), timestamp)) {
+  if (isWhole && endsBefore({ manifest, check }, untilOf(flags.until) ?? 0)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
   await printResult(flags, { ...facts, ...losses, ...borrowed.facts }, [
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
-      `offset ${grouped(endOffset)}, as of ${time}, verified.`,
+      `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
     ...borrowed.lines,
     ...startHint(nodeName, end.address, into, borrowed.flags),
   ]);

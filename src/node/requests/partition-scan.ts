@@ -244,10 +244,8 @@ export class PartitionScan {
       const next = Math.max(from, recordsOf(read[0] as Entry).offset) as Offset;
       return this.#held(next, found);
     }
-    if (isolation === "stable") {
-      const aborted = new Set(stable.flatMap((entry) => abortedRangeOf(entry) ?? []));
-      return { entries: stable, startOffset, endOffset, aborted: [...aborted] };
-    }
+    if (isolation === "stable")
+      return { ...withAborts(stable, abortedRangeOf), startOffset, endOffset };
     const entries = stable.filter((entry) => !isMarker(entry) && abortedRangeOf(entry) === null);
     if (entries.at(-1) === last) return { entries, startOffset, endOffset };
     const { offset, count } = recordsOf(last);
@@ -337,4 +335,27 @@ function beforeGap(entries: readonly Entry[]): readonly Entry[] {
 
 function outOfRange(offset: number, { startOffset, endOffset }: FoundPartition): Fault {
   return { code: "offset-out-of-range", offset, startOffset, endOffset };
+}
+
+/**
+ * For the rest of a response, Kafka's consumers skip a producer's batches from an aborted one up to
+ * its abort marker. Records that a restore has hidden lack that marker, so the entries end before
+ * the producer's next committed batch.
+ */
+export function withAborts(
+  stable: readonly Entry[],
+  abortedRangeOf: (entry: Entry) => AbortedRange | null,
+): { entries: readonly Entry[]; aborted: AbortedRange[] } {
+  const aborted = new Set<AbortedRange>();
+  const skipped = new Set<number>();
+  const end = stable.findIndex((entry) => {
+    const range = abortedRangeOf(entry);
+    if (range !== null) {
+      aborted.add(range);
+      skipped.add(entry.producerId);
+    }
+    if (entry.transaction === "abort") skipped.delete(entry.producerId);
+    return range === null && entry.transaction === "records" && skipped.has(entry.producerId);
+  });
+  return { entries: end === -1 ? stable : stable.slice(0, end), aborted: [...aborted] };
 }

@@ -247,7 +247,7 @@ function beginningBefore(own: readonly AbortedRange[], offset: number): number {
 }
 
 /** For how many numbers from 0 on `holds` is true, at most `length`. Once false, it stays so. */
-function prefixLength(length: number, holds: (nth: number) => boolean): number {
+export function prefixLength(length: number, holds: (nth: number) => boolean): number {
   let [low, high] = [0, length];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
