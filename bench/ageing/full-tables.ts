@@ -25,6 +25,7 @@ export function runFullTables(isQuick: boolean): Row[] {
     work(() => timer.lap());
     return rowOf(what, timer.lap());
   };
+  leader.change({ kind: "settings", changes: { "offsets-expiry-ms": 7 * 86_400_000 } });
   leader.wait(600_000);
   return [
     rowOf("the first checkpoint", checkpointStepMs(state)),

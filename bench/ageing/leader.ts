@@ -30,6 +30,7 @@ export class Leader {
       replica: this as unknown as ExpiryParts["replica"],
       clocks: { stamp: () => this.time },
       diskGuard: { refusal: () => null },
+      notice: () => undefined,
       crowded: () => undefined,
     });
     this.change({ kind: "feature-level", level: AGEING_LEVEL });

@@ -42,7 +42,8 @@ export function runMonth(isQuick: boolean, file = path.join(tmpdir(), "cairn-sta
   const scale = isQuick ? 500 : 50;
   const standards = withStandards({});
   const limits = Object.fromEntries(LIMITS.map((name) => [name, standards[name] / scale]));
-  const leader = new Leader(100, limits);
+  // Without an expiry, offsets pile up until their table is full, which takes longer than a month.
+  const leader = new Leader(100, { ...limits, "offsets-expiry-ms": 7 * DAY_S * 1000 });
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const heapBytes = () => {

@@ -20,6 +20,8 @@ export const WEIGHTS = {
   "offload-steps":              [    7,    9,   0,    0,      0,        0,        0,       0,   0],
   "kafka-steps":                [   10,   10,   0,    0,      0,        0,        0,       0,   0],
   "library-steps":              [   11,   10,   0,    0,      0,        0,        0,       0,   0],
+  "compacted-transactions":     [    3,    3,   0,    0,      0,        0,        0,       0,   0],
+  "resting-group":              [    2,    2,   0,    0,      0,        0,        0,       0,   0],
   "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0],
   "wrong-stores":               [   14,   10,   0,    0,      0,        0,        0,       0,   0],
   "copied-cluster":             [    3,    3,   0,    0,      0,        0,        0,       0,   0],

@@ -155,7 +155,7 @@ const ROWS = {
   },
   "offsets-expiry-ms": {
     unit: "ms",
-    standard: 7 * DAY_MS,
+    standard: UNLIMITED,
     low: 1000,
     high: UNLIMITED,
     help: "how long an unused group keeps its offsets",

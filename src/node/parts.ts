@@ -94,7 +94,7 @@ export function buildParts(
   const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
   const limits = new LimitWatch(context);
-  const expiry = new Expiry({ replica, clocks, diskGuard, crowded: (now) => limits.look(now) });
+  const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.look(now) });
   const retention = new Retention(options, replica, clocks, notice);
   const helpers = { standing, admin, diskGuard, expiry, retention };
   const built = buildRequests(context, links, helpers);

@@ -143,6 +143,11 @@ export class GroupTable {
     return this.#offsetCount.latest;
   }
 
+  /** With everything in the log. */
+  hasMembers(name: string): boolean {
+    return (this.#byName.get(name)?.group.generation.members.length ?? 0) > 0;
+  }
+
   /** The last generation of a group, committed or not, also of an expired one; 0 if it had none. */
   generationOf(name: string): number {
     return this.#byName.get(name)?.group.generation.number ?? 0;

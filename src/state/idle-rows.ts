@@ -7,7 +7,7 @@
 //   producer with a chosen id         its topic is deleted          the same, and after all others
 //   transactional id                  transactional-id-expiry-ms    idle-grace-ms
 //   group without members or offsets  idle-grace-ms                 at once
-//   group without members             offsets-expiry-ms             the same
+//   group without members             offsets-expiry-ms, if set     the same, or a week if it is not set
 //
 // Nothing goes while it has an open transaction or members.
 
@@ -33,6 +33,8 @@ export type Take = (row: IdleRow) => boolean;
 const OWN_GRACES = 12;
 /** After a gap, Kafka's producers have this long for their retries. Then it counts as idle time. */
 const AFTER_GAP_MS = 30_000;
+/** Kafka keeps offsets for this long, so programs may rely on it even if a table is full. */
+const OFFSETS_KEPT_MS = 7 * 24 * 3_600_000;
 
 /** A view for one moment. Each list has the longest idle row first. */
 export class IdleRows {
@@ -53,8 +55,24 @@ export class IdleRows {
   /** Whether any row waits for time to pass. */
   get isAgeing(): boolean {
     const { transientProducers, transactions, groups } = this.#state;
-    const orders = [transientProducers, transactions.idle, groups.bare, groups.dormant];
-    return orders.some(({ isEmpty }) => !isEmpty);
+    const orders = [transientProducers, transactions.idle, groups.bare];
+    if (orders.some(({ isEmpty }) => !isEmpty)) return true;
+    const since = this.#since(this.#offsetsKeptMs);
+    let hasYoung = false;
+    groups.dormant.walk(({ group }) => {
+      hasYoung = group.timestamp > since;
+      return !hasYoung;
+    });
+    return hasYoung || (this.#offsetsExpiryMs !== null && !groups.dormant.isEmpty);
+  }
+
+  /** Null unless an operator has set it. */
+  get #offsetsExpiryMs(): number | null {
+    return this.#state.settings.changesAt()["offsets-expiry-ms"] ?? null;
+  }
+
+  get #offsetsKeptMs(): number {
+    return this.#offsetsExpiryMs ?? OFFSETS_KEPT_MS;
   }
 
   /** Those whose time is over. */
@@ -64,7 +82,7 @@ export class IdleRows {
     this.#ids(Math.max(graceMs, settings["transactional-id-expiry-ms"]), take);
     if (!this.#state.hasExpiryEntries) return;
     this.#groups("bare", this.#since(graceMs), take);
-    this.spare("group-offsets", take);
+    if (this.#offsetsExpiryMs !== null) this.spare("group-offsets", take);
     this.#producers(this.#state.transientProducers, settings["producer-expiry-ms"], take);
   }
 
@@ -86,7 +104,7 @@ export class IdleRows {
       this.#producers(state.chosenProducers, 0, take);
     } else {
       if (table === "groups" && state.hasExpiryEntries) this.#groups("bare", Infinity, take);
-      this.#groups("dormant", this.#since(this.#settings["offsets-expiry-ms"]), take);
+      this.#groups("dormant", this.#since(this.#offsetsKeptMs), take);
     }
   }
 

@@ -166,3 +166,39 @@ test("below level 3 the leader writes no expiry entry", () => {
   wait(2 * HOUR);
   expect([host.status().lastIndex, names()]).toEqual([lastIndex, ["viewer"]]);
 });
+
+test.each(["groups-max", "group-offsets-max"] as const)(
+  "by default, old offsets go only when %s needs room, and an event names their group",
+  (limit) => {
+    const node = clusterWith({ [limit]: 3 });
+    for (const group of ["first", "monthly"]) node.commit(group);
+    rest(node, 30 * 24);
+    node.commit("daily");
+    expect(node.names()).toEqual(["daily", "first", "monthly"]);
+    expect(node.commit("new")).toBe("ok");
+    expect(node.names()).toEqual(["daily", "monthly", "new"]);
+    expect([node.commit("newer"), node.commit("newest")]).toEqual(["ok", "overloaded"]);
+    const events = node.notices.filter(({ what }) => what === "offsets-expired");
+    expect(events.map(({ facts }) => facts)).toEqual([{ groups: "first" }, { groups: "monthly" }]);
+  },
+);
+
+test("groups without offsets make room before a resting one, which then costs no more entries", () => {
+  const node = clusterWith({ "groups-max": 2 });
+  node.commit("monthly");
+  rest(node, 8 * 24);
+  for (const name of ["random-1", "random-2", "random-3"]) expect(node.commit(name, 0)).toBe("ok");
+  node.wait(10 * MINUTE);
+  const { lastIndex } = node.host.status();
+  node.wait(HOUR);
+  expect([node.names(), node.host.status().lastIndex]).toEqual([["monthly"], lastIndex]);
+});
+
+/** Lets idle hours pass without waiting for them. */
+function rest(node: ReturnType<typeof clusterWith>, hours: number): void {
+  for (let hour = 0; hour < hours; hour++) {
+    node.wall.step(HOUR);
+    node.control({ kind: "fence", token: "" });
+  }
+  node.wait(MINUTE);
+}

@@ -1,7 +1,7 @@
 // Checks each committed entry that removes a producer, a transactional id or a group, against the
 // table in docs/guarantees.md: the living are not pushed out. It shares no code with src/state.
 
-import { withStandards } from "../../../src/entries/cluster-settings.ts";
+import { type SettingChanges, withStandards } from "../../../src/entries/cluster-settings.ts";
 import { type EntryHead, isMarker, partitionOf } from "../../../src/entries/entry.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -9,6 +9,8 @@ import { printOf } from "../raft/lineage.ts";
 import { type Finding, violated } from "../violation.ts";
 import { StateModel } from "./state-model.ts";
 
+const WEEK_MS = 7 * 24 * 3_600_000;
+const COMMIT_OFFSETS_MAX = 10_000;
 const KAFKA_IDS = 2 ** 48;
 const TRANSIENT_EPOCHS = 0xff00_0000;
 
@@ -61,7 +63,7 @@ class IdleModel {
   readonly #ids = new Map<string, Use & { producerId: number; isOpen: boolean }>();
   /** By index. */
   readonly #ages: number[] = [0];
-  #changes = {};
+  #changes: SettingChanges = {};
   #settings = withStandards({});
   #now: Use = { index: 0, age: 0, time: 0 };
 
@@ -135,8 +137,15 @@ class IdleModel {
     const group = this.#state.tables.groups.get(name);
     if (group?.generation.members.length !== 0) return `${name} is unknown, or has members`;
     const idleMs = this.#now.age - (this.#ages[group.index] ?? 0);
-    if (group.offsets.size === 0 || idleMs >= this.#settings["offsets-expiry-ms"]) return null;
-    return `${name} has offsets, and was used ${idleMs} ms ago`;
+    if (group.offsets.size === 0) return null;
+    const expiryMs = this.#changes["offsets-expiry-ms"];
+    if (idleMs < (expiryMs ?? WEEK_MS)) return `${name} has offsets, and was used ${idleMs} ms ago`;
+    const all = [...this.#state.tables.groups.values()];
+    const offsets = all.reduce((sum, each) => sum + each.offsets.size, 0);
+    const isFull =
+      all.length >= this.#settings["groups-max"] ||
+      offsets + COMMIT_OFFSETS_MAX > this.#settings["group-offsets-max"];
+    return expiryMs != null || isFull ? null : `${name} has offsets, and the tables have room`;
   }
 
   #checkPair(key: string, leaving: readonly string[]): string | null {

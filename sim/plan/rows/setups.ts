@@ -6,6 +6,7 @@ import { places, type Rows, type Script } from "../script.ts";
 import { kafkaSteps, librarySteps } from "./client-steps.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
 import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
+import { compactedTransactions, restingGroup } from "./long-rests.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { restoredTransactions } from "./transactions.ts";
 
@@ -109,6 +110,8 @@ export const SETUPS = {
   "offload-steps": offloadSteps,
   "kafka-steps": kafkaSteps,
   "library-steps": librarySteps,
+  "compacted-transactions": compactedTransactions,
+  "resting-group": restingGroup,
   "restored-objects": restoredObjects,
   "wrong-stores": wrongStores,
   "copied-cluster": copiedCluster,

@@ -2,6 +2,7 @@
 // when a newcomer finds a table full. src/state/idle-rows.ts says which may go. All of it follows from
 // the replicated state, so a new leader goes on where the last one stopped.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.ts";
 import { controlDraft } from "../../entries/control.ts";
@@ -9,8 +10,10 @@ import type { Control } from "../../entries/entry.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import { PRODUCERS_FULL } from "../../state/producers.ts";
+import type { State } from "../../state/state.ts";
 import { IDS_FULL } from "../../state/transactions/transactions.ts";
 import type { Replica } from "../replica.ts";
+import type { ReportNotice } from "./age-guard.ts";
 import type { Clocks } from "./clocks.ts";
 import type { DiskGuard } from "./disk-guard.ts";
 import type { Duty } from "./duties.ts";
@@ -26,6 +29,7 @@ export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "raft" | "logTimeSince" | "settleEvents" | "propose">;
   readonly clocks: Pick<Clocks, "stamp">;
   readonly diskGuard: Pick<DiskGuard, "refusal">;
+  readonly notice: ReportNotice;
   /** A newcomer has found a table full. */
   crowded(now: Instant): void;
 }
@@ -78,8 +82,9 @@ export class Expiry implements Duty {
     const time = this.#parts.clocks.stamp(now);
     if (this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50) return false;
     const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
-    const wanted = table === "group-offsets" ? ROWS_MAX : size - max + Math.ceil(max * ROOM_SHARE);
-    const rows = first(wanted, (take) => new IdleRows(state, time).spare(table, take));
+    const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
+    const needed = table === "groups" ? size - max + 1 : wanted;
+    const rows = spareRows(new IdleRows(state, time), table, wanted, needed);
     this.#futile = rows.length === 0 && table === "producers" ? { table, time } : null;
     return this.#remove(now, time, rows);
   }
@@ -103,22 +108,24 @@ export class Expiry implements Duty {
 
   #dueRows(idle: IdleRows): IdleRow[] {
     const { state } = this.#parts.replica;
-    const expired = first(ROWS_MAX, (take) => idle.expired(take));
+    const expired = first((take) => idle.expired(take));
     if (expired.length > 0) return expired;
     // A limit was lowered, or transactions have committed offsets of new groups.
     for (const table of state.hasExpiryEntries ? AGEING_TABLES : []) {
       const over = limitOf(table).size(state) - limitOf(table).max(state);
-      const excess = over > 0 ? first(over, (take) => idle.spare(table, take)) : [];
+      const excess = over > 0 ? spareRows(idle, table, over, over) : [];
       if (excess.length > 0) return excess;
     }
     if (this.#sweptIndex === state.topics.topicsChangedIndex) return [];
-    const orphans = first(ROWS_MAX, (take) => idle.orphans(take));
+    const orphans = first((take) => idle.orphans(take));
     if (orphans.length === 0) this.#sweptIndex = state.topics.topicsChangedIndex;
     return orphans;
   }
 
   /** False if there are no rows, or if the log did not take the entries. */
   #remove(now: Instant, time: WallMs, rows: readonly IdleRow[]): boolean {
+    for (const row of rows)
+      assert(!isInUse(this.#parts.replica.state, row), "only idle rows expire", row.kind);
     const producers = rows.flatMap((row) =>
       row.kind === "producer" ? { id: row.pair.id, partition: row.pair.partition } : [],
     );
@@ -129,7 +136,15 @@ export class Expiry implements Duty {
         : [],
     );
     if (entries.length < rows.length) entries.push({ kind: "expiry", producers, groups });
-    return rows.length > 0 && entries.every((control) => this.#propose(now, time, control));
+    if (rows.length === 0 || !entries.every((control) => this.#propose(now, time, control)))
+      return false;
+    // It is logged before the commit, which may come under another leader.
+    const names = rows.flatMap((row) =>
+      row.kind === "group" && row.offsetCount > 0 ? row.name : [],
+    );
+    if (names.length > 0)
+      this.#parts.notice("warn", "offsets-expired", { groups: names.join(", ") });
+    return true;
   }
 
   #propose(now: Instant, time: WallMs, control: Control): boolean {
@@ -148,8 +163,27 @@ function tableOf(fault: Fault): AgeingTable | null {
   return limit === "groups" || limit === "group-offsets" ? limit : null;
 }
 
-function first(wanted: number, list: (take: Take) => void): IdleRow[] {
+function isInUse({ groups, transactions, topics }: State, row: IdleRow): boolean {
+  if (row.kind === "group") return groups.hasMembers(row.name);
+  if (row.kind === "transactional-id") return transactions.latest(row.id)?.phase === "open";
+  return transactions.isOpen(row.pair.id) && topics.exists(row.pair.partition);
+}
+
+/** Rows that free `wanted` places of a table. Committed offsets go only to free `needed` places. */
+function spareRows(idle: IdleRows, table: AgeingTable, wanted: number, needed: number): IdleRow[] {
+  let freed = 0;
+  return first((take) =>
+    idle.spare(table, (row) => {
+      const offsets = row.kind === "group" ? row.offsetCount : 0;
+      if (freed >= (offsets > 0 ? needed : wanted)) return false;
+      freed += table === "group-offsets" ? offsets : 1;
+      return take(row);
+    }),
+  );
+}
+
+function first(list: (take: Take) => void): IdleRow[] {
   const taken: IdleRow[] = [];
-  list((row) => taken.length < Math.min(wanted, ROWS_MAX) && taken.push(row) > 0);
+  list((row) => taken.length < ROWS_MAX && taken.push(row) > 0);
   return taken;
 }

@@ -35,6 +35,8 @@ import type { Replica } from "../replica.ts";
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
 
 const OVERLOADED: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
+/** Room is made in small steps, and a large commit of offsets may need several. */
+const ROOM_TRIES = 24;
 
 /** The first entry that a trim of a topic keeps, in the log of the leader of `term`. */
 interface Kept {
@@ -155,8 +157,10 @@ export class Appends {
       draft = { ...draft, isRepeated: true };
     }
     let admission = replica.state.admit(draft, request);
-    if (admission.kind === "refused" && this.#expiry.makeRoom(now, admission.fault))
+    for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
+      if (!this.#expiry.makeRoom(now, admission.fault)) break;
       admission = replica.state.admit(draft, request);
+    }
     if (admission.kind === "duplicate") {
       this.#duplicate(requestId, admission.batch, ordinal, commitIndex);
     } else if (admission.kind === "refused") {
