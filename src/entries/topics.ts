@@ -217,7 +217,7 @@ const LEAST = {
   tombstoneMs: 0,
   localRetentionMs: 1,
   localRetentionBytes: 1,
-} as const;
+} satisfies Record<Exclude<keyof TopicSettings, "cleanup" | "offload" | `kafka.${string}`>, number>;
 const NULL_IS_UNLIMITED: ReadonlySet<string> = new Set([
   "retentionMs",
   "retentionBytes",

@@ -16,7 +16,7 @@ export function* closeDirectory(parts: LogParts, commitIndex: LogIndex): Flow<vo
   assert(writer.idle || space.isFull, "closed before all was written");
   assert(reader.idle, "closed before all was read");
   writer.stop();
-  // An installation waits for room. The next opening completes it, as after a crash.
+  // Write nothing while a snapshot is half installed. The next opening completes it, as after a crash.
   if (maintenance.isReplacing) return;
   yield* ifRoomForIndex(segments.active, sealIndex(segments.active));
   yield* perform({ kind: "sync", file: segments.active.store });

@@ -261,8 +261,7 @@ export class LogWriter {
         this.#parts.reports.next.hardStateOf = this.#hardStateId;
       }
     } catch (thrown) {
-      // If there is no room for the hard state either, it is written later, before the entries that
-      // wait.
+      // Ignore a full disk here: once there is room, the hard state is written before any entry.
       if (!isFull(thrown)) throw thrown;
     }
     this.#isSavingHardState = false;

@@ -32,7 +32,7 @@ export function assertPartsAgree({ log, raft, end, committed, mayPin }: NodeMemo
   assert(!log.isPinned || mayPin, "files are pinned only for a backup or a transfer");
 }
 
-/** No disk operation is under way, so no result will come to continue any work. */
+/** Fails if work is unfinished. Call it when the disk is idle, because nothing would resume that work. */
 export function assertNothingWaits(memory: NodeMemory, isFull: boolean): void {
   const { log, raft, appliedIndex, committed, checkpointAwaits, readsAgain } = memory;
   const { space, work, segments, corruptEntries } = log;

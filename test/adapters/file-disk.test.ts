@@ -79,7 +79,7 @@ describe("a file disk", () => {
     await waiting.close();
   });
 
-  test("reports a file that cannot be read until it can", async () => {
+  test("reports when a file becomes unreadable, and when it is readable again", async () => {
     const reported: string[] = [];
     const telemetry = {
       notice: ({ what, facts }: Notice) => void reported.push(`${what} ${facts["file"]}`),

@@ -115,7 +115,7 @@ test("no request begins while the client does not read", async () => {
   expect(begun()).toEqual([1, 2]);
 });
 
-test("unread responses shorten those of others, until enough of their clients are closed", async () => {
+test("fetches are shortened while unread responses fill the memory, and an idle client is closed to free it", async () => {
   const { open, memory, complete, expireAt } = setUp(0, { idleMsMax: 1000 });
   const response = { responses: [{ partitions: [{ records: [new Uint8Array(100_000)] }] }] };
   const deaf = [1, 2].map((id) => Object.assign(open([frameOf(Fetch, id)]), { hasRoom: false }));

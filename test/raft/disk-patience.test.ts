@@ -29,7 +29,7 @@ describe("a leader whose write is outstanding", () => {
     expect(server.sent("timeout-now")).toEqual([]);
   });
 
-  test("for longer hands over to a voter that has everything, and accepts no proposals", () => {
+  test("hands over to an up-to-date voter after four election timeouts, and refuses proposals meanwhile", () => {
     const server = hungLeader();
     beats(server, 1200, { b: 2, c: 1 });
     server.ack("c", 2).forget();
@@ -40,7 +40,7 @@ describe("a leader whose write is outstanding", () => {
     expect(server.verdicts).toMatchObject([{ kind: "refused", why: "transferring" }]);
   });
 
-  test("for longer steps down if no voter takes over in time", () => {
+  test("steps down if no voter takes over in time", () => {
     // Only b has entry 2, and the leader's own disk does not: it is not committed.
     const server = hungLeader();
     beats(server, 1450, { b: 2, c: 1 });

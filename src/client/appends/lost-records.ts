@@ -124,8 +124,8 @@ export interface ProducerSession {
 }
 
 /**
- * The records that are missing in a log that expects `expected` as the session's next sequence.
- * Null if probably none are: a log also forgets a producer that was idle for long.
+ * Finds the acknowledged records that the log has lost. `expected` is the next sequence that the log
+ * expects. Returns null if the log has probably only forgotten an idle producer.
  */
 export async function findLoss(
   routes: Routes,

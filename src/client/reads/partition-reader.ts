@@ -93,7 +93,7 @@ const AHEAD_BYTES = 4 * 1024 * 1024;
 /** An idle reader checks its server at least once in this many attempt timeouts. */
 const IDLE_ATTEMPTS_MAX = 16;
 const TROUBLE_MS = 10_000;
-/** The readers of a client together retry about once in this time, however many they are. */
+/** A retry waits this much longer for each reader that is already retrying, to avoid a burst. */
 const RETRY_GAP_MS = 10;
 const NO_CHANGE: FetchRequest = { add: [], remove: [], consistency: "local", creditBytes: 0 };
 const CHECK: FetchRequest = { ...NO_CHANGE, consistency: "linearizable" };

@@ -51,7 +51,7 @@ export interface Duty {
   /** A snapshot has replaced the log and the state. */
   onSnapshot?(): void;
   onPressure?(now: Instant, pressure: Pressure): void;
-  /** Records are refused, and pinned files keep the space of deleted ones from being freed. */
+  /** Asks the duty to release its pinned files, because the full disk needs their space. */
   onPinsInTheWay?(now: Instant): void;
   /** A peer can replace damaged archive files, but they are pinned. A backup ends itself. */
   onRepairBlocked?(): void;

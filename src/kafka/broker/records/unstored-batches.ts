@@ -1,7 +1,10 @@
 // As in Kafka, a producer that the cluster does not know may begin at any sequence: it has expired, or
 // the cluster is a new one. But then a second batch could overtake a first one that was refused, which
-// could never be stored afterwards (KAFKA-15591). Both come on one connection, so each connection
-// remembers the earliest batch of each partition that is not stored yet.
+// could never be stored afterwards (KAFKA-15591). So each connection remembers the earliest batch of
+// each partition that is not stored yet.
+//
+// That does not reach across a change of leader. If a new producer sends its second batch to the new
+// leader before it has retried the first, the first is refused as out of order, as in Kafka.
 
 import { after, type Instant, millis } from "../../../base/ids.ts";
 import {

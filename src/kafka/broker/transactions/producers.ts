@@ -271,7 +271,7 @@ async function commitOffsets(
         .errorCode;
     },
   );
-  // Producers take the first code for fatal, and abort after the second.
+  // Report a rebalance as ILLEGAL_GENERATION, so that the producer aborts instead of failing for good.
   for (const each of validOf(topics))
     each.errorCode = code === ERROR.rebalanceInProgress ? ERROR.illegalGeneration : code;
   return { topics };
