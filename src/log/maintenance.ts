@@ -427,7 +427,9 @@ export class Maintenance {
       if (segments.first.lastIndex > this.#bounds.start.index) break;
       // A search that was under way may have found corrupt entries since the start has moved.
       corruptEntries.forget((index) => index <= segments.first.lastIndex);
-      yield* dropFiles(segments.shift());
+      const dropped = segments.shift();
+      assert(segments.first.before.index <= this.#bounds.start.index, "the start of the log stays");
+      yield* dropFiles(dropped);
       space.retry();
     }
   }
@@ -442,6 +444,7 @@ export class Maintenance {
     const oldSegments = this.#oldSegments;
     if (oldSegments === null || !mayDrop(this.#bounds.trimmed, oldSegments)) return;
     this.#oldSegments = null;
+    this.#parts.segments.assertAfter(oldSegments.index);
     yield* removeSegments((base) => base <= oldSegments.index);
   }
 
@@ -456,6 +459,10 @@ export class Maintenance {
     const starts = segments.startIndexes.map((index) => later(index, this.#bounds.start.index));
     const surplus = checkpoints.takeSurplus(starts, this.#earlier);
     if (surplus.length === 0) return;
+    assert(
+      surplus.every((index) => index < checkpoints.newestIndex),
+      "the newest checkpoint stays",
+    );
     // If a crash undoes a removal, the file is removed again later.
     yield* perform(...surplus.map((index) => unlink(checkpointFile(index))));
   }

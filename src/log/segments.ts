@@ -27,6 +27,11 @@ export class Segments {
     return this.#list.length;
   }
 
+  /** Call it before the files of all segments that begin at or before `index` are deleted. */
+  assertAfter(index: LogIndex): void {
+    assert(index < this.first.baseIndex, "no segment of the log is deleted as a leftover", index);
+  }
+
   get first(): Segment {
     return this.#list[0] as Segment;
   }

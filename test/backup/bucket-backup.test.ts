@@ -344,6 +344,28 @@ describe("deleting old backups", () => {
     await expectWhole(60);
   });
 
+  test("deletes no young backup because the store's clock is or was far ahead", async () => {
+    const begunMs = store.nowMs;
+    for (const [day, aheadHours] of [0, 0, 9000, 0].entries()) {
+      const rightMs = begunMs + day * 24 * HOUR_MS;
+      store.nowMs = rightMs + aheadHours * HOUR_MS;
+      log.append(12);
+      await take({}, { now: () => rightMs });
+      expect(await keep(200)).toBe(0);
+    }
+  });
+
+  test("deletes nothing if the store does not find a backup that it lists", async () => {
+    log.append(60);
+    await take();
+    store.nowMs += 1000 * HOUR_MS;
+    await take();
+    const { size } = store.objects;
+    store.get = async () => null;
+    await keep(1);
+    expect(store.objects.size).toBe(size);
+  });
+
   test("leaves alone what a slow backup has uploaded", async () => {
     log.append(60);
     await takeWhile(async () => {

@@ -5,8 +5,8 @@ import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { kafkaSteps, librarySteps } from "./client-steps.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
-import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
 import { compactedTransactions, restingGroup } from "./long-rests.ts";
+import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { restoredTransactions } from "./transactions.ts";
 

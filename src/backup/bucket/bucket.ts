@@ -5,6 +5,7 @@ import type {
   ObjectStore,
   StoredObject,
 } from "../../adapters/object-store/object-store.ts";
+import { assert } from "../../base/assert.ts";
 import { Failure } from "../../base/failure.ts";
 import type { BackupKeys } from "./keys.ts";
 import {
@@ -127,13 +128,15 @@ export class BackupBucket {
    * Always keeps the newest, and any that a backup under way may continue: those that were the
    * newest within the last day. Returns how many backups were deleted.
    *
-   * The time is that of the newest backup by the store's clock, so that a machine with a wrong
-   * clock deletes nothing too early. Call it after a backup.
+   * The time is that of the newest backup, as far as the clocks of the store and of its machine
+   * both show it. So one wrong clock costs a day at most. Call it after a backup.
    */
   async prune(ownMs: number): Promise<number> {
     const files = await this.files();
     const backups = await this.backups();
-    const nowMs = Math.max(0, ...backups.map(({ writtenMs }) => writtenMs));
+    const newest = backups.at(-1);
+    if (newest === undefined) return 0;
+    const nowMs = Math.min(newest.writtenMs, newest.timeMs + BACKUP_MS_MAX);
     const demands = (await this.#all(KEEP_PREFIX)).filter(
       ({ writtenMs }) => writtenMs > nowMs - DEMAND_MS,
     );
@@ -150,8 +153,12 @@ export class BackupBucket {
     const named = new Set<string>();
     for (const key of [...kept.map((backup) => backup.key), UNFINISHED_KEY]) {
       // An error ends the pruning: the files of a backup that cannot be read must stay.
-      for (const { object } of (await this.read(key))?.files ?? []) named.add(object);
+      const backup = await this.read(key);
+      // Another pruning may be at work, or the store fails to find what it lists.
+      if (backup === null && key !== UNFINISHED_KEY) return 0;
+      for (const { object } of backup?.files ?? []) named.add(object);
     }
+    assert(!old.includes(newest), "the newest backup stays", newest.key);
     for (const { key } of old) await this.store.remove(key);
     for (const { key, writtenMs } of files.values()) {
       if (!named.has(key) && writtenMs < nowMs - UNNAMED_MS) await this.store.remove(key);

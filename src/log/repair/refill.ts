@@ -146,7 +146,9 @@ export class Refill {
    */
   *#complete(begin: LogPoint, through: LogPoint, found: readonly WholeSegment[]): Flow<boolean> {
     const start = (yield* this.#baseIn(begin, through)) ?? begin;
-    if (this.#bounds.lacksStart) yield* removeSegments((base) => base <= begin.index);
+    if (!this.#bounds.lacksStart) return false;
+    this.#parts.segments.assertAfter(begin.index);
+    yield* removeSegments((base) => base <= begin.index);
     if (!this.#bounds.lacksStart) return false;
     this.#bounds.missingThrough = null;
     const { segments, termRuns, signals, reports } = this.#parts;
@@ -165,6 +167,7 @@ export class Refill {
     const { mutex } = this.#parts;
     yield* mutex.lock();
     yield* remove((file) => (baseOfUnfinished(file) ?? Infinity) <= through.index);
+    this.#parts.segments.assertAfter(through.index);
     yield* removeSegments((base) => base <= through.index);
     mutex.unlock();
   }

@@ -2,6 +2,7 @@
 // member does this on its own, in rounds: adopt, read the keys of compacted topics, merge. While
 // its disk is nearly full, a round takes seconds instead of a minute.
 
+import { assert } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -240,6 +241,7 @@ export class Archiving implements Duty {
     }
     this.#matches = new Map(followers.map(({ peer, matchIndex }) => [peer, matchIndex]));
     this.#commits = [...this.#commits, state.committed.index].slice(-FOLLOWER_ROUNDS);
+    assert(upTo <= state.committed.index, "only committed entries are archived", upTo);
     return upTo as LogIndex;
   }
 

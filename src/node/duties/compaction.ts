@@ -9,6 +9,7 @@
 //
 // A pass stops at a partition's first open transaction.
 
+import { assert } from "../../base/assert.ts";
 import {
   type Instant,
   type LogIndex,
@@ -403,6 +404,11 @@ export class Compacting {
     const first = job.latest.firstOf(id);
     const { startOffset } = state.topics.committedRecords(id);
     if (first === null || first.offset <= startOffset) return;
+    assert(
+      first.index <= state.committed.index,
+      "a committed record stays after the trim",
+      first.index,
+    );
     const partition = { id, keptFrom: first.index };
     const trim = { kind: "trim", startOffset: first.offset, partition } as const;
     this.#replica.propose(now, controlDraft(trim, 0 as WallMs), () => undefined);

@@ -6,6 +6,7 @@
 // retention assumes the latest time that a record can have (src/log/retention/retention.ts), and if the
 // clocks leap forward once more, that is again ignored at first.
 
+import { assert } from "../../base/assert.ts";
 import { utcText } from "../../base/encoding/utc.ts";
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
 import { clockDraft, type EntryHead, type LogPoint } from "../../entries/entry.ts";
@@ -58,6 +59,7 @@ export class LogClock implements Duty {
     // A log has an identity only when every member can read this entry, too.
     const isReadable = state.committedMembership.founding !== undefined;
     if (!isReadable || this.#replica.log.room === "full") return;
+    assert(this.#clocks.isCompared, "only a majority of the clocks sets log time back", time);
     // If the entry is refused, the clocks must be steady for the same time again.
     this.#replica.propose(now, clockDraft(time), () => undefined);
   }

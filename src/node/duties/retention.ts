@@ -3,6 +3,7 @@
 // node's own limits, here, count whole files and trim `default`. They wait for no search and no
 // commit, because a full disk may need that trim first. Both ask age-guard.ts before they use ages.
 
+import { assert } from "../../base/assert.ts";
 import {
   after,
   DEFAULT_PARTITION,
@@ -141,6 +142,11 @@ export class Retention implements Duty {
     const excess = { partition: DEFAULT_PARTITION, startOffset: offset, keptFrom: NO_INDEX };
     const draft = trimFor(state, excess);
     if (draft === null) return;
+    assert(
+      bytesMax !== null || this.#clocks.isCompared,
+      "ages need a majority of the clocks",
+      offset,
+    );
     this.#isTrimming = true;
     this.#replica.propose(now, draft, ({ kind }, then) => {
       this.#isTrimming = false;

@@ -2,6 +2,7 @@
 // have limits, and proposes a trim for each that exceeds them. A sweep goes through the topics in
 // slices, so that no step takes long.
 
+import { assert } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -241,6 +242,12 @@ export class TopicRetention {
     for (const each of excess) {
       const draft = this.#isAsSearched(each.partition, searched) ? trimFor(state, each) : null;
       if (draft === null) continue;
+      const topic = state.topics.get(state.topics.placeOf(each.partition)?.topic ?? "");
+      assert(
+        topic?.settings.cleanup !== "compact",
+        "retention spares a compacted topic",
+        each.partition,
+      );
       open++;
       this.#isBusy = true;
       this.#replica.propose(now, draft, () => {

@@ -2,6 +2,7 @@
 // transactions that have timed out. Both follow from the replicated state, so a new leader takes over
 // without a recovery, and a proposal that fails is simply made again.
 
+import { assert } from "../../base/assert.ts";
 import {
   after,
   earlier,
@@ -102,6 +103,7 @@ export class TransactionDuty implements Duty {
     for (const { id, index, timeoutMs } of open) {
       if (now < (this.#timeouts.get(index) ?? NEVER) || transactions.latest(id)?.index !== index)
         continue;
+      assert(transactions.latest(id)?.phase === "open", "only an open transaction times out", id);
       yield timeoutDraft(id);
       output.notice("warn", "transaction-timed-out", { id, timeoutMs });
       yield* this.#markers();

@@ -13,6 +13,7 @@
 // It learns of the first cluster when they say hello, and then stops acknowledging; see
 // ClusterConflict.
 
+import { assert } from "../../base/assert.ts";
 import { hexOf } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
@@ -209,6 +210,11 @@ export class Bootstrap implements Duty {
     const { greetings } = links;
     const membership = foundingMembership(self, this.#list, greetings);
     if (membership === null) return;
+    assert(
+      membership.voters.includes(self),
+      "a node founds only a cluster in which it votes",
+      self,
+    );
     // COMPAT 0.1a: an initial member with that build cannot read a log with an identity.
     const isReadable = greetings.every(({ clusterInfo }) => clusterInfo !== undefined);
     const founding = isReadable ? this.make(now, false) : null;

@@ -4,6 +4,7 @@
 // disk is automatically replaced by the new instance at its address (docs/design.md). Which changes
 // are safe is decided by Raft.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -207,6 +208,7 @@ export class Changes {
         this.#wait(now, current, step.what);
         return;
       case "propose":
+        assertKeepsOthers(current.change, view, step.target);
         this.#followCopy(now, current, step.target, view);
         current.isBegun = true;
         current.isProposed = true;
@@ -362,4 +364,16 @@ function timeoutOf(requestId: RequestId | null): Micros {
 
 function refused(what: string): Fault {
   return { code: "change-refused", what };
+}
+
+function assertKeepsOthers(
+  change: Change,
+  { membership }: ChangeView,
+  target: MembershipTarget,
+): void {
+  if (change.kind === "set") return;
+  const leaving = change.kind === "remove" || change.kind === "replace" ? change.name : null;
+  const kept = new Set([...target.voters, ...target.learners].map(({ id }) => id));
+  for (const id of [...membership.voters, ...membership.learners])
+    assert(kept.has(id) || nameOf(id) === leaving, "only the named member is removed", id);
 }

@@ -10,6 +10,7 @@
 // notice lost files (COMPAT 0.1a). So a member reports its start only if an announced trim explains
 // it. A member that is alone needs no such proof, because no other copy exists.
 
+import { assert } from "../../base/assert.ts";
 import {
   after,
   DEFAULT_PARTITION,
@@ -73,7 +74,7 @@ export class LostTrims implements Duty {
   /** A member says where its log begins. It says so again until the trims are committed. */
   received(member: MemberId, message: RefillMessage): void {
     if (message.kind !== "entries-reply" || message.begins === null) return;
-    // An answer to a request names a later start than was asked for, and does not say why.
+    // Take only reports, which have equal indexes. An answer to a request does not prove a trim.
     if (message.after === message.begins.index) this.#note(member, message.begins);
   }
 
@@ -138,6 +139,11 @@ export class LostTrims implements Duty {
   /** Proposes the trims that the log lacks. Those that are not committed yet count, too. */
   #complete(now: Instant, { member, start }: Removal): void {
     const { state } = this.#replica;
+    assert(
+      start.index <= state.committed.index,
+      "only committed records are trimmed again",
+      start.index,
+    );
     const isOfDefault = start.endOffset > state.startOffsetAt(state.end.index);
     const partitions = this.#partitionsBefore(start);
     if (!isOfDefault && partitions.length === 0) return;
