@@ -23,6 +23,10 @@ const forget = (ms: number, id: number) =>
 const FULL = at(1, { kind: "settings", changes: { "producers-max": 2 } });
 const offsets = [{ partition, offset: 0 as Offset, metadata: "" }];
 const COMMIT = at(1, { kind: "group", change: { kind: "commit", group: "g", by: null, offsets } });
+const EXPIRE = { kind: "expiry", producers: [], groups: ["g"] } as const;
+const WEEK = Array.from({ length: 170 }, (_, hour) =>
+  at(60 * MINUTE * (hour + 1), { kind: "fence", token: "" }),
+);
 const init = { kind: "init", id: "a", by: null, timeoutMs: 1, newProducerId: 7 } as const;
 const INIT = at(1, { kind: "transaction", change: init });
 
@@ -32,7 +36,17 @@ test.each<[string | undefined, Draft[]]>([
   ["may retry", [FULL, batch(KAFKA), batch(KAFKA + 1), forget(MINUTE, KAFKA)]],
   ["idle for longer", [FULL, batch(KAFKA), batch(KAFKA + 1), forget(6 * MINUTE, KAFKA + 1)]],
   ["has room", [batch(42), forget(2 * DAY, 42)]],
-  ["has offsets", [COMMIT, at(30 * DAY, { kind: "expiry", producers: [], groups: ["g"] })]],
+  ["has offsets", [COMMIT, at(30 * DAY, EXPIRE)]],
+  ["have room", [COMMIT, ...WEEK, at(8 * DAY, EXPIRE)]],
+  [
+    undefined,
+    [
+      at(1, { kind: "settings", changes: { "groups-max": 1 } }),
+      COMMIT,
+      ...WEEK,
+      at(8 * DAY, EXPIRE),
+    ],
+  ],
   ["has room", [INIT, at(DAY, { kind: "transaction", change: { kind: "expire", id: "a" } })]],
 ])("finds: %s", (wrong, drafts) => {
   let end = LOG_START;

@@ -47,6 +47,8 @@ interface Followed {
   readonly aborted: AbortedRange[];
   /** The end of the last list that is restored. */
   listedTo: Offset;
+  /** The first batch that the later state has. A trim, and so a list, may begin in its middle. */
+  firstKept?: PartitionSpan;
   /** Null once a list was left out. */
   coverage: ListCoverage | null;
 }
@@ -87,7 +89,8 @@ export class RewoundAborts {
     if (transaction !== "records" || isAfterCut) return;
     followed.coverage?.addBatch(span);
     const { topics } = this.#later;
-    const isKnownLater = topics.isKept({ id, offset, count: 1 }) && !topics.ranges.isListed(span);
+    if (topics.isKept(span)) followed.firstKept ??= span;
+    const isKnownLater = topics.isKept(span) && !topics.ranges.isListed(span);
     if (firstOffset === undefined && !isKnownLater) unmarked.set(producerId, offset);
   }
 
@@ -112,7 +115,10 @@ export class RewoundAborts {
       // Compaction has removed the records of most ranges.
       for (const range of overlapping(ranges, followed.doubtful)) followed.aborted.push(range);
     }
-    followed.doubtful = followed.doubtful.flatMap((range) => without(range, offset, end));
+    const { firstKept = list } = followed;
+    const from =
+      offset < firstKept.offset + firstKept.count ? Math.min(offset, firstKept.offset) : offset;
+    followed.doubtful = followed.doubtful.flatMap((range) => without(range, from, end));
     return isRestored;
   }
 
