@@ -61,7 +61,7 @@ export class ClientServers implements CertificateUser {
   }
 
   get unreadBytes(): number {
-    return this.#grpc.unreadBytes;
+    return this.#service.node.memory.bytes;
   }
 
   /** Takes a client's connection from the shared port. */

@@ -87,7 +87,11 @@ export class NodeRequests {
   ) {
     this.inFlight = new InFlight(bounds);
     this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
-    this.reads = new ChargedReads(this.inFlight, this.memory);
+    this.reads = new ChargedReads(this.inFlight, this.memory, ({ topic, from, notBefore }) => {
+      const found = this.partition(topic);
+      if ("code" in found || notBefore !== undefined) return false;
+      return from >= (found.offloaded?.localStart ?? 0) && from < found.stableOffset;
+    });
     this.#clock = clock;
     this.#access = access;
     this.timeout = timeout;

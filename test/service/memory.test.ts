@@ -49,7 +49,8 @@ describe("responses", () => {
     );
     const cluster = new MemoryCluster();
     cluster.leader = "n1" as never;
-    service.attach(new MemoryNode(cluster, "n1", service));
+    const node = new MemoryNode(cluster, "n1", service);
+    service.attach(node);
     await service.produce(root(), new Uint8Array(10));
     await service.append(root(), {
       ...PLAIN,
@@ -82,7 +83,7 @@ describe("responses", () => {
       return readers.map(({ state }) => state).join(" ");
     };
     expect(await statesAt(0)).toBe("unsent unsent unsent waits waits");
-    return { service, readers, reader, read, statesAt, unpacked };
+    return { node, service, readers, reader, read, statesAt, unpacked };
   }
 
   test("wait in order before they decompress, while a small one passes", async () => {
@@ -99,6 +100,27 @@ describe("responses", () => {
       0,
       0,
     ]);
+  });
+
+  test("of a crowd that is behind wait before they read, and read once", async () => {
+    const { node, service, readers, reader } = await setUp();
+    for (const { responses } of readers) responses.close();
+    await service.produce(root(), new Uint8Array(50_000));
+    await turns();
+    const before = node.offered.length;
+    const crowd = Array.from({ length: 50 }, async () => {
+      const { caller, responses } = reader();
+      const { kind } = await service.node.fetch(caller, {
+        from: 2 as never,
+        bytesMax: 100_000,
+        wait: true,
+      });
+      responses.close();
+      return kind;
+    });
+    expect(node.offered.length - before).toBe(3);
+    expect(new Set(await Promise.all(crowd))).toEqual(new Set(["fetched"]));
+    expect([node.offered.length - before, service.node.memory.bytes]).toEqual([50, 0]);
   });
 
   test("of slow clients keep half of the pool, and all of it if nobody waits", async () => {

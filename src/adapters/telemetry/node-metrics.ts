@@ -311,7 +311,7 @@ const GAUGES = {
   cairn_limit_max: ["The limit. Newcomers are refused when the part in use reaches it.", ["limit"]],
   cairn_client_requests_in_flight: ["Client requests without an answer."],
   cairn_client_connections: ["Client connections."],
-  cairn_client_unread_bytes: ["Bytes of answers that clients have not read yet."],
+  cairn_client_unread_bytes: ["Memory of answers that clients have not read yet (response-bytes)."],
   cairn_gossip_members: ["Members that gossip knows, by status.", ["status"]],
   cairn_gossip_health_score: [
     "Health of this member by its own probes: 0 is healthy, 7 is the worst.",

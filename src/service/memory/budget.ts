@@ -63,10 +63,16 @@ export class Budget {
 
   /** Frees the share's memory, and ends its wait. */
   release(share: Share): void {
-    this.#bytes -= share.bytes;
-    share.bytes = 0;
     this.#waiting.delete(share);
-    if (share === this.#beyond) this.#beyond = null;
+    this.shrink(share, 0);
+  }
+
+  /** Lowers the share to `bytes`. */
+  shrink(share: Share, bytes: number): void {
+    this.#bytes += bytes - share.bytes;
+    share.bytes = bytes;
+    if (share === this.#beyond && (bytes === 0 || this.#bytes <= this.bytesMax))
+      this.#beyond = null;
     // A retry may release another share. The loop that runs already sees that.
     if (this.#isWaking || !this.hasWaiting) return;
     this.#isWaking = true;

@@ -1,6 +1,6 @@
-// Fetches whose answers become responses. Only the answer shows how much memory a response needs,
-// so a fetch holds none while it waits for records. An answer that finds no memory is dropped. Its
-// fetch then queues for that much, and reads the same partitions again.
+// Fetches whose answers become responses. A reader that is behind reserves memory before it reads.
+// One that waits for records, or gets few, holds none until its answer. Only the answer shows how
+// much it needs: if that is not free, the answer is dropped, and the fetch queues and reads again.
 
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type RequestId } from "../../base/ids.ts";
@@ -9,7 +9,13 @@ import { unpackedLengthOf } from "../../entries/entry-records.ts";
 import type { Answer, ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import { BUSY_RETRY_MS, type InFlight, type Respond } from "../in-flight.ts";
 import { Share } from "./budget.ts";
-import type { ResponseFormat, ResponseMemory, ResponseSize, Responses } from "./responses.ts";
+import {
+  type ResponseFormat,
+  type ResponseMemory,
+  type ResponseSize,
+  type Responses,
+  SMALL_BYTES_MAX,
+} from "./responses.ts";
 
 type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
@@ -21,22 +27,24 @@ export const NO_MEMORY: Fault = {
 
 /** The most that a fetch reads while memory is short. */
 const SHORT_BYTES = 256 * 1024;
-/** A second read that takes longer, for example from a hung store, gives its memory back. */
-const RESERVED_MAX = millis(5000);
+/** A read that takes longer, for example from a hung store, gives its memory back. */
+const RESERVED_MAX = millis(10_000);
+/** PERF: a fetch may have thousands of partitions at their ends. This many are looked at. */
+const SAMPLED_PARTS = 8;
 /** How many copies of its records a response keeps. */
 const COPIES = { kafka: 1, batches: 2, records: 2 } as const;
 
-/** A fetch whose first answer was dropped. */
+/** A fetch that waits for memory, or reads with it. */
 interface Queued {
   readonly request: FetchRequest;
   readonly deadline: Instant;
   readonly responses: Responses;
   readonly respond: Respond;
-  /** The places of the parts that were answered. */
-  readonly places: readonly number[];
+  /** The places of the parts that were in the dropped answer; null before the first read. */
+  places: readonly number[] | null;
   readonly share: Share;
   size: ResponseSize;
-  /** The second read; null while it waits for memory. */
+  /** The read; null while it waits for memory. */
   readId: RequestId | null;
   reservedUntil: Instant;
 }
@@ -45,24 +53,38 @@ export class ChargedReads {
   readonly #inFlight: InFlight;
   readonly #memory: ResponseMemory;
   readonly #queued = new Map<RequestId, Queued>();
+  readonly #isOnDisk: (part: FetchPart) => boolean;
 
-  constructor(inFlight: InFlight, memory: ResponseMemory) {
+  /** `isOnDisk`: whether this node has a part's next record, so that reading it needs no wait. */
+  constructor(inFlight: InFlight, memory: ResponseMemory, isOnDisk: (part: FetchPart) => boolean) {
+    this.#isOnDisk = isOnDisk;
     this.#inFlight = inFlight;
     this.#memory = memory;
   }
 
   /** The fetches that wait for memory. */
   get size(): number {
-    return this.#queued.size;
+    return [...this.#queued.values()].filter(({ readId }) => readId === null).length;
   }
 
   /** As `InFlight.ask`. The current response of `responses` holds the answer's memory. */
   ask(asked: FetchRequest, deadline: Instant, responses: Responses, respond: Respond): void {
     const isShortened = asked.bytesMax > SHORT_BYTES && this.#memory.isShort;
     const request = isShortened ? { ...asked, bytesMax: SHORT_BYTES } : asked;
+    const { bytesMax, parts } = request;
+    const mayBeLarge = bytesMax > SMALL_BYTES_MAX && !responses.wasSmall && !responses.isGathering;
+    if (mayBeLarge && parts.slice(0, SAMPLED_PARTS).some(this.#isOnDisk)) {
+      const sentBytes = Math.min(
+        bytesMax,
+        parts.reduce((sum, part) => sum + part.bytesMax, 0),
+      );
+      const size = { sentBytes, memoryBytes: COPIES[responses.format] * sentBytes };
+      this.#queue({ request, deadline, responses, respond, places: null, size });
+      return;
+    }
     this.#inFlight.ask(request, deadline, (answer) => {
       if (answer.kind !== "fetched-partitions") return respond(answer);
-      const size = sizeOf(answer.parts, responses.format, asked.bytesMax);
+      const size = measure(answer.parts, responses, asked.bytesMax);
       if (responses.maybeTake(size)) return respond(answer);
       const places = answer.parts.map(({ nth }) => nth);
       this.#queue({ request, deadline, responses, respond, places, size });
@@ -80,7 +102,7 @@ export class ChargedReads {
     for (const queued of this.#queued.values()) {
       if (queued.readId !== null) {
         if (now >= queued.reservedUntil) this.#release(queued);
-      } else if (now >= queued.deadline) this.#fail(queued, NO_MEMORY);
+      } else if (now >= deadlineOf(queued)) this.#fail(queued, NO_MEMORY);
       else queued.responses.stillWaiting?.();
     }
     this.#memory.evictSlow(now);
@@ -96,23 +118,27 @@ export class ChargedReads {
     const queued: Queued = { ...fetch, share, readId: null, reservedUntil: NEVER };
     this.#queued.set(fetch.request.requestId, queued);
     if (fetch.responses.isGathering) this.#fail(queued, NO_MEMORY);
-    else this.#maybeRead(queued);
+    else this.#maybeRead(queued, false);
   }
 
-  #maybeRead(queued: Queued): void {
-    const { request, size, share, places } = queued;
+  #maybeRead(queued: Queued, hasWaited = true): void {
+    const { size, share, places } = queued;
     if (!this.#memory.laneOf(size.sentBytes).budget.maybeGrow(share, size.memoryBytes)) return;
+    const request = places === null ? queued.request : this.#again(queued, places);
+    queued.readId = request.requestId;
+    queued.reservedUntil = after(this.#memory.clock.now(), RESERVED_MAX);
+    // In a long queue, every read would begin just before its deadline, and none would finish.
+    const deadline = Math.max(queued.deadline, hasWaited ? queued.reservedUntil : 0) as Instant;
+    this.#inFlight.ask(request, deadline, (answer) => this.#hasRead(queued, answer));
+  }
+
+  #again({ request, size }: Queued, places: readonly number[]): FetchRequest {
     // A kept fetch would go on to other partitions, and these could lose their turn every time.
     const { isKept: _, continues: __, ...single } = request;
     const parts = places.map((nth) => request.parts[nth] as FetchPart);
-    const requestId = this.#inFlight.nextId();
-    queued.readId = requestId;
-    queued.reservedUntil = after(this.#memory.clock.now(), RESERVED_MAX);
     // Records that were appended meanwhile must not outgrow the share.
     const bytesMax = Math.min(request.bytesMax, size.sentBytes);
-    this.#inFlight.ask({ ...single, requestId, parts, bytesMax }, queued.deadline, (answer) =>
-      this.#hasRead(queued, answer),
-    );
+    return { ...single, requestId: this.#inFlight.nextId(), parts, bytesMax };
   }
 
   #hasRead(queued: Queued, answer: Answer): void {
@@ -122,19 +148,25 @@ export class ChargedReads {
       this.#fail(queued, answer.kind === "fault" ? answer.fault : NO_MEMORY);
       return;
     }
-    const size = sizeOf(answer.parts, responses.format, request.bytesMax);
-    if (size.memoryBytes <= share.bytes) responses.adopt(share, queued.size);
-    else {
+    const size = measure(answer.parts, responses, request.bytesMax);
+    if (size.memoryBytes > 0 && size.memoryBytes <= share.bytes) {
+      responses.adopt(share, queued.size);
+      this.#memory.laneOf(queued.size.sentBytes).budget.shrink(share, size.memoryBytes);
+    } else {
       this.#release(queued);
       if (!responses.maybeTake(size)) {
         queued.size = size;
+        queued.places ??= answer.parts.map(({ nth }) => nth);
         this.#maybeRead(queued);
         return;
       }
     }
-    const parts = answer.parts
-      .filter((part) => request.isKept !== true || hasNews(part))
-      .map(({ nth, result }) => ({ nth: places[nth] as number, result }));
+    const parts =
+      places === null
+        ? answer.parts
+        : answer.parts
+            .filter((part) => request.isKept !== true || hasNews(part))
+            .map(({ nth, result }) => ({ nth: places[nth] as number, result }));
     this.#queued.delete(request.requestId);
     queued.respond({ ...answer, requestId: request.requestId, parts });
   }
@@ -143,13 +175,24 @@ export class ChargedReads {
     const { requestId, isKept } = queued.request;
     this.#queued.delete(requestId);
     this.#release(queued);
-    if (isKept === true) this.#inFlight.release(requestId);
+    if (isKept === true && queued.places !== null) this.#inFlight.release(requestId);
     queued.respond({ kind: "fault", requestId, fault });
   }
 
   #release({ size, share }: Queued): void {
     this.#memory.laneOf(size.sentBytes).budget.release(share);
   }
+}
+
+/** A fetch that has had its turn, and needs more than it reserved, may wait for a second one. */
+function deadlineOf({ deadline, reservedUntil }: Queued): number {
+  return reservedUntil === NEVER ? deadline : Math.max(deadline, reservedUntil + RESERVED_MAX);
+}
+
+function measure(parts: readonly FetchedPart[], reader: Responses, bytesMax: number): ResponseSize {
+  const size = sizeOf(parts, reader.format, bytesMax);
+  if (size.sentBytes > 0) reader.wasSmall = size.sentBytes <= SMALL_BYTES_MAX;
+  return size;
 }
 
 /** False for a part that found no room in its answer. */

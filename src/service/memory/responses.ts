@@ -6,7 +6,7 @@ import { type Instant, millis } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Budget, Share } from "./budget.ts";
 
-const SMALL_BYTES_MAX = 32 * 1024;
+export const SMALL_BYTES_MAX: number = 32 * 1024;
 const ORDINARY_BYTES_MAX = 10 * 1024 * 1024;
 /** A client is slow once it is this far behind a pace of one byte per microsecond. */
 const SLACK = millis(5000);
@@ -95,6 +95,8 @@ export class Responses {
   hurry: (() => void) | null = null;
   /** Called regularly while a read waits for memory. */
   stillWaiting: (() => void) | null = null;
+  /** Whether the last records that were read made a small response. */
+  wasSmall = false;
   readonly #memory: ResponseMemory;
   readonly #abort: () => void;
   readonly #leases: Lease[] = [];
