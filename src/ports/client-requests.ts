@@ -123,7 +123,7 @@ export type ClientRequest =
       readonly convertsKafka?: boolean;
       /** The node goes on watching the parts after the answer, until it is continued or cancelled. */
       readonly isKept?: boolean;
-      /** A kept fetch. Parts that are the same object in the same place cost nothing again. */
+      /** A kept fetch. Equal parts in the same place go on; the same objects cost nothing again. */
       readonly continues?: RequestId;
     }
   /** Reads committed topics from this node's log. Null: all of them. */

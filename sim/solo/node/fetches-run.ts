@@ -218,7 +218,10 @@ export class FetchesRun {
     const before = this.#kept.get(continues) ?? [];
     this.#kept.delete(continues);
     const parts = Array.from({ length: prng.pick([1, 1, 3, 5]) }, (_, nth) => {
-      return (prng.chance(1, 8) ? null : before[nth]) ?? this.#drawPart();
+      const kept = before[nth];
+      const drawn = (prng.chance(1, 8) ? null : kept) ?? this.#drawPart();
+      // An equal part in the same place continues the kept one.
+      return kept && JSON.stringify(kept.part) === JSON.stringify(drawn.part) ? kept : drawn;
     });
     for (const asked of parts) Object.assign(asked, { seen: [], hasLacked: this.#lacks });
     this.#observe(parts);

@@ -109,7 +109,7 @@ export class Fetches {
     for (const nth of fetch.holding) if (nth >= parts.length) fetch.holding.delete(nth);
     for (let nth = 0; nth < parts.length; nth++) {
       const part = parts[nth] as FetchPart;
-      if (slots[nth]?.scan.part === part) continue;
+      if (isSame(slots[nth]?.scan.part, part)) continue;
       this.#drop(slots[nth] ?? null);
       const slot = { fetch, nth, scan: new PartitionScan(this.#source, this.#outcomes, part) };
       slots[nth] = slot;
@@ -324,4 +324,12 @@ export class Fetches {
     if (keeps) this.#kept.set(requestId, fetch);
     else for (const slot of fetch.slots) this.#drop(slot);
   }
+}
+
+/** Equal parts count as the same, because a replayed recording does not keep their identity. */
+function isSame(a: FetchPart | undefined, b: FetchPart): boolean {
+  return (
+    a === b ||
+    (a?.from === b.from && a.partition === b.partition && JSON.stringify(a) === JSON.stringify(b))
+  );
 }
