@@ -47,6 +47,7 @@ jobs:
           persist-credentials: false
       - run: npm ci
       - run: npm run mutants
+      - run: npm run mutants -- --guarantees
 
   deep:
     runs-on: ubuntu-24.04

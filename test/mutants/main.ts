@@ -1,11 +1,12 @@
 // `npm run mutants`: checks that every canary still applies, and that a seed kills it.
 
 import { writeFileSync } from "node:fs";
-import { Command } from "commander";
-
+import { Command, Option } from "commander";
 import { parseCount, printLine, runCommand } from "../../sim/commands/command-line.ts";
+import { DEFAULT_PROFILE } from "../../sim/plan/profiles.ts";
 import { drawSeed } from "../../sim/plan/swarm.ts";
 import { CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
+import { testedGuarantees } from "./guarantees.ts";
 import { type Attempt, hunt, select, sweep } from "./hunt.ts";
 import { isStale } from "./mutant.ts";
 
@@ -13,6 +14,7 @@ interface Options {
   readonly only?: readonly string[];
   readonly seeds: number;
   readonly record?: true;
+  readonly guarantees?: true;
 }
 
 async function checkCanaries({ only, seeds, record }: Options): Promise<number> {
@@ -35,6 +37,19 @@ async function checkCanaries({ only, seeds, record }: Options): Promise<number> 
   return survived + stale > 0 || hasAlarm ? 1 : 0;
 }
 
+/** Without known seeds, scenarios and fuzzers: the default plans themselves must find these. */
+async function checkGuarantees({ only, seeds }: Options): Promise<number> {
+  const canaries = select(MUTANTS, only ?? testedGuarantees().flatMap(({ mutants }) => mutants));
+  const { kills, hasAlarm } = await hunt(
+    canaries,
+    sweep(canaries, 1, seeds),
+    DEFAULT_PROFILE,
+    printLine,
+  );
+  printLine(`default seeds have killed ${kills.size} of ${canaries.length} canaries`);
+  return kills.size < canaries.length || hasAlarm ? 1 : 0;
+}
+
 /** Leaves out the bugs of the page if a browser cannot run the seed. */
 function withoutPageBugs({ seed, names }: Attempt): Attempt {
   const { programs = [] } = drawSeed(String(seed), "swarm");
@@ -46,7 +61,12 @@ const command = new Command("npm run mutants --")
   .option("--only <names...>", "these canaries")
   .option("--seeds <count>", "at most this many seeds", parseCount, SEEDS_MAX)
   .option("--record", "save the seed that killed each canary, to be tried first next time")
+  .addOption(
+    new Option("--guarantees", "the canaries of the guarantees, with default seeds").conflicts(
+      "record",
+    ),
+  )
   .addHelpText("after", "\nExit: 0 all killed, 1 a canary survived or is stale, 64 usage");
 process.exitCode = await runCommand(command, process.argv.slice(2), printLine, () =>
-  checkCanaries(command.opts<Options>()),
+  (command.opts<Options>().guarantees ? checkGuarantees : checkCanaries)(command.opts<Options>()),
 );
