@@ -8,6 +8,7 @@ import path from "node:path";
 
 import {
   AckPolicy,
+  type ConsumerMessages,
   connect,
   DeliverPolicy,
   type JsMsg,
@@ -97,7 +98,7 @@ export class JetStreamCluster {
   }
 
   /** The messages of a durable, replicated consumer. Each must be acknowledged. */
-  async jobs(): Promise<AsyncIterable<JsMsg>> {
+  async jobs(): Promise<ConsumerMessages> {
     const manager = await this.#connection.jetstreamManager();
     const { name } = await manager.consumers.add(STREAM, {
       durable_name: "workers",

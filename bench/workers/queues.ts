@@ -93,7 +93,8 @@ export async function openJetStream(bed: Bed, handle: Handle): Promise<Queue | s
     certificates: certificateFolder(bed.folder),
   };
   const cluster = await JetStreamCluster.start(tool.program, folders, bed.pems);
-  const messages = (await cluster.jobs())[Symbol.asyncIterator]();
+  const jobs = await cluster.jobs();
+  const messages = jobs[Symbol.asyncIterator]();
   const work = async () => {
     for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
       await handle(next.value.string());
@@ -102,5 +103,11 @@ export async function openJetStream(bed: Bed, handle: Handle): Promise<Queue | s
   };
   for (let slot = 0; slot < CONCURRENCY; slot++) void work();
   const publish = cluster.publisher();
-  return { add: (job) => publish(Buffer.from(job)), close: async () => cluster.killAll() };
+  return {
+    add: (job) => publish(Buffer.from(job)),
+    async close() {
+      await jobs.close();
+      cluster.killAll();
+    },
+  };
 }

@@ -239,7 +239,7 @@ describe.skipIf(isExcused)("the console", () => {
     await click("button", "Discard");
     await sees("Discarded.");
     expect((await client.replayDeadLetters("mails-dead")).replayed).toEqual({});
-    expect(await client.topic("mails").checkTail()).toBe(4);
+    expect((await client.topic("mails").read({ from: 3 }).next()).value?.text()).toBe("ann");
   });
 
   test("shows a member that is down", async () => {

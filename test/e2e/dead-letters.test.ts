@@ -1,0 +1,52 @@
+// What an operator sees of failed records on a real agent, and the commands for a single letter.
+
+import path from "node:path";
+import { expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { connect } from "../../src/client/client.ts";
+import { cairn, start, useFolder, useProgram } from "./program.ts";
+
+useProgram();
+const folder = useFolder();
+
+test("metrics count retries and letters apart from lag, until the letters are settled", async () => {
+  const [port, metricsPort] = await findFreePorts(2);
+  const [address, metrics] = [`127.0.0.1:${port}`, `127.0.0.1:${metricsPort}`];
+  await start([
+    ...["agent", "--node-name", "n1", "--bootstrap", "--data-dir", path.join(folder, "data")],
+    ...["--allow-everyone", "--rpc-port", `${port}`, "--metrics-addr", metrics],
+  ]).says(/"serving"/);
+  await using client = connect({ addresses: [address] });
+  await client.createTopic("jobs");
+  await client.topic("jobs").append(["dead", "dead", "later", "end"].map((value) => ({ value })));
+  const stop = new AbortController();
+  await client
+    .group("g")
+    .work(
+      "jobs",
+      (record) => (record.text() === "end" ? stop.abort() : Promise.reject(record.text())),
+      {
+        ...{ retries: 0, retryDelaysMs: [3_600_000], deadLetter: "dead", signal: stop.signal },
+        isRetryable: (error) => error === "later",
+        onError() {},
+      },
+    );
+  const counts = async () =>
+    (await (await fetch(`http://${metrics}/metrics`)).text())
+      .match(/^cairn_(dead|group_behind|group_waiting).*/gm)
+      ?.sort();
+  expect(await counts()).toEqual([
+    'cairn_dead_letters_waiting{topic="dead"} 2',
+    'cairn_group_behind_records{group="g",topic="jobs"} 0',
+    'cairn_group_waiting_retries{group="g",topic="g.retry-1h.jobs"} 1',
+  ]);
+
+  const topics = (words: string) =>
+    cairn(["topics", ...words.split(" "), "--plaintext", "--addr", address], { cwd: folder });
+  expect((await topics("discard dead 0")).stderr).toContain("--yes");
+  expect(await topics("retry dead 1")).toMatchObject({
+    stdout: "the dead letter 1 of dead/0 was replayed\n",
+  });
+  expect((await topics("discard dead 0 --yes --json")).stdout).toBe('{"discarded":true}\n');
+  expect((await counts())?.map((line) => line.at(-1))).toEqual(["0", "1", "1"]);
+});
