@@ -43,8 +43,8 @@ interface Call {
 
 const TIMEOUT_MS = 1000;
 const ROUNDING_MS = 0.001;
-/** Delays count in log time, and the clocks of two leaders differ. */
-const CLOCK_ERROR_MS = 100;
+/** A leader knows the other members' clocks only up to the delay of their messages. */
+const STAMP_ERROR_MS = 100;
 const POLL_MS = 150;
 const CAUSE = "Error: the database is down";
 const FAILURE = new Error("the handler failed", { cause: new Error("the database is down") });
@@ -292,9 +292,21 @@ export class Workers {
       const delaysMs = retryDelaysMs.slice(0, Math.max(0, attempt - retries - 1));
       const dueMs = delaysMs.reduce((sum, ms) => sum + ms, 0);
       const afterMs = atMs - (this.#calls.find((first) => first.place === place) as Call).atMs;
-      if (afterMs < dueMs - CLOCK_ERROR_MS)
+      if (afterMs < dueMs - delaysMs.length * this.#clockErrorMs(atMs))
         fail(`that was ${afterMs} ms after its first, not ${dueMs}`);
     }
+  }
+
+  /** Delays count in log time. The plan's clocks may have made that gain this much by `nowMs`. */
+  #clockErrorMs(nowMs: number): number {
+    const { wallAheadMs, driftPpm, mishaps } = this.#environment.stage.plan;
+    const spread = (values: readonly number[]) => Math.max(0, ...values) - Math.min(0, ...values);
+    let ms = STAMP_ERROR_MS + spread(wallAheadMs) + (nowMs * spread(driftPpm)) / 1e6;
+    for (const fault of mishaps) {
+      if (fault.kind === "wall-step" && fault.atMs <= nowMs) ms += Math.abs(fault.byMs);
+      if (fault.kind === "frozen-wall" && fault.atMs <= nowMs) ms += fault.forMs;
+    }
+    return ms;
   }
 
   #checkEnd(job: Letter, all: readonly Letter[], outputs: readonly Letter[]): void {

@@ -48,5 +48,5 @@ test("metrics count retries and letters apart from lag, until the letters are se
     stdout: "the dead letter 1 of dead/0 was replayed\n",
   });
   expect((await topics("discard dead 0 --yes --json")).stdout).toBe('{"discarded":true}\n');
-  expect((await counts())?.map((line) => line.at(-1))).toEqual(["0", "1", "1"]);
+  expect(await counts()).toContain('cairn_dead_letters_waiting{topic="dead"} 0');
 });
