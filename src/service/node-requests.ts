@@ -89,8 +89,8 @@ export class NodeRequests {
     this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
     this.reads = new ChargedReads(this.inFlight, this.memory, ({ topic, from, notBefore }) => {
       const found = this.partition(topic);
-      if ("code" in found || notBefore !== undefined) return false;
-      return from >= (found.offloaded?.localStart ?? 0) && from < found.stableOffset;
+      if ("code" in found || notBefore !== undefined) return 0;
+      return from < (found.offloaded?.localStart ?? 0) ? 0 : found.stableOffset - from;
     });
     this.#clock = clock;
     this.#access = access;

@@ -18,6 +18,7 @@ import { SERVICE_OPTIONS } from "./service-options.ts";
 import { until } from "./stock-client.ts";
 
 const PLAIN = {
+  gzip: null,
   records: [],
   producerId: 0,
   epoch: 0,
@@ -105,7 +106,10 @@ describe("responses", () => {
   test("of a crowd that is behind wait before they read, and read once", async () => {
     const { node, service, readers, reader } = await setUp();
     for (const { responses } of readers) responses.close();
-    await service.produce(root(), new Uint8Array(50_000));
+    await service.append(root(), {
+      ...PLAIN,
+      records: Array(50).fill({ value: new Uint8Array(1000) }),
+    });
     await turns();
     const before = node.offered.length;
     const crowd = Array.from({ length: 50 }, async () => {
@@ -121,6 +125,13 @@ describe("responses", () => {
     expect(node.offered.length - before).toBe(3);
     expect(new Set(await Promise.all(crowd))).toEqual(new Set(["fetched"]));
     expect([node.offered.length - before, service.node.memory.bytes]).toEqual([50, 0]);
+  });
+
+  test("of a new reader near the end do not wait behind large ones", async () => {
+    const { service, reader } = await setUp();
+    await service.produce(root(), new Uint8Array(10));
+    const request = { from: 2 as never, bytesMax: 1e6, wait: true };
+    expect((await service.node.fetch(reader().caller, request)).kind).toBe("fetched");
   });
 
   test("of slow clients keep half of the pool, and all of it if nobody waits", async () => {

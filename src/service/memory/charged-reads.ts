@@ -31,6 +31,8 @@ const SHORT_BYTES = 256 * 1024;
 const RESERVED_MAX = millis(10_000);
 /** PERF: a fetch may have thousands of partitions at their ends. This many are looked at. */
 const SAMPLED_PARTS = 8;
+/** A new reader this near the end does not queue behind those that catch up. */
+const FEW_RECORDS = 16;
 /** How many copies of its records a response keeps. */
 const COPIES = { kafka: 1, batches: 2, records: 2 } as const;
 
@@ -53,11 +55,11 @@ export class ChargedReads {
   readonly #inFlight: InFlight;
   readonly #memory: ResponseMemory;
   readonly #queued = new Map<RequestId, Queued>();
-  readonly #isOnDisk: (part: FetchPart) => boolean;
+  readonly #unreadOf: (part: FetchPart) => number;
 
-  /** `isOnDisk`: whether this node has a part's next record, so that reading it needs no wait. */
-  constructor(inFlight: InFlight, memory: ResponseMemory, isOnDisk: (part: FetchPart) => boolean) {
-    this.#isOnDisk = isOnDisk;
+  /** `unreadOf`: how many records a part can read from this node's disk without waiting. */
+  constructor(inFlight: InFlight, memory: ResponseMemory, unreadOf: (part: FetchPart) => number) {
+    this.#unreadOf = unreadOf;
     this.#inFlight = inFlight;
     this.#memory = memory;
   }
@@ -73,7 +75,8 @@ export class ChargedReads {
     const request = isShortened ? { ...asked, bytesMax: SHORT_BYTES } : asked;
     const { bytesMax, parts } = request;
     const mayBeLarge = bytesMax > SMALL_BYTES_MAX && !responses.wasSmall && !responses.isGathering;
-    if (mayBeLarge && parts.slice(0, SAMPLED_PARTS).some(this.#isOnDisk)) {
+    const few = responses.wasSmall === null ? FEW_RECORDS : 0;
+    if (mayBeLarge && parts.slice(0, SAMPLED_PARTS).some((part) => this.#unreadOf(part) > few)) {
       const sentBytes = Math.min(
         bytesMax,
         parts.reduce((sum, part) => sum + part.bytesMax, 0),

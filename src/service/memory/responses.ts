@@ -95,8 +95,8 @@ export class Responses {
   hurry: (() => void) | null = null;
   /** Called regularly while a read waits for memory. */
   stillWaiting: (() => void) | null = null;
-  /** Whether the last records that were read made a small response. */
-  wasSmall = false;
+  /** Whether the last records that were read made a small response; null before the first. */
+  wasSmall: boolean | null = null;
   readonly #memory: ResponseMemory;
   readonly #abort: () => void;
   readonly #leases: Lease[] = [];
