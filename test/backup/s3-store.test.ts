@@ -100,6 +100,13 @@ test.each([
   await expect((await storeAt(s3.endpoint)).get("a")).rejects.toMatchObject(error);
 });
 
+test("a web page is not an empty listing", async () => {
+  const s3 = await serveS3();
+  s3.fault = (response) =>
+    response.setHeader("content-type", "text/html").end("<html><p>later</p></html>");
+  await expect((await storeAt(s3.endpoint)).list("", null)).rejects.toThrow("web page");
+});
+
 test.each(["ignores", "refuses"])("a server that %s conditions replaces no object", async (how) => {
   const s3 = await serveS3();
   let writes = 0;

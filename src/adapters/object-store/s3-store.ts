@@ -224,6 +224,14 @@ export class S3Store implements ObjectStore, RangeStore {
       ...(token === null ? {} : { ContinuationToken: token }),
       MaxKeys: KEYS_MAX,
     });
+    // The SDK reads a web page as an empty listing, after which an empty node would bootstrap.
+    command.middlewareStack.add((next) => async (args) => {
+      const answer = await next(args);
+      const { headers } = answer.response as { headers: Record<string, string> };
+      if (answer.output.Name === undefined && headers["content-type"]?.startsWith("text/html"))
+        throw new StoreError("the answer is a web page, probably of a proxy", true);
+      return answer;
+    });
     try {
       const page = await this.#request(watch, ({ signal: abortSignal }) => {
         return this.#client.send(command, { abortSignal });
