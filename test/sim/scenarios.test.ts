@@ -504,6 +504,10 @@ const OCCURRED: Readonly<
     expect(counts.leaders).toBeGreaterThanOrEqual(2);
     expect(marks["offloaded-read"]).toBeGreaterThan(0);
   },
+  "archived-object-hides-no-other": (_, { marks }) => {
+    expect(marks["store-away"]).toBeGreaterThan(0);
+    expect(marks["offloaded-read"]).toBeGreaterThan(0);
+  },
   "object-is-damaged-and-put-back": ({ archives }, { marks }) => {
     expect(marks["object-damaged"]).toBeGreaterThan(0);
     expect(archives.count("offload-held")).toBeGreaterThan(0);
