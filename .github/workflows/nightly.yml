@@ -48,6 +48,7 @@ jobs:
       - run: npm ci
       - run: npm run mutants
       - run: npm run mutants -- --guarantees
+      - run: npm run model -- --all
 
   deep:
     runs-on: ubuntu-24.04
