@@ -132,7 +132,7 @@ export function buildParts(
     expiry,
     limits,
     new Archiving(context, links),
-    new CopiedLog(options.isCopy === true, replica, links, output),
+    new CopiedLog(context),
     new MajorityWatch(replica, links, output),
     new AdmissionWatch(options, replica, links, output),
   ];

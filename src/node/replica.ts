@@ -493,7 +493,8 @@ export class Replica implements Storage {
     const membership = this.#state.committedMembership;
     this.#follow(membership);
     this.#self = memberId(this.#options.name, identity.instanceId);
-    this.#startRaft({ hardState, membership, base, committed, start: opened.base, termRuns, tail });
+    const log = { membership, base, committed, start: opened.base, termRuns, tail };
+    this.#startRaft({ hardState, isCopy: this.#options.isCopy === true, ...log });
     this.trims.reset();
     this.trims.advance();
   }

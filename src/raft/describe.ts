@@ -44,6 +44,12 @@ export function describeMessage(message: RaftMessage): string {
       const { term, sequence, readIndex } = message;
       return `read-reply t${term} #${sequence} ${readIndex === null ? "refused" : `at ${readIndex}`}`;
     }
+    case "copy-request":
+    case "copy-reply": {
+      const { kind, term, loss, lastIndex, lastTerm } = message;
+      const voters = kind === "copy-reply" ? ` voters ${message.voters.join(",")}` : "";
+      return `${kind} t${term} loss ${loss} last ${lastIndex}/t${lastTerm}${voters}`;
+    }
     default:
       return unreachable(message);
   }

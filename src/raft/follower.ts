@@ -64,9 +64,10 @@ export class Follower {
     this.#deadline = now;
   }
 
-  /** When to stand for election or, if it must not stand, when to consider its leader gone. */
+  /** When to stand for election, to consider its leader gone, or for a copy to ask the voters. */
   get deadline(): Instant {
-    return this.mayStand || this.#leader !== null ? this.#deadline : NEVER;
+    const isTimed = this.#leader !== null || this.mayStand || this.#server.askingCopy !== null;
+    return isTimed ? this.#deadline : NEVER;
   }
 
   /**
@@ -227,9 +228,9 @@ export class Follower {
    * A target for an earlier loss does not count. No reply leaves before the new state is durable.
    */
   #maybeRecover({ loss, index }: RecoveryTarget): void {
-    const { loss: ours, journal } = this.#server;
+    const ours = this.#server.loss;
     if (ours === 0 || loss !== ours || this.#matchIndex() < index) return;
-    journal.recovered();
+    this.#server.recovered();
     this.#ackIsDue = true;
   }
 

@@ -10,19 +10,18 @@
 //      entry would be gone. Therefore B neither votes nor stands for election.
 //   3. B's replies carry the number of the loss. Once A has seen one, it ignores B's older replies:
 //      a reply without the number counts only if it answers a round that began after the report.
-//   4. A remembers the end of its own log at that moment. Once a majority without B has everything
-//      up to there, A tells B so (RecoveryTarget). When B has that much on disk, it has recovered,
-//      and its votes and acknowledgements count again.
+//   4. A appends a no-op. Once a majority without B has it, A tells B so (RecoveryTarget). When B
+//      has it on disk, B has recovered, and its votes and acknowledgements count again.
 //
-// This covers everything B ever acknowledged: what it acknowledged to A is in A's log at step 3,
-// and what it acknowledged to earlier leaders and was committed is there too, because A was elected
-// without B or before the loss. Losses are numbered so that neither side mistakes a message about
-// an earlier loss for one about this loss. Protocol-Aware Recovery (FAST 2018, 3.3.3) describes
-// this method for logs that cannot tell what they lost.
+// The no-op proves that A still led after the loss. Acknowledgements of older entries do not: A may
+// have been deposed since, with a vote that B has forgotten. So A's log has every committed entry
+// that B ever acknowledged, and no candidate that B voted for can still win. Losses are numbered so
+// that neither side mistakes a message about an earlier loss for one about this loss.
+// Protocol-Aware Recovery (FAST 2018, 3.3.3) describes logs that cannot tell what they lost.
 //
 // What the recovering server itself does is in follower.ts and server.ts.
 
-import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import type { LogIndex } from "../base/ids.ts";
 
 /** What a server needs to have recovered from a loss. */
 export interface RecoveryTarget {
@@ -49,12 +48,10 @@ export type LossState =
 export class LossTracker {
   /** The loss that the peer is recovering from; 0 if there is none. */
   #loss = 0;
-  /** The last loss that it has recovered from. */
-  #recoveredLoss = 0;
   /** The leader's round when the latest loss was reported. */
   #reportedInRound = 0;
-  /** The leader's last index at that time. */
-  #index: LogIndex = NO_INDEX;
+  /** The no-op that the leader has appended for that loss; null before. */
+  #index: LogIndex | null = null;
   /** The leader's round when it last heard of a loss or a recovery. */
   #changedInRound = 0;
 
@@ -62,31 +59,35 @@ export class LossTracker {
     return this.#loss !== 0;
   }
 
-  get target(): RecoveryTarget {
-    return { loss: this.#loss, index: this.#index };
+  get target(): RecoveryTarget | null {
+    return this.#loss === 0 || this.#index === null
+      ? null
+      : { loss: this.#loss, index: this.#index };
+  }
+
+  setTarget(index: LogIndex): void {
+    this.#index = index;
   }
 
   /**
    * The peer has sent a reply to the leader's round `repliedRound` that reports `loss` (0: none).
-   * The leader is in `round`, and its log ends at `lastIndex`.
+   * The leader is in `round`.
    */
-  replied(loss: number, repliedRound: number, round: number, lastIndex: LogIndex): LossState {
+  replied(loss: number, repliedRound: number, round: number): LossState {
     if (loss === 0) return this.#repliedWithoutLoss(repliedRound, round);
     if (loss === this.#loss) return "recovering";
-    // An earlier number in answer to a later round is no late reply: the disk was rolled back.
-    const isEarlier = loss < this.#loss || loss <= this.#recoveredLoss;
-    if (isEarlier && repliedRound <= this.#changedInRound) return "outdated";
+    // Numbers have no order, because a copy draws its own. The round shows which one is newer.
+    if (this.#changedInRound > 0 && repliedRound <= this.#changedInRound) return "outdated";
     this.#changedInRound = round;
     this.#loss = loss;
     this.#reportedInRound = round;
-    this.#index = lastIndex;
+    this.#index = null;
     return "lost";
   }
 
   #repliedWithoutLoss(repliedRound: number, round: number): LossState {
     if (this.#reportedInRound > 0 && repliedRound <= this.#reportedInRound) return "outdated";
     if (this.#loss === 0) return "none";
-    this.#recoveredLoss = this.#loss;
     this.#loss = 0;
     this.#changedInRound = round;
     return "recovered";

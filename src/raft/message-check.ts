@@ -33,6 +33,12 @@ export function malformedMessage(message: RaftMessage): string | null {
       return isCount(message.sequence) ? null : "invalid sequence";
     case "read-reply":
       return malformedReadReply(message);
+    case "copy-request":
+    case "copy-reply": {
+      const { term, loss, lastIndex, lastTerm } = message;
+      const isValid = [loss, lastIndex, lastTerm].every(isCount) && lastTerm <= term;
+      return isValid ? null : "invalid loss, lastIndex or lastTerm";
+    }
     default:
       return "unknown kind of message";
   }

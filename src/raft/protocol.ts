@@ -129,6 +129,23 @@ export type RaftMessage =
       readonly term: Term;
       readonly sequence: number;
       readonly readIndex: LogIndex | null;
+    }
+  /** The sender's disk is a copy, and it has no leader (copy.ts). The reply repeats `loss`. */
+  | {
+      readonly kind: "copy-request";
+      readonly term: Term;
+      readonly loss: number;
+      readonly lastIndex: LogIndex;
+      readonly lastTerm: Term;
+    }
+  | {
+      readonly kind: "copy-reply";
+      readonly term: Term;
+      readonly loss: number;
+      readonly lastIndex: LogIndex;
+      readonly lastTerm: Term;
+      /** According to the sender's log; in a joint configuration, those of both halves. */
+      readonly voters: readonly MemberId[];
     };
 
 /** Why a follower refused an append: it has no entry with the leader's prevTerm at `prevIndex`. */
@@ -228,9 +245,9 @@ export type RaftEvent =
    */
   | { readonly kind: "log-unread"; readonly isUnread: boolean }
   /**
-   * The host's disk may be an older copy, whose original acknowledged entries up to `floor`. The
-   * server votes only for logs that reach that far, its own included, and for none while the floor
-   * is unknown. LOG_START lifts the restriction.
+   * The server votes only for logs that reach `floor`, its own included, and for none while the
+   * floor is unknown. LOG_START lifts the restriction. This alone does not make a copied disk safe:
+   * use RaftRestored.isCopy for that.
    */
   | { readonly kind: "vote-floor"; readonly floor: EntryId | "unknown" }
   /** Messages to this peer are being lost, perhaps because its connection closed. Only a hint. */
@@ -419,6 +436,11 @@ export interface RaftOptions {
 /** What was durable when the server started. */
 export interface RaftRestored {
   readonly hardState: HardState;
+  /**
+   * The disk may be an older copy (copy.ts). The host sets this at each start until it has seen
+   * Raft.isCopy become false. Each start needs a `prng` with another seed.
+   */
+  readonly isCopy?: boolean;
   /** The committed membership at `base`, or NO_MEMBERS. */
   readonly membership: Membership;
   /** The last entry that is known to be committed: the place of the newest checkpoint. */

@@ -34,6 +34,7 @@ import {
 } from "../base/ids.ts";
 import type { Machine } from "../base/machine.ts";
 import { Candidate, PreCandidate, type Tally, type VoteReply } from "./candidate.ts";
+import type { Copy, CopyReply, CopyRequest } from "./copy.ts";
 import { type AppendRequest, Follower } from "./follower.ts";
 import { type AppendReply, Leader } from "./leader/leader.ts";
 import { malformedMessage, malformedSnapshot } from "./message-check.ts";
@@ -128,6 +129,17 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   /** Whether the log lost durable entries and has not recovered: see lost-entries.ts. */
   get isMending(): boolean {
     return this.#server.loss !== 0;
+  }
+
+  /** Whether the disk is a copy that has not caught up: see copy.ts. */
+  get isCopy(): boolean {
+    return this.#server.copy !== null;
+  }
+
+  /** The voters whose answers a copy without a leader waits for. */
+  get awaitedVoters(): MemberId[] {
+    const { askingCopy, logEnd } = this.#server;
+    return askingCopy?.floor === null && this.leader === null ? askingCopy.awaited(logEnd) : [];
   }
 
   /**
@@ -338,11 +350,12 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * clients are not sent to a server that is gone or has removed this one.
    */
   #electionTimedOut(): void {
-    const { disk, configuration } = this.#server;
+    const { disk, configuration, askingCopy } = this.#server;
     const mayDefer = this.#withholdsRecords && !configuration.isOnlyVoter;
     const defers = mayDefer && this.#deferredCount++ < DEFERRED_TIMEOUTS;
     if (this.#mayStand && !defers && !disk.isStuck(this.#now)) this.#becomePreCandidate();
     else this.#becomeFollower(this.term, null);
+    if (askingCopy !== null && !this.#server.mayStand) this.#askVoters(askingCopy);
   }
 
   get #mayStand(): boolean {
@@ -356,6 +369,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     if (kind === "persisted") journal.persisted(writeId);
     else journal.hardStatePersisted(writeId);
     outbox.release(journal.confirmedHardState);
+    this.#server.maybeEndCopy();
     this.#role.persisted(this.#now);
     this.#countVotes();
   }
@@ -396,13 +410,15 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * Requests are served even if the sender is not a member: our log may not have the entry yet that
    * adds it (thesis, 4.1). Replies count only from members, with two exceptions: a removed peer
    * that we, as leader, still notify of its removal; and the leader we follow, which leads until
-   * its own removal is committed. These two cannot raise our term.
+   * its own removal is committed. These two cannot raise our term. A copy takes any answer to its
+   * question, because its list of members may be outdated.
    */
   #reasonToDrop(from: MemberId, message: RaftMessage): string | null {
     if (from === this.#server.self) return "from this server itself";
     const malformed = malformedMessage(message);
     if (malformed !== null) return malformed;
     if (!message.kind.endsWith("-reply") || this.#server.configuration.has(from)) return null;
+    if (message.kind === "copy-reply") return null;
     const isRemovedPeer = this.#role.kind === "leader" && this.#role.tracks(from);
     const mayReply = isRemovedPeer || from === this.leader;
     return mayReply && message.term <= this.term ? null : "the sender is not a member";
@@ -428,6 +444,10 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
         return readRequested(this.#server, this.#role, from, message);
       case "read-reply":
         return readReplied(this.#server, message);
+      case "copy-request":
+        return this.#copyRequested(from, message);
+      case "copy-reply":
+        return this.#copyReplied(from, message);
       default:
         return unreachable(message);
     }
@@ -441,6 +461,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * - A vote request while we hear from a leader: a server that was cut off or removed could
    *   otherwise depose a healthy leader (paper, section 6). A candidate that has really entered the
    *   term tells the leader so when it answers the next heartbeat.
+   * - A copy's question or its answer while we hear from a leader, which can recover the copy.
    * - timeout-now and read-request: they only have a meaning within our own term.
    */
   #raisesTerm(message: RaftMessage): boolean {
@@ -453,6 +474,9 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
       case "append-reply":
       case "read-reply":
         return true;
+      case "copy-request":
+      case "copy-reply":
+        return !this.#role.hasLiveLeader(this.#now);
       case "timeout-now":
       case "read-request":
         return false;
@@ -476,6 +500,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     const isDisruptive = this.#isDisruptive(request);
     const granted = !isDisruptive && this.#server.wouldVoteFor(from, request);
     if (granted && !preVote) this.#voteFor(from);
+    // A pre-vote is granted from the candidate's present term. So no candidate is more than one
+    // term ahead of a majority, which copy.ts relies on.
+    if (granted && request.term - 1 > this.term)
+      this.#becomeFollower((request.term - 1) as Term, null);
+    this.#server.copy?.heardOf(from);
     const isAhead = !isDisruptive && this.#server.isAheadOf(request);
     if (isAhead && this.#role.kind === "follower") this.#role.refusedStaleCandidate(this.#now);
     const term = granted ? request.term : this.term;
@@ -529,6 +558,52 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
       this.#server.sendWhenDurable(from, refusal);
     } else if (this.termAt(lastIndex) === term) this.#becomeCandidate(true);
     return null;
+  }
+
+  // Copied disks (copy.ts) -------------------------------------------------------------------------
+
+  #askVoters(copy: Copy): void {
+    const { logEnd, term } = this.#server;
+    const { lastIndex, lastTerm } = logEnd;
+    const request = { kind: "copy-request", term, loss: copy.loss, lastIndex, lastTerm } as const;
+    for (const voter of copy.addressees(logEnd)) this.#server.sendWhenDurable(voter, request);
+    this.#countAnswers(copy);
+  }
+
+  /** If our log is ahead, the copy may vote for no other. So we stand, even if we are no voter. */
+  #copyRequested(from: MemberId, request: CopyRequest): null {
+    if (this.#role.hasLiveLeader(this.#now)) return null;
+    const { logEnd, term, copy } = this.#server;
+    copy?.heardOf(from);
+    const isAhead = this.#server.isWhole && this.#server.isAheadOf(request);
+    if (isAhead && this.#role.kind === "follower") this.#role.refusedStaleCandidate(this.#now);
+    this.#server.sendWhenDurable(from, { kind: "copy-reply", term, loss: request.loss, ...logEnd });
+    return null;
+  }
+
+  #copyReplied(from: MemberId, reply: CopyReply): null {
+    const copy = this.#server.askingCopy;
+    if (copy === null || this.#role.hasLiveLeader(this.#now)) return null;
+    assert(reply.term <= this.term, "a copy has entered the term of each answer");
+    copy.replied(from, reply);
+    this.#countAnswers(copy);
+    return null;
+  }
+
+  #countAnswers(copy: Copy): void {
+    const { logEnd, self, configuration } = this.#server;
+    if (!copy.hasAllAnswers(logEnd)) return;
+    if (copy.isFenced) {
+      copy.setFloor(logEnd);
+      this.#server.maybeEndCopy();
+      const isAlone = configuration.isOnlyVoter && this.#server.mayStand;
+      if (isAlone && this.#role.kind === "follower") this.#role.expectNoLeader(this.#now);
+      return;
+    }
+    this.#server.enterTerm((this.term + 1) as Term, self);
+    this.#becomeFollower(this.term, null);
+    copy.fence(logEnd, this.term);
+    this.#askVoters(copy);
   }
 
   // Replication -----------------------------------------------------------------------------------
@@ -595,6 +670,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
 
   /** Enters the next term and asks for votes. `transfer`: the current leader asked for it. */
   #becomeCandidate(transfer: boolean): void {
+    assert(this.#server.loss === 0, "a server that may have forgotten entries does not stand");
     this.#server.enterTerm((this.term + 1) as Term, this.#server.self);
     this.#role = new Candidate(this.#server, this.#now, transfer);
     this.#countVotes();

@@ -14,6 +14,7 @@ import {
   type Snapshot,
 } from "../entries/entry.ts";
 import { Configuration } from "./configuration.ts";
+import { Copy, type LogEnd } from "./copy.ts";
 import { DISK_PATIENCE_TIMEOUTS, DiskHealth } from "./disk-health.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import { Journal } from "./journal.ts";
@@ -24,6 +25,10 @@ import { RaftLog } from "./raft-log.ts";
 
 type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;
+type LastEntry = Pick<VoteRequest, "lastIndex" | "lastTerm">;
+
+/** A copy draws the number of its loss between this and twice as much. */
+const COPY_LOSS_MIN = 2 ** 31;
 
 export class Server {
   readonly options: RaftOptions;
@@ -43,6 +48,8 @@ export class Server {
   isUnread = false;
   /** See the event "vote-floor". */
   voteFloor: EntryId | "unknown" = LOG_START;
+  /** Null unless the disk is a copy that has not caught up. */
+  copy: Copy | null = null;
   /** The last entry of the log that was known as committed before the restart. */
   readonly #committedBefore: LogIndex;
   /** Invariant: never falls, and is at most log.lastIndex. */
@@ -68,6 +75,9 @@ export class Server {
     const { index, term } = restored.committed ?? restored.base;
     this.#committedBefore = this.log.termAt(index) === term ? index : restored.base.index;
     this.#electionTimeouts = options.prng.fork("raft.election");
+    if (restored.isCopy === true) {
+      this.copy = new Copy(self, COPY_LOSS_MIN + prng.fork("raft.copy").below(COPY_LOSS_MIN));
+    }
     assert(
       restored.hardState.term >= this.log.lastTerm,
       "the hard state is at least as new as the log",
@@ -84,7 +94,34 @@ export class Server {
 
   /** The number of the loss of entries that the log has not recovered from; 0 if there is none. */
   get loss(): number {
-    return this.journal.hardState.loss ?? 0;
+    return this.copy?.floor === null ? this.copy.loss : (this.journal.hardState.loss ?? 0);
+  }
+
+  /** The durable log has the entry that a leader appended because of the loss. */
+  recovered(): void {
+    assert(this.loss !== 0, "only a loss is recovered from");
+    this.copy = null;
+    if (this.loss !== 0) this.journal.recovered();
+  }
+
+  /** The copy, if it may ask the voters. A log that is known to have lost its end needs a leader. */
+  get askingCopy(): Copy | null {
+    return this.journal.hardState.loss === undefined ? this.copy : null;
+  }
+
+  /** A copy has caught up once its new term and a log that reaches its floor are durable. */
+  maybeEndCopy(): void {
+    const floor = this.copy?.floor ?? null;
+    const { durableIndex: index, isHardStateDurable } = this.journal;
+    if (floor === null || !isHardStateDurable) return;
+    const term = this.log.termAt(index) ?? LOG_START.term;
+    if (!isBehind({ index, term }, floor)) this.copy = null;
+  }
+
+  get logEnd(): LogEnd {
+    const { lastIndex, lastTerm } = this.log;
+    const { voters, outgoing } = this.membership;
+    return { lastIndex, lastTerm, voters: [...new Set([...voters, ...outgoing])] };
   }
 
   /** Whether the log has every entry with its body, as a leader's must. */
@@ -92,8 +129,8 @@ export class Server {
     return this.loss === 0 && !this.hasCorruptEntries && this.#reachesFloor(this.log);
   }
 
-  #reachesFloor({ lastIndex, lastTerm }: Pick<VoteRequest, "lastIndex" | "lastTerm">): boolean {
-    const floor = this.voteFloor;
+  #reachesFloor({ lastIndex, lastTerm }: LastEntry): boolean {
+    const floor = this.copy?.floor ?? this.voteFloor;
     if (floor === LOG_START) return true;
     return floor !== "unknown" && !isBehind({ index: lastIndex, term: lastTerm }, floor);
   }
@@ -138,13 +175,14 @@ export class Server {
   }
 
   /** Whether our log is more up to date than the candidate's (paper, 5.4.1). */
-  isAheadOf({ lastIndex, lastTerm }: VoteRequest): boolean {
+  isAheadOf({ lastIndex, lastTerm }: LastEntry): boolean {
     const { log } = this;
     if (lastTerm !== log.lastTerm) return lastTerm < log.lastTerm;
     return lastIndex < log.lastIndex;
   }
 
   voteFor(candidate: MemberId): void {
+    assert(this.loss === 0, "a server that may have forgotten entries does not vote");
     this.journal.setHardState({ term: this.term, votedFor: candidate });
   }
 
@@ -156,7 +194,7 @@ export class Server {
 
   /** Removes the entries from `from` on, because the leader has others there. */
   truncate(from: LogIndex): void {
-    assert(from > this.#commitIndex, "a committed entry is never truncated", from);
+    assert(!this.isCommitted(from), "a committed entry is never truncated", from);
     this.log.truncate(from);
     this.journal.truncate(from);
     this.configuration.truncated(from);

@@ -161,7 +161,7 @@ suite("a leader", () => {
     expect(leader.peer("b")).toMatchObject({ matchIndex: 0, mode: "probe", nextIndex: 2 });
     // At once, because the next proposal may come much later (seed 1344).
     const asked = leader.sends.filter(({ kind, to }) => kind === "entries" && to === "b");
-    expect(asked).toMatchObject([{ prevIndex: 1, lastIndex: 2 }]);
+    expect(asked).toMatchObject([{ prevIndex: 1, lastIndex: 3 }]);
   });
 
   it("ignores late acknowledgements from before the loss", () => {
@@ -191,19 +191,19 @@ suite("a leader", () => {
     recovering(leader, "b", 2).untilDeadline().ack("b", 2);
     recovering(leader, "b", 0);
     expect(leader.peer("b")).toMatchObject({ isMending: false, matchIndex: 2 });
-    recovering(leader, "b", 1, LOSS + 1);
+    recovering(leader.untilDeadline(), "b", 1, LOSS + 1);
     expect(leader.peer("b")).toMatchObject({ isMending: true, matchIndex: 1 });
     recovering(leader, "b", 2, LOSS);
     expect(leader.peer("b").matchIndex).toBe(1);
   });
 
-  it("names the entries that it needs once the others hold all of them, and not before", () => {
+  it("appends a no-op, and names it once the others hold it, and not before", () => {
     const leader = leaderOf(["b", "c"]).propose(1);
-    recovering(leader, "b", 2).forget().untilDeadline();
+    recovering(leader, "b", 2).ack("c", 2).forget().untilDeadline();
     const reported = () => leader.sent("append-request").filter(({ to }) => to === "b");
     expect(reported().map(({ mend }) => mend)).toEqual([undefined]);
-    leader.ack("c", 2).propose(2).forget().untilDeadline();
-    expect(reported().map(({ mend }) => mend)).toEqual([{ loss: LOSS, index: 2 }]);
+    leader.ack("c", 3).propose(2).forget().untilDeadline();
+    expect(reported().map(({ mend }) => mend)).toEqual([{ loss: LOSS, index: 3 }]);
     const others = leader.sent("append-request").filter(({ to }) => to === "c");
     expect(others.map(({ mend }) => mend)).toEqual([undefined]);
   });
@@ -262,8 +262,8 @@ suite("a leader", () => {
     recovering(leader, "b", 1).change(1, ["a", "b"]);
     expect(leader.verdicts).toEqual([expect.objectContaining({ why: "not-caught-up" })]);
     leader.forget().untilDeadline();
-    expect(leader.sent("append-request")[0]?.mend).toEqual({ loss: LOSS, index: 1 });
-    leader.ack("b", 1).change(2, ["a", "b"]);
+    expect(leader.sent("append-request")[0]?.mend).toEqual({ loss: LOSS, index: 2 });
+    leader.ack("b", 2).change(2, ["a", "b"]);
     expect(leader.status.membership.voters).toEqual(["a", "b"]);
   });
 
@@ -286,9 +286,10 @@ test("a cluster of two with a recovering server commits nothing, because its cop
 
 test("a follower that is rolled back to the middle of its recovery recovers again", () => {
   const tracker = new LossTracker();
-  expect(tracker.replied(7, 1, 1, 10 as LogIndex)).toBe("lost");
-  expect(tracker.replied(0, 3, 4, 10 as LogIndex)).toBe("recovered");
-  expect(tracker.replied(7, 4, 6, 12 as LogIndex)).toBe("outdated");
-  expect(tracker.replied(7, 5, 6, 12 as LogIndex)).toBe("lost");
-  expect(tracker.target).toEqual({ loss: 7, index: 12 });
+  expect(tracker.replied(7, 1, 1)).toBe("lost");
+  tracker.setTarget(10 as LogIndex);
+  expect(tracker.replied(0, 3, 4)).toBe("recovered");
+  expect(tracker.replied(7, 4, 6)).toBe("outdated");
+  expect(tracker.replied(7, 5, 6)).toBe("lost");
+  expect(tracker.target).toBeNull();
 });

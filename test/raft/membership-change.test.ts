@@ -55,8 +55,9 @@ describe("a change from any membership to any other", () => {
         if (to.voters.includes(name)) present.add(name);
         else present.delete(name);
         const way = wayTo(step, { voters: [...present], learners: [] });
-        expect(way).toHaveLength(1);
-        step = way[0] as Membership;
+        const isFromEven = Math.min(present.size, step.voters.length) % 2 === 0;
+        expect(way).toHaveLength(present.size !== step.voters.length && isFromEven ? 2 : 1);
+        step = way.at(-1) as Membership;
       }
       expect(wayTo(step, to).at(-1)).toEqual(simple(to.voters, to.learners));
     });

@@ -55,9 +55,9 @@ describe("a change of membership", () => {
 
   test.each<[string, string[], string[], string[], boolean]>([
     ["adds a voter", ["a", "b", "c", "d"], [], [], false],
-    ["removes a voter", ["a", "b"], [], [], false],
+    ["removes a voter", ["a", "b"], [], [], true],
     ["adds learners", ["a", "b", "c"], ["x", "y", "z"], [], false],
-    ["makes a voter a learner", ["a", "b"], ["c"], [], false],
+    ["makes a voter a learner", ["a", "b"], ["c"], [], true],
     ["removes all learners", ["a", "b", "c"], [], ["x", "y"], false],
     ["changes nothing", ["a", "b", "c"], [], [], false],
     ["adds two voters", ["a", "b", "c", "d", "e"], [], [], true],
@@ -65,7 +65,7 @@ describe("a change of membership", () => {
     ["swaps a voter with a learner", ["a", "b", "x"], ["c"], ["x"], true],
     ["replaces all but the leader", ["a", "d", "e"], [], [], true],
   ])(
-    "that %s is joint only if majorities could miss each other (4.3)",
+    "that %s is joint only if majorities, or a copy and a majority, could miss each other (4.3)",
     (_, to, next, from, joint) => {
       const server = leader({ learners: from });
       server.change(7, to, next);
@@ -283,8 +283,10 @@ describe("a new server", () => {
 });
 
 describe("a leader that is removed", () => {
+  const removed = () => leader({ voters: ["a", "b", "c", "d"] }).change(7, ["b", "c", "d"]);
+
   test("does not count itself, and leads until the change is committed (4.2.2)", () => {
-    const server = leader().change(7, ["b", "c"]);
+    const server = removed();
     expect(server.status).toMatchObject({ role: "leader", isVoter: false });
     server.ack("b", 2);
     expect(server.status).toMatchObject({ role: "leader", commitIndex: 1 });
@@ -294,7 +296,7 @@ describe("a leader that is removed", () => {
   });
 
   test("notifies the others, hands over to the voter with the longest log and accepts no proposals (3.10)", () => {
-    const server = leader().change(7, ["b", "c"]).ack("c", 2).forget().ack("b", 2);
+    const server = removed().ack("c", 2).forget().ack("b", 2);
     const reported = server.sent("append-request").map(({ to, commitIndex }) => [to, commitIndex]);
     expect(reported).toEqual([
       ["b", 2],
@@ -308,7 +310,7 @@ describe("a leader that is removed", () => {
   });
 
   test("steps down if no voter takes over in time, and does not stand again", () => {
-    const server = leader().change(7, ["b", "c"]).ack("c", 2).ack("b", 2);
+    const server = removed().ack("c", 2).ack("b", 2);
     for (let beats = 0; beats < 5; beats++) server.elapse(ms(50)).ack("b", 2).ack("c", 2);
     expect(server.raft.role).toBe("leader");
     server.elapse(ms(50));
@@ -347,7 +349,7 @@ describe("a leader that is removed", () => {
 
 describe("a peer that is removed", () => {
   test("gets heartbeats for one more election timeout, and then no longer", () => {
-    const server = leader().change(7, ["a", "b"]).ack("b", 2).forget();
+    const server = leader().change(7, ["a", "b"]).ack("b", 2).ack("b", 3).forget();
     const hears = () => server.sent("append-request").some(({ to }) => to === "c");
     server.elapse(ms(50)).ack("b", 2).ack("c", 2);
     expect(hears()).toBe(true);
@@ -371,9 +373,10 @@ describe("a peer that is removed", () => {
     const server = leader()
       .change(7, ["a", "b"])
       .ack("b", 2)
+      .ack("b", 3)
       .ack("c", 2)
       .change(8, ["a", "b", "c"]);
-    expect(server.peer("c")).toMatchObject({ mode: "replicate", matchIndex: 2, nextIndex: 4 });
+    expect(server.peer("c")).toMatchObject({ mode: "replicate", matchIndex: 2, nextIndex: 5 });
     for (let beats = 0; beats < 8; beats++) server.elapse(ms(50)).ack("b", 3);
     expect(server.peer("c").matchIndex).toBe(2);
   });

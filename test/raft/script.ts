@@ -12,9 +12,11 @@
 //   write NODE                          completes its oldest write
 //   deliver [FROM] [TO] [KIND]          delivers the messages in flight; "-" for any node
 //   lose [FROM] [TO] [KIND]
+//   hold [FROM] [TO] / release          keeps these messages in flight / lets them go on
 //   cut NAMES / heal                    cuts these nodes off from the others
 //   crash NODE [WRITES] / restart NODE  this many pending writes had reached the disk
 //   lose-end NODE LAST                  crashes it; its log loses the entries after LAST
+//   copy NODE / put-back NODE           copies its disk / restarts it from that copy, or a new one
 //   trim NODE BACK                      keeps this many committed entries
 //   unreachable NODE PEER
 //   pass NODE / sleep MS                lets time pass until its deadline / for this long
@@ -45,6 +47,7 @@ export function playScript(script: string): string {
 
 class Player {
   #cluster = new Cluster(1);
+  readonly #held: Cluster["mail"] = [];
 
   play(line: string): string[] {
     const [command = "", ...text] = line.split(/\s+/);
@@ -82,12 +85,20 @@ class Player {
     write: (name) => this.#cluster.writeDurably(this.#node(name)),
     deliver: (from, to, kind) => this.#mail(from, to, kind, (at) => this.#cluster.deliver(at)),
     lose: (from, to, kind) => this.#mail(from, to, kind, (at) => this.#cluster.lose(at)),
+    hold: (from, to) =>
+      this.#mail(from, to, "-", (at) => this.#held.push(...this.#cluster.mail.splice(at, 1))),
+    release: () => this.#cluster.mail.push(...this.#held.splice(0)),
     cut: (names) => this.#cluster.cut(namesIn(names) as MemberId[]),
     heal: () => this.#cluster.cut([]),
     crash: (name, writes = "0") => this.#cluster.crash(this.#node(name), Number(writes)),
     restart: (name) => this.#cluster.restart(this.#node(name)),
     "lose-end": (name, last) => {
       this.#cluster.loseEnd(this.#node(name), Number(last));
+    },
+    copy: (name) => this.#cluster.copyDisk(this.#node(name)),
+    "put-back": (name) => {
+      this.#cluster.putBack(this.#node(name));
+      this.#cluster.restart(this.#node(name));
     },
     trim: (name, back = "0") => this.#cluster.trim(this.#node(name), Number(back)),
     unreachable: (name, peer) => {

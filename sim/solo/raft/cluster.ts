@@ -36,6 +36,8 @@ interface Disk {
   checkpoint: number;
   /** Writes that are not durable yet. A crash loses them. */
   pending: LogWrite[];
+  /** The host's mark of a copied disk. It stays until Raft has caught up. */
+  isCopy?: boolean;
 }
 
 export class ClusterNode {
@@ -51,6 +53,8 @@ export class ClusterNode {
   starts = 1;
   /** The logs before each loss of durable entries that the node has not recovered from. */
   readonly lost: HostLog[] = [];
+  /** An earlier state of the disk, which can be put back. */
+  image: Disk | null = null;
 
   constructor(name: MemberId, raft: Raft, disk: Disk) {
     this.name = name;
@@ -158,6 +162,7 @@ export class Cluster {
     const inForce = node.cached.membershipAt(node.cached.lastIndex);
     this.#messageOracle.beforeStep(node.name, event);
     node.raft.step(this.now, event);
+    node.disk.isCopy = node.raft.isCopy;
     this.oracle.checkRole(node);
     this.#messageOracle.afterStep(node.name, node.raft, term, event);
     if (role !== "leader") return;
@@ -347,6 +352,19 @@ export class Cluster {
     return true;
   }
 
+  copyDisk(node: ClusterNode): void {
+    node.image = { ...node.disk, log: node.disk.log.copy() };
+  }
+
+  /** A crash after which the disk is its last image; without one, a copy of itself. */
+  putBack(node: ClusterNode): void {
+    this.crash(node, 0);
+    const { disk } = node;
+    const image = node.image ?? disk;
+    node.lost.push(disk.log.copy());
+    Object.assign(disk, image, { log: image.log.copy(), pending: [], isCopy: true });
+  }
+
   restart(node: ClusterNode): void {
     if (node.isUp) return;
     node.isUp = true;
@@ -421,7 +439,7 @@ export class Cluster {
       membership.outgoing.length === 0 &&
       this.#open.size + this.#transfers.size + this.#reads.size === 0 &&
       members.every(({ raft }) => raft.lastIndex === last && raft.commitIndex === last) &&
-      members.every(({ disk }) => disk.hardState.loss === undefined)
+      members.every(({ disk }) => disk.hardState.loss === undefined && disk.isCopy !== true)
     );
   }
 
@@ -441,9 +459,13 @@ export class Cluster {
     this.nodes.push(new ClusterNode(name, this.#start(name, disk, 1), disk));
   }
 
-  #start(name: MemberId, { hardState, log, checkpoint }: Disk, starts: number): Raft {
+  #start(
+    name: MemberId,
+    { hardState, log, checkpoint, isCopy = false }: Disk,
+    starts: number,
+  ): Raft {
     const prng = new Prng(`${name}/${starts}`);
-    const restored = { hardState, ...log.restored(checkpoint) };
+    const restored = { hardState, isCopy, ...log.restored(checkpoint) };
     return new this.#machine(optionsOf(name, { ...this.#options, prng }), restored, this.now);
   }
 

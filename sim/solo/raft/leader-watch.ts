@@ -32,6 +32,10 @@ interface Link {
   loss: number;
   /** The round in which it did. */
   lossRound: number;
+  /** The round in which it last reported a loss or a recovery. */
+  changedRound: number;
+  /** The leader's last index when it heard of that loss. */
+  lossIndex: number;
   hasReplied: boolean;
   /** The index of the last snapshot that it was sent. */
   snapshotAt: number;
@@ -42,6 +46,8 @@ const NEW_LINK = {
   mayBeUnread: false,
   loss: 0,
   lossRound: 0,
+  changedRound: 0,
+  lossIndex: 0,
   hasReplied: false,
   snapshotAt: 0,
 };
@@ -154,7 +160,9 @@ export class LeaderWatch {
     link.mayBeUnread ||= reply.isUnread === true;
     if (after.dropped > before.dropped) return;
     const { conflict, matchIndex, waitingIndex = 0 } = reply;
+    const { loss } = link;
     if (!this.#checkLoss(link, reply, was, peer)) return;
+    if (link.loss !== loss) link.lossIndex = before.lastIndex;
     link.hasReplied ||= reply.round > 0;
     if (link.loss === 0) demand(peer.matchIndex >= was.matchIndex, "a reply revokes nothing");
     const isProgress = peer.matchIndex > was.matchIndex || (was.isMending && !peer.isMending);
@@ -180,14 +188,16 @@ export class LeaderWatch {
   /** Returns false if the reply is outdated: see lost-entries.ts. */
   #checkLoss(link: Link, reply: AppendReply, was: PeerStatus, peer: PeerStatus): boolean {
     const { loss = 0, round, matchIndex } = reply;
-    const isEarlier = loss < link.loss || (loss === link.loss && !was.isMending);
+    const isNew = loss > 0 && (loss !== link.loss || !was.isMending);
+    const isEarlier = isNew && link.loss > 0 && round <= link.changedRound;
     if (loss === 0 ? link.loss > 0 && round <= link.lossRound : isEarlier) {
       const isSame = peer.matchIndex === was.matchIndex && peer.isMending === was.isMending;
       demand(isSame, "a reply from before a loss or a recovery changes nothing");
       return false;
     }
     demand(peer.isMending === loss > 0, "a leader knows which peers recover");
-    if (loss <= link.loss) return true;
+    if (isNew || peer.isMending !== was.isMending) link.changedRound = this.#round;
+    if (!isNew) return true;
     link.loss = loss;
     link.lossRound = this.#round;
     demand(peer.matchIndex <= matchIndex, "a leader forgets what a peer has lost");
@@ -265,6 +275,10 @@ export class LeaderWatch {
       this.#round = Math.max(this.#round, round);
       const isSafe = mend === undefined || this.#isHeld(status, mend.index);
       demand(isSafe, "a recovery ends only when a majority has its target");
+      demand(
+        mend === undefined || mend.index > link.lossIndex,
+        "the target is newer than the loss",
+      );
       link.sentAt = now;
       // A heartbeat refers to the empty log if the peer's last entry is trimmed.
       const matched = send.message.prevIndex || (peerOf(status, send.to)?.matchIndex ?? 0);

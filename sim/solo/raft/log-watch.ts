@@ -16,13 +16,14 @@ export class LogWatch {
   readonly #raft: Raft;
   /** The terms of the tail and of all entries that were written since, by index. */
   readonly #terms: Term[] = [];
-  readonly #loss: number | undefined;
+  /** Null for a copy, which draws a number that only its messages show. */
+  readonly #loss: number | undefined | null;
   /** Up to here the log is known to equal that of the leader of the current term. */
   #verified = 0;
 
-  constructor(raft: Raft, { base, tail, hardState }: RaftRestored) {
+  constructor(raft: Raft, { base, tail, hardState, isCopy }: RaftRestored) {
     this.#raft = raft;
-    this.#loss = hardState.loss;
+    this.#loss = isCopy === true ? null : hardState.loss;
     for (const { index, term } of [base, ...tail]) this.#terms[index] = term;
   }
 
@@ -50,7 +51,8 @@ export class LogWatch {
     }
     if (!before.isMending || raft.isMending) return;
     const held = Math.min(this.#verified, raft.status().durableIndex);
-    const isRecovered = mend !== undefined && mend.loss === this.#loss && mend.index <= held;
+    const isRecovered =
+      mend !== undefined && mend.loss === (this.#loss ?? mend.loss) && mend.index <= held;
     demand(isRecovered, "a recovery ends once the entries of its target are durable");
   }
 

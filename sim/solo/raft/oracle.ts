@@ -15,7 +15,11 @@ import type { HostLog } from "./host-log.ts";
 export interface CheckedNode {
   readonly name: MemberId;
   readonly raft: Raft;
-  readonly disk: { readonly hardState: HardState; readonly log: HostLog };
+  readonly disk: {
+    readonly hardState: HardState;
+    readonly log: HostLog;
+    readonly isCopy?: boolean;
+  };
   readonly cached: HostLog;
   readonly commitIndex: number;
   /** The logs before each loss of entries that the node has not recovered from. */
@@ -221,7 +225,8 @@ export class Oracle {
     } else if (message.kind !== "vote-request" && message.kind !== "vote-reply") {
       this.demand(hardState.term >= message.term, `the term is durable: ${what}`);
     }
-    this.#checkLoss(hardState, message, what);
+    // A copy's loss is not on its disk.
+    if (disk.isCopy !== true) this.#checkLoss(hardState, message, what);
     if (message.kind !== "append-reply" || message.conflict !== null) return;
     this.demand(message.matchIndex <= log.lastIndex, `the entries are durable: ${what}`);
     for (let index = log.start.index + 1; index <= message.matchIndex; index++) {

@@ -264,18 +264,29 @@ function pause(cluster: Cluster, pick: number): void {
   cluster.take(paused);
 }
 
-/** A log loses its end, if only a minority is recovering then; or it is trimmed or checkpointed. */
+/**
+ * A log loses its end or returns from a copy, if only a minority is recovering then; or it is
+ * trimmed or checkpointed.
+ */
 function loseEndOrTrim(cluster: Cluster, pick: number): void {
   const { nodes } = cluster;
   const node = nodes[pick % nodes.length] as ClusterNode;
   const what = Math.floor(pick / 8) % 5;
   if (what === 3) cluster.trim(node, pick % 4);
   if (what === 4) cluster.checkpoint(node);
+  if (node.image === null || (what === 4 && pick % 2)) cluster.copyDisk(node);
   if (what >= 3) return;
   // The founder of a cluster is the only node with the first entry until that is committed.
   const isFounding = node.disk.log.membership.voters.length === 0;
   if (isFounding && cluster.committed.length === 0) return;
   if (!memberships(cluster).every((each) => decidesWithout(cluster, each, node))) return;
+  // The copy of an only voter has nobody to ask, and is outside the guarantees.
+  const image = node.image?.log;
+  if (what === 2 && image !== undefined && image.membershipAt(image.lastIndex).voters.length > 1) {
+    cluster.putBack(node);
+    if (pick % 3) cluster.restart(node);
+    return;
+  }
   const entries = node.disk.log.lastIndex - node.disk.log.start.index;
   const lost = Math.floor(pick / 64) % 2 ? Math.floor(pick / 128) % 3 : pick % 50;
   if (cluster.loseEnd(node, Math.max(0, entries - 1 - lost)) && pick % 3) cluster.restart(node);
@@ -300,7 +311,9 @@ function decidesWithout(
   membership: Membership,
   lost: ClusterNode | null,
 ): boolean {
-  const whole = nodes.filter((each) => each !== lost && each.disk.hardState.loss === undefined);
+  const whole = nodes.filter(
+    (each) => each !== lost && each.disk.hardState.loss === undefined && !each.disk.isCopy,
+  );
   const isWhole = (id: string): boolean => whole.some(({ name }) => name === id);
   const needs = [...membership.voters, ...membership.outgoing].some((id) => !isWhole(id));
   return !needs || isQuorum(membership, isWhole);

@@ -152,12 +152,17 @@ export class ServerWatch {
       // A server that may not stand gives a stale candidate one more timeout (follower.ts).
       const mayStand = after.isVoter && !after.isHoled && !after.isMending;
       if (!mayStand && (!isLed || message.transfer)) this.#contactAt = null;
-      if (message.preVote) demand(isSame, "a pre-vote changes nothing");
+      const hasCaughtUp = !isLed && after.term === message.term - 1 && after.votedFor === null;
+      if (message.preVote) demand(isSame || hasCaughtUp, "a pre-vote begins no new term");
       else if (isLed && !message.transfer) demand(isSame, "a live leader is not deposed");
       if (isSame || after.votedFor === null) return;
       this.#votedAt = now;
       const lead = message.lastTerm - before.lastTerm || message.lastIndex - before.lastIndex;
       demand(lead >= 0, "a vote goes to a log that is not behind");
+    } else if (message.kind === "copy-request" || message.kind === "copy-reply") {
+      const isLed = before.role === "leader" || this.#hearsLeader(now);
+      if (isLed) demand(after.term === before.term, "a copy does not depose a live leader");
+      else this.#contactAt = null;
     } else if (message.kind === "append-request" && message.term === after.term) {
       this.#contactAt = now;
       const { prevIndex, prevTerm, entries, commitIndex } = message;

@@ -122,8 +122,8 @@ interface Outgoing {
   /** The last node that answered; while the link is up, the receiver of its messages. */
   peer: MemberId | null;
   awaits: boolean;
-  givesEntries: boolean;
-  knowsTopics: boolean;
+  /** The hello with which the link came up. */
+  hello: Hello | null;
   clusterInfo: HelloClusterInfo | undefined;
   /** When the last hello arrived. */
   greetedAt: Instant;
@@ -434,18 +434,25 @@ export class Links {
     return this.#outgoing.some(({ peer, state }) => peer === member && state === "up");
   }
 
+  /** The hello with which that member's control link came up; null while it is down. */
+  helloOf(member: MemberId): Hello | null {
+    return this.#controlLinkTo(member)?.hello ?? null;
+  }
+
+  #controlLinkTo(member: MemberId): Outgoing | undefined {
+    return this.#outgoing.find(({ peer, lane, state }) => {
+      return peer === member && lane === "control" && state === "up";
+    });
+  }
+
   /** Whether that member has a link, and can send entries that were lost here. */
   givesEntries(member: MemberId): boolean {
-    return this.#outgoing.some(({ peer, lane, state, givesEntries }) => {
-      return peer === member && lane === "control" && state === "up" && givesEntries;
-    });
+    return this.helloOf(member)?.givesEntries === true;
   }
 
   /** Whether that member has a link, and can read entries of topics. */
   knowsTopics(member: MemberId): boolean {
-    return this.#outgoing.some(({ peer, lane, state, knowsTopics }) => {
-      return peer === member && lane === "control" && state === "up" && knowsTopics;
-    });
+    return this.helloOf(member)?.knowsTopics === true;
   }
 
   /**
@@ -453,9 +460,7 @@ export class Links {
    * hello says it. A link may be weeks old, so a new hello is sent, which the node answers.
    */
   reachOf(now: Instant, member: MemberId): LogReach | "asked" | null {
-    const outgoing = this.#outgoing.find(({ peer, lane, state }) => {
-      return peer === member && lane === "control" && state === "up";
-    });
+    const outgoing = this.#controlLinkTo(member);
     if (outgoing === undefined) return "asked";
     const reach = outgoing.clusterInfo?.reach ?? null;
     if (reach === null || now <= after(outgoing.greetedAt, REACH_TIME)) return reach;
@@ -532,8 +537,7 @@ export class Links {
       identity: null,
       peer: null,
       awaits: false,
-      givesEntries: false,
-      knowsTopics: false,
+      hello: null,
       clusterInfo: undefined,
       greetedAt: due,
       lostAt: due,
@@ -575,6 +579,7 @@ export class Links {
       awaits: this.#options.awaits(to),
       givesEntries: true,
       knowsTopics: true,
+      knowsReports: true,
       address,
       clusterInfo: { claim: claim(to), ...clusterInfo() },
       ...(start === 0 ? {} : { start }),
@@ -658,8 +663,7 @@ export class Links {
       outgoing.clusterInfo = hello.clusterInfo;
       outgoing.greetedAt = now;
       outgoing.awaits = hello.awaits;
-      outgoing.givesEntries = hello.givesEntries;
-      outgoing.knowsTopics = hello.knowsTopics === true;
+      outgoing.hello = hello;
       this.#remember(peer, hello);
       outgoing.backoff = this.#options.redialMin;
       this.#tell("info", "peer-link-up", outgoing, { instance: hello.instanceId });

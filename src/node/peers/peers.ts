@@ -31,6 +31,8 @@ export class Peers implements Duty {
   #hadLog = false;
   /** The member that sent the last message while this node belonged to no cluster. */
   #lastSender: { readonly from: MemberId; readonly founding: Founding } | null = null;
+  /** See #maybeAssumeReply. Raft gets them once its present output is performed. */
+  readonly #assumedReplies: RaftEvent[] = [];
 
   constructor(
     context: NodeContext,
@@ -57,6 +59,7 @@ export class Peers implements Duty {
 
   advance(now: Instant): void {
     this.#announceCluster(now);
+    for (const reply of this.#assumedReplies.splice(0)) this.#replica.consult(now, reply);
   }
 
   onLogOutput(now: Instant, output: LogOutput): void {
@@ -78,10 +81,29 @@ export class Peers implements Duty {
   }
 
   send(now: Instant, send: Send): void {
+    if (send.kind === "message" && this.#maybeAssumeReply(send.to, send.message)) return;
     if (send.kind === "snapshot") {
       this.#context.duties.wake();
       this.#snapshots.begin(now, send);
     } else this.#appendSender.send(now, send, this.#context.clocks.own(now));
+  }
+
+  /**
+   * COMPAT 0.2: it does not understand a copy's question, so its hello counts as the answer. A hello
+   * has neither a term nor voters, and that of 0.1a does not say where the log ends.
+   */
+  #maybeAssumeReply(from: MemberId, request: RaftMessage): boolean {
+    if (request.kind !== "copy-request") return false;
+    const hello = this.#links.helloOf(from);
+    if (hello === null || hello.knowsReports === true) return false;
+    const { lastIndex, lastTerm } = hello.clusterInfo?.reach ?? request;
+    const { voters, outgoing } = this.#replica.state.membership;
+    const term = lastTerm > request.term ? lastTerm : request.term;
+    const end = { lastIndex, lastTerm, voters: [...voters, ...outgoing] };
+    const message = { kind: "copy-reply", term, loss: request.loss, ...end } as const;
+    this.#assumedReplies.push({ kind: "received", from, message });
+    this.#context.duties.wake();
+    return true;
   }
 
   received(now: Instant, link: LinkId, frame: FrozenBytes): void {

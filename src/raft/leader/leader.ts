@@ -263,7 +263,7 @@ export class Leader {
   appendReplied(now: Instant, from: MemberId, reply: AppendReply): string | null {
     const peer = this.#peers.get(from);
     if (peer === undefined) return "not a peer";
-    const { log, options } = this.#server;
+    const { log, options, transfers } = this.#server;
     if (reply.round > this.#replication.round) return "the round has not begun";
     const arrived = Math.max(reply.matchIndex, reply.waitingIndex ?? 0);
     if (reply.conflict === null && arrived > log.lastIndex) return "acknowledges unknown entries";
@@ -277,6 +277,10 @@ export class Leader {
     const isProgress = reply.conflict === null && this.#acknowledged(now, peer, reply);
     // What a peer had acknowledged while it recovered counts from now on, whatever it replies.
     if (isProgress || lossState === "recovered") this.#maybeCommit(now);
+    // During a transfer nothing is appended, so the no-op waits for a later reply.
+    if (peer.isRecovering && peer.recoveryTarget === null && transfers.current === null) {
+      peer.setRecoveryTarget(this.#append(NOOP).index);
+    }
     if (peer.retryStuck(now, options.heartbeatInterval, log.startIndex) === "pipeline") {
       this.#replication.askPipeline(peer);
     }

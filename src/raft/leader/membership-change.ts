@@ -20,9 +20,8 @@ export type Change =
   | { readonly kind: "invalid"; readonly what: string };
 
 /**
- * The first step from `current`, which is not joint, to `target`. If the voters differ by at most
- * one, any majority of the old voters overlaps with any majority of the new ones, and one entry is
- * enough (thesis, 4.1). Otherwise a joint configuration comes between, in which both have to agree.
+ * The first step from `current`, which is not joint, to `target`. If one entry is not enough, a
+ * joint configuration comes between, in which the old and the new voters have to agree.
  */
 export function changeTo(current: Membership, target: MembershipTarget): Change {
   assert(!isJoint(current), "a change begins in a simple configuration");
@@ -31,8 +30,9 @@ export function changeTo(current: Membership, target: MembershipTarget): Change 
   const founding = current.founding ?? target.founding;
   const leftToOperator = target.leftToOperator ?? current.leftToOperator;
   const final = membershipOf(target.voters, target.learners, founding, leftToOperator);
-  const isSimple = votersApart(current.voters, final.voters) <= 1;
-  const membership = isSimple ? final : enterJoint(current, final);
+  const membership = isSingleStep(current.voters, final.voters)
+    ? final
+    : enterJoint(current, final);
   const broken = brokenMembership(membership);
   return broken === null ? { kind: "change", membership } : { kind: "invalid", what: broken };
 }
@@ -60,11 +60,15 @@ function enterJoint(current: Membership, final: Membership): Membership {
   };
 }
 
-/** How many members are voters in only one of the two. */
-function votersApart(before: readonly MemberId[], after: readonly MemberId[]): number {
-  const added = after.filter((id) => !before.includes(id));
-  const removed = before.filter((id) => !after.includes(id));
-  return added.length + removed.length;
+/**
+ * If the voters differ by one, any majorities of the old and the new ones overlap (thesis, 4.1). But
+ * between two and three voters, or four and five, a majority of the larger set may have only half of
+ * the smaller. A copy that asks the smaller set could then miss a commit (copy.ts).
+ */
+function isSingleStep(before: readonly MemberId[], after: readonly MemberId[]): boolean {
+  const kept = before.filter((id) => after.includes(id)).length;
+  const apart = before.length + after.length - 2 * kept;
+  return apart === 0 || (apart === 1 && kept % 2 === 1);
 }
 
 /** A name may occur once: two instances of one node cannot both be alive. */

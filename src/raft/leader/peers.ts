@@ -122,8 +122,8 @@ export class PeerTable {
    * that (lost-entries.ts), or if it has lost nothing.
    */
   recoveryTargetOf(peer: Progress): RecoveryTarget | null {
-    if (!peer.isRecovering) return null;
     const { recoveryTarget } = peer;
+    if (recoveryTarget === null) return null;
     const held = this.heldByQuorum(this.#server.journal.durableIndex);
     return held >= recoveryTarget.index ? recoveryTarget : null;
   }

@@ -191,13 +191,18 @@ export class Progress {
     return this.#losses.isRecovering;
   }
 
-  get recoveryTarget(): RecoveryTarget {
+  get recoveryTarget(): RecoveryTarget | null {
     return this.#losses.target;
+  }
+
+  /** The leader has appended the no-op for the peer's latest loss. */
+  setRecoveryTarget(index: LogIndex): void {
+    this.#losses.setTarget(index);
   }
 
   /** Notes what a reply says about lost entries: see LossTracker.replied. */
   updateLoss(loss: number, replied: number, round: number, lastIndex: LogIndex): LossState {
-    const state = this.#losses.replied(loss, replied, round, lastIndex);
+    const state = this.#losses.replied(loss, replied, round);
     if (state === "lost") this.#forgetMatch(lastIndex);
     return state;
   }

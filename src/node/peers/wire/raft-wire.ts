@@ -15,6 +15,7 @@ import type { Entry } from "../../../entries/entry.ts";
 import { decodeFrame } from "../../../log/format/frame.ts";
 import type { RecoveryTarget } from "../../../raft/lost-entries.ts";
 import type { Conflict, RaftMessage } from "../../../raft/protocol.ts";
+import { decodeCopy, encodeCopy, isCopyType } from "./copy-wire.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 const VOTE_REQUEST = 2;
@@ -109,6 +110,9 @@ export function encodeRaft(
       return [twoNumbers(route, TIMEOUT_NOW, message.term, message.lastIndex)];
     case "read-request":
       return [twoNumbers(route, READ_REQUEST, message.term, message.sequence)];
+    case "copy-request":
+    case "copy-reply":
+      return encodeCopy(route, message);
     case "read-reply": {
       const { head, at } = beginHead(route, READ_REPLY, 25);
       writeU64(head, at, message.term);
@@ -128,7 +132,7 @@ function twoNumbers(route: RouteBytes, type: number, one: number, other: number)
 }
 
 export function isRaftType(type: number): boolean {
-  return type >= VOTE_REQUEST && type <= READ_REPLY;
+  return (type >= VOTE_REQUEST && type <= READ_REPLY) || isCopyType(type);
 }
 
 /** The message of that type, or what is wrong with it. */
@@ -139,6 +143,7 @@ export function decodeRaft(
   headLength: number,
   bodyBytesMax: number,
 ): RaftMessage | string {
+  if (isCopyType(type)) return decodeCopy(type, frame, at, headLength) ?? "copy-request or reply";
   const isAppend = type === APPEND_REQUEST;
   const length = headLength - at;
   if (!isAppend && headLength !== frame.length) return "bytes after the message";

@@ -67,6 +67,9 @@ const FEATURE_COPY = 8;
 /** The sender can read entries of topics. */
 const FEATURE_TOPICS = 16;
 
+/** The sender understands reports, and the question of a copy. */
+const FEATURE_REPORTS = 32;
+
 /** The first message on a link, from both ends: who the sender is, and whom it expects. */
 export interface Hello {
   readonly protocolMin: number;
@@ -83,6 +86,8 @@ export interface Hello {
   readonly givesEntries: boolean;
   /** Whether the sender can read entries of topics. COMPAT 0.1a: it cannot. */
   readonly knowsTopics?: boolean;
+  /** Whether the sender understands reports and copy-requests. COMPAT 0.2: it closes the link. */
+  readonly knowsReports?: boolean;
   /** host:port where the sender listens; empty when it must not be dialed. */
   readonly address: string;
   /** Drawn when its process started, below 65,536. COMPAT 0.1a: it sends none. */
@@ -158,10 +163,13 @@ export function encodeHello(route: RouteBytes, hello: Hello): Uint8Array[] {
   return [sealHead(head)];
 }
 
-function featuresOf({ awaits, givesEntries, toCopy, knowsTopics }: Hello): number {
+function featuresOf({ awaits, givesEntries, toCopy, knowsTopics, knowsReports }: Hello): number {
   const frames = FEATURE_FRAMES | (givesEntries ? FEATURE_ENTRIES : 0);
   const topics = knowsTopics === true ? FEATURE_TOPICS : 0;
-  return (awaits ? FEATURE_AWAITS : 0) | frames | topics | (toCopy === true ? FEATURE_COPY : 0);
+  const reports = knowsReports === true ? FEATURE_REPORTS : 0;
+  return (
+    (awaits ? FEATURE_AWAITS : 0) | frames | topics | reports | (toCopy === true ? FEATURE_COPY : 0)
+  );
 }
 
 /**
@@ -343,6 +351,7 @@ function decodeHello(
     ...(start === 0 ? {} : { start }),
     ...((fields.getUint32(21) & FEATURE_COPY) === 0 ? {} : { toCopy: true }),
     ...((fields.getUint32(21) & FEATURE_TOPICS) === 0 ? {} : { knowsTopics: true }),
+    ...((fields.getUint32(21) & FEATURE_REPORTS) === 0 ? {} : { knowsReports: true }),
   };
   const rest = frame.subarray(at + address.end, at + fields.byteLength);
   if (rest.length === 0) return { kind: "hello", route, hello };
