@@ -115,7 +115,8 @@ export class GroundTruth extends Checker implements Durability {
     return (
       this.diskOf(node).keptTermAt(index, this.#termBefore) === term ||
       this.#confirmedTermAt(node, index) === term ||
-      this.#losses.owedTermAt(node, index, this.#termBefore) === term
+      this.#losses.owedTermAt(node, index, this.#termBefore) === term ||
+      this.#losses.hasForgotten(node, index, term)
     );
   }
 
@@ -192,9 +193,9 @@ export class GroundTruth extends Checker implements Durability {
     this.safety.crashed(name, this.diskOf(name).reload());
   }
 
-  diskReplaced({ name }: Computer): void {
-    this.safety.replaced(name);
-    this.#losses.replaced(name);
+  diskReplaced({ name, isRolledBack = false }: Computer): void {
+    this.safety.replaced(name, isRolledBack);
+    this.#losses.replaced(name, isRolledBack ? this.diskOf(name) : null);
   }
 
   // ---- starts and crashes ----
@@ -245,11 +246,12 @@ export class GroundTruth extends Checker implements Durability {
       this.topicAnswers.received(to, copiesIn(frame, BATCH_BYTES_MAX));
       return;
     }
-    this.#losses.sent(from.name, to, message);
+    this.#losses.sent(from.name, to, message, from.isRolledBack);
     this.#promises.sent(from.name, to, message);
   }
 
   noticed(node: Computer, { what, facts }: Notice): void {
+    if (what === "copy-caught-up") this.#losses.caughtUp(node.name, this.diskOf(node.name));
     if (what !== "peer-message-dropped") return;
     const speaker = this.stage.nodes.find(({ raft }) => raft?.self === facts.from)?.raft;
     if (speaker != null) this.safety.drops(node, speaker, String(facts.why));

@@ -208,7 +208,7 @@ export class SimCluster {
     const isLagging = this.#ours.some((computer) => {
       const { raft, host, isLost } = computer;
       if (isLost || this.#isNoMember(computer)) return false;
-      if (raft === null || raft.isMending || raft.isHoled) return true;
+      if (raft === null || raft.isMending || raft.isHoled || computer.isRolledBack) return true;
       if (isJoint(raft.membership) || host?.status().disk.room === "full") return true;
       return Math.min(raft.commitIndex, raft.durableIndex) < index;
     });

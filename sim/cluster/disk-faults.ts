@@ -100,7 +100,8 @@ export class DiskFaults {
    */
   tookTurn(computer: SimComputer): void {
     const { raft } = computer;
-    if (raft?.isMending === true || raft?.isHoled === true) this.#recovering.add(computer);
+    if (raft?.isMending === true || raft?.isHoled === true || computer.isRolledBack)
+      this.#recovering.add(computer);
     else if (raft !== null && this.#recovering.delete(computer) && !computer.disk.isDamaged)
       this.#parts.clusterOf(computer).damage.restored(computer.place);
   }

@@ -1,6 +1,6 @@
 // Faults that replace a node's disk: by an empty one, by an older image of its own, or by a
 // restored backup. In a bounded plan they wait until a quorum of the other nodes holds every
-// committed entry.
+// committed entry. A copy that its node detects does not wait.
 
 import { DamagedObjectsError } from "../../src/backup/objects.ts";
 import type { Term } from "../../src/base/ids.ts";
@@ -15,7 +15,7 @@ import type { DiskImage } from "../world/disk-view.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
-import { furthestIndexOn } from "./node-files.ts";
+import { furthestIndexOn, logIn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
 import { type RestoredAs, restoredDisk } from "./restored-disk.ts";
 
@@ -118,10 +118,29 @@ export class Replacements {
   begin(planned: PlannedReplacement, computer: SimComputer): void {
     if (this.#isOver || computer.isLost) return;
     const { timeline, damage, isBounded } = this.#parts;
-    const isNeeded = !this.#othersHoldAll(computer) || !this.#parts.canSpareDisks([computer]);
+    if (planned.kind === "rollback" && planned.ageMs === 0) {
+      this.#move(computer, planned.downMs);
+      return;
+    }
+    const image = planned.kind === "rollback" ? this.#images.get(planned) : undefined;
+    const log = logIn(image ?? NOTHING, this.#parts.producersMax);
+    const { voters = [], outgoing = [] } = log?.membership ?? {};
+    // Guarantees excludes a copy from a time when its node was the only voter.
+    if (isBounded && voters.length + outgoing.length === 1 && voters[0] === log?.self) return;
+    // An image from before the node's first start, or from before a wipe, is another member's.
+    const isCopy = log !== null && log.self === computer.known?.self;
+    const isSpare = isCopy || this.#othersHoldAll(computer);
+    const isNeeded = !isSpare || !this.#parts.canSpareDisks([computer]);
     if (isBounded && isNeeded) {
       timeline.after(LOOK_MICROS, () => this.begin(planned, computer));
     } else if (damage.maybeLose(computer.place)) this.#replace(planned, computer);
+  }
+
+  #move(computer: SimComputer, downMs: number): void {
+    if (computer.host !== null) computer.crash("power");
+    computer.isRolledBack = true;
+    computer.replacedAtIndex = furthestIndexOn(this.#parts.computers);
+    this.#parts.timeline.after(downMs * 1000, () => computer.maybeStart());
   }
 
   /** Stops these nodes, and starts them again one after another. */

@@ -563,11 +563,14 @@ const mishap = z.discriminatedUnion("kind", [
     downMs: count,
     returns: z.boolean().default(false),
   }),
-  /** Like "older-image", but the node returns and knows that its directory is a copy. */
+  /**
+   * Like "older-image", but it strikes at once, and the node returns and knows that its directory is
+   * a copy. With the age 0 the node is only moved, and forgets nothing.
+   */
   z.strictObject({
     kind: z.literal("rollback"),
     node: count,
-    ageMs: z.int().min(1),
+    ageMs: count,
     atMs: count,
     downMs: count,
   }),

@@ -134,6 +134,8 @@ export const WEIGHTS = {
   "archive-repair":             [    8,   16,   0,    0,      0,        0,        0,       0,   0],
   "overtaken-reads":            [   10,    0,   0,   20,      0,        0,        0,       0,   0],
   "old-directory":              [    4,   10,   0,    0,      0,        0,        0,       0,   0],
+  "old-copy":                   [    4,   10,   0,    0,      0,        0,        0,       0,   0],
+  "moved-disks":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],
   "transactions-in-snapshot":   [    6,   10,   0,    0,      0,        0,        0,       0,   0],
   "rack-cut-off":               [    4,    6,   0,    0,      0,        0,        0,       0,   0],
   "wide-topic":                 [    3,    6,   0,    0,      0,        0,        0,       0,   0],

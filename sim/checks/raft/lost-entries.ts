@@ -26,6 +26,8 @@ export class LostEntries {
   readonly #termBefore: TermBefore;
   readonly #report: Report;
   readonly #owed = new Map<NodeId, Owed>();
+  /** What the originals of a copy had, until the copy has caught up. */
+  readonly #forgotten = new Map<NodeId, Owed[]>();
   /**
    * The latest checked loss of each node. After a crash its record in the hard state can appear
    * again.
@@ -38,13 +40,16 @@ export class LostEntries {
     this.#report = report;
   }
 
+  /** Whether the original of a copy had this entry. */
+  hasForgotten(node: NodeId, index: LogIndex, term: Term): boolean {
+    const originals = this.#forgotten.get(node) ?? [];
+    return originals.some((owed) => termIn(owed, index, this.#termBefore) === term);
+  }
+
   /** The term of an entry that the node lost at this index; null if it lost none there. */
   owedTermAt(node: NodeId, index: LogIndex, termBefore: TermBefore = () => null): Term | null {
     const owed = this.#owed.get(node);
-    if (owed === undefined) return null;
-    const { base, terms } = owed;
-    if (base === null || index > base.index) return terms.get(index) ?? null;
-    return index === base.index ? base.term : termBefore(index, base.term);
+    return owed === undefined ? null : termIn(owed, index, termBefore);
   }
 
   /** An operator is removing part of the disk's data. The node has to recover it like any loss. */
@@ -55,10 +60,22 @@ export class LostEntries {
     this.#owed.set(node, owed);
   }
 
-  /** The node has another disk. What it had is gone. */
-  replaced(node: NodeId): void {
+  /** The node has another disk. What it had is gone, unless that disk is a copy of `original`. */
+  replaced(node: NodeId, original: DiskWatch | null = null): void {
+    if (original === null) this.#forgotten.delete(node);
+    else {
+      this.tampered(node, original);
+      const owed = this.#owed.get(node) as Owed;
+      this.#forgotten.set(node, [...(this.#forgotten.get(node) ?? []), owed]);
+    }
     this.#owed.delete(node);
     this.#judged.delete(node);
+  }
+
+  /** A copy gives up its mark. It must have every committed entry that its originals had. */
+  caughtUp(node: NodeId, disk: DiskWatch): void {
+    for (const owed of this.#forgotten.get(node) ?? []) this.#checkWhole(node, disk, owed);
+    this.#forgotten.delete(node);
   }
 
   /** The hard state on the disk has changed. */
@@ -100,8 +117,12 @@ export class LostEntries {
     this.#owed.set(node.name, { loss, terms: owed.terms, base: owed.base });
   }
 
-  #ends(node: NodeId, disk: DiskWatch, { terms }: Owed): void {
+  #ends(node: NodeId, disk: DiskWatch, owed: Owed): void {
     this.#owed.delete(node);
+    this.#checkWhole(node, disk, owed);
+  }
+
+  #checkWhole(node: NodeId, disk: DiskWatch, { terms }: Owed): void {
     for (const [index, term] of terms) {
       if (this.#committed.at(index)?.term !== term || (disk.base?.index ?? 0) >= index) continue;
       // A node may vote while it refills the start of its log: a checkpoint covers those entries.
@@ -114,19 +135,24 @@ export class LostEntries {
     }
   }
 
-  /** The node sends a message. */
-  sent(node: NodeId, to: NodeId, message: RaftMessage): void {
+  /** The node sends a message. A copy gives its loss a number of its own. */
+  sent(node: NodeId, to: NodeId, message: RaftMessage, isCopy = false): void {
     const loss = this.#owed.get(node)?.loss ?? 0;
     if (loss === 0) return;
     const first = `${node} has lost entries and does not report that it has recovered them`;
     const isVote = message.kind === "vote-reply" && message.granted;
     if (isVote || message.kind === "vote-request")
       this.#found("mender-silent", node, first, `it sends ${to} a ${message.kind}`);
-    else if (message.kind === "append-reply" && message.loss !== loss)
+    else if (message.kind === "append-reply" && (isCopy ? !message.loss : message.loss !== loss))
       this.#found("mender-silent", node, first, `it answers ${to} without reporting this`);
   }
 
   #found(property: Property, node: NodeId, first: string, second: string): void {
     this.#report({ property, facts: [first, second], node });
   }
+}
+
+function termIn({ base, terms }: Owed, index: LogIndex, termBefore: TermBefore): Term | null {
+  if (base === null || index > base.index) return terms.get(index) ?? null;
+  return index === base.index ? base.term : termBefore(index, base.term);
 }

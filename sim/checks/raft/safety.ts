@@ -98,13 +98,13 @@ export class Safety {
   /**
    * The node is down and has another disk. What the old one had promised does not count any more.
    */
-  replaced(node: NodeId): void {
+  replaced(node: NodeId, isCopy = false): void {
     const watched = this.#of(node);
     watched.floor = { term: 0 as Term, votedFor: null };
     watched.floorWhy = "began";
     watched.mustHave = null;
     // On an older image the node is the same instance; on an empty disk it is a new one.
-    this.#instances.set(node, null);
+    if (!isCopy) this.#instances.set(node, null);
   }
 
   /** A hard state is durable or was promised. No later life may have a lower one. */

@@ -248,8 +248,10 @@ export const FAULTS = {
     else
       s.strike(0, { kind: "wipe", ...away, ...(s.oneIn(4) ? {} : { returns: true, ...backup }) });
   },
-  rollback: (s) =>
-    s.strike(0, { kind: "rollback", node: s.node(), ageMs: s.pick(100, 500), downMs: spanMs(s) }),
+  rollback(s) {
+    const ageMs = s.pick(20, 100, 500, s.prng.between(1, 2 * s.forMs));
+    s.strike(0, { kind: "rollback", node: s.node(), ageMs, downMs: spanMs(s) });
+  },
 } satisfies Rows;
 
 /** Within one term, over several, or in between. Short plans have short faults. */

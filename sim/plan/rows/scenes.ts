@@ -4,6 +4,7 @@
 
 import { places, type Rows, type Script } from "../script.ts";
 import { ARCHIVE_SCENES } from "./archive.ts";
+import { COPY_SCENES } from "./copies.ts";
 import {
   backup,
   crash,
@@ -385,6 +386,7 @@ export const SCENES = {
     s.forMs = 1400;
   },
   ...ARCHIVE_SCENES,
+  ...COPY_SCENES,
   "rack-cut-off": rackCutOff,
 } satisfies Rows;
 
