@@ -231,8 +231,9 @@ export class SimCluster {
     const learner = core.find(({ raft }) => isGossiping && raft?.isVoter !== true);
     if (learner !== undefined) return `${learner.name} is no voter`;
     // An outside leader may stay if only its disk hangs: the other disks are enough to commit.
-    const leaders = this.#ours.filter(({ raft, isOutside, disk }) => {
-      return raft?.role === "leader" && (!isOutside || disk.isHanging);
+    // One that cannot send entries may stay until a client appends.
+    const leaders = this.#ours.filter(({ raft, isOutside, disk, passesOnlySmallFrames }) => {
+      return raft?.role === "leader" && (!isOutside || disk.isHanging || passesOnlySmallFrames);
     });
     const raft = leaders[0]?.raft ?? null;
     const end = raft?.lastIndex;

@@ -190,9 +190,27 @@ export class Faults {
     if (how === "power") computer.crash("power");
     else if (how === "pause") computer.pause();
     else if (how === "disk-hang") computer.disk.hang("all");
+    else if (how === "small-frames") this.#passOnlySmallFrames(computer);
     for (const { name } of others) {
       if (how === "cut" || how === "deaf") this.#network.cut(name, computer.name);
       if (how === "cut" || how === "silent") this.#network.cut(computer.name, name);
+    }
+  }
+
+  #passOnlySmallFrames(computer: SimComputer): void {
+    computer.passesOnlySmallFrames = true;
+    const always = { afterMs: 0, skip: 0, count: null, faultMs: 0, healthMs: 0, atMs: 0, forMs: 0 };
+    for (const message of ["append-request", "snapshot"] as const) {
+      const rule = {
+        kind: "rule",
+        verdict: "drop",
+        message,
+        from: null,
+        to: null,
+        ...always,
+      } as const;
+      this.#network.rules.begin(rule, [computer.name], null, this.#parts.timeline.now);
+      this.#network.rules.begin(rule, null, [computer.name], this.#parts.timeline.now);
     }
   }
 

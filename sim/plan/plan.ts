@@ -137,11 +137,11 @@ const discovery = z.strictObject({
 /**
  * A node that fails for good when all others are healed: it loses its power, stops running, loses
  * its links in both directions or in one ("deaf" receives nothing, "silent" sends nothing), or its
- * disk completes nothing.
+ * disk completes nothing. With "small-frames" its links pass heartbeats and votes, but no entries.
  */
 const outsider = z.strictObject({
   node: target,
-  how: z.enum(["power", "pause", "cut", "deaf", "silent", "disk-hang"]),
+  how: z.enum(["power", "pause", "cut", "deaf", "silent", "disk-hang", "small-frames"]),
 });
 
 /** Limits a mishap to the files whose names end like this. */

@@ -66,6 +66,7 @@ export class AgentMetrics {
         return metrics.text();
       },
       isReady,
+      conditions: () => sources.host.status().conditions,
       isAlive: () => isAlive(sources.host.status()),
     });
     try {

@@ -3,7 +3,6 @@
 // use it. It reads neither settings nor signals.
 
 import { randomBytes } from "node:crypto";
-import { DIRECT_AFTER } from "../adapters/disk/direct-io.ts";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import type { IndexMaps } from "../adapters/disk/file-index.ts";
 import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
@@ -120,7 +119,7 @@ export class NodeAssembly {
       openFilesMax,
       telemetry,
       index: parts.index,
-      directAfter: config.directWrites ? DIRECT_AFTER : Number.POSITIVE_INFINITY,
+      mayBlock: () => config.directWrites ?? this.#isOnlyVoter,
     });
     this.links = new PeerLinks({
       certificates: parts.peerTls,
@@ -167,6 +166,12 @@ export class NodeAssembly {
       stopped: resolve,
     });
     this.#service.attach(this.host);
+  }
+
+  get #isOnlyVoter(): boolean {
+    const raft = this.host.raft();
+    if (raft === null) return false;
+    return raft.isVoter && raft.membership.voters.length + raft.membership.outgoing.length === 1;
   }
 
   /** A copy stays one, also over restarts, until it has caught up. */

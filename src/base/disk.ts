@@ -56,7 +56,7 @@ export type DiskOperation =
   | { readonly kind: "size"; readonly opId: OpId; readonly file: string }
   /** The size of the file system, and how much of it this process may still use. */
   | { readonly kind: "space"; readonly opId: OpId }
-  /** Maps an existing file of exactly `length` bytes as shared, writable memory. */
+  /** Maps an existing file of exactly `length` bytes as writable memory. */
   | { readonly kind: "map"; readonly opId: OpId; readonly file: string; readonly length: number }
   /** Starts to write mapped memory to the file. Only a sync makes it durable. */
   | { readonly kind: "flush-map"; readonly opId: OpId; readonly file: string }

@@ -1,6 +1,7 @@
 // `cairn status`: prints the state of each member, one row each, including those that do not
 // answer.
 
+import { describeCondition } from "../base/conditions.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { grouped, Output, paint } from "../terminal/terminal.ts";
@@ -121,8 +122,11 @@ function scrubbed(disk: ServerStatus["disk"]): string {
 }
 
 function damageOf({ address, status }: Answer): string[] {
-  if (status instanceof CairnError || (status.disk?.damage ?? "") === "") return [];
-  return [`${status.name} at ${address}: ${status.disk?.damage}`];
+  if (status instanceof CairnError) return [];
+  // `fillingOf` says more about a disk that fills up.
+  const conditions = status.conditions.filter((code) => code !== "disk-nearly-full");
+  const lines = [...conditions.map(describeCondition), status.disk?.damage].filter(Boolean);
+  return lines.map((line) => `${status.name} at ${address}: ${line}`);
 }
 
 /**

@@ -1,6 +1,7 @@
 // Samples members, topics, groups and transactions for the console, and keeps their recent history. It asks the
 // cluster only while a page is open, and all pages share one sample.
 
+import { describeCondition } from "../base/conditions.ts";
 import { kindOfLag } from "../base/dead-letters.ts";
 import { statusCall } from "../client/calls.ts";
 import {
@@ -100,6 +101,7 @@ export class Monitor {
       leader === "" && "knows no leader",
       disk?.room === "full" && "disk full",
       disk?.room === "scarce" && "disk nearly full",
+      ...status.conditions.filter((code) => !code.endsWith("-full")).map(describeCondition),
       disk?.damage,
     ];
     const trouble = troubles.filter(Boolean).join("; ");

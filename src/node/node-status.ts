@@ -49,6 +49,7 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
     ...(replica.state.transactions.owesMarkers && { owesMarkers: true }),
     ...(replica.isDiskHung && { isDiskHung: true }),
+    conditions: parts.duties.conditions,
     members: memberInfos(parts, raft, now),
     membershipIndex,
     featureLevel: replica.state.featureLevel,

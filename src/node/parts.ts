@@ -17,7 +17,9 @@ import { LogClock } from "./duties/log-clock.ts";
 import { Retention } from "./duties/retention.ts";
 import { ScrubSchedule } from "./duties/scrub.ts";
 import { TransactionDuty } from "./duties/transactions.ts";
-import { Withholding } from "./duties/withholding.ts";
+import { Handover } from "./health/handover.ts";
+import { Health } from "./health/health.ts";
+import { Withholding } from "./health/withholding.ts";
 import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
 import { Bootstrap } from "./membership/bootstrap.ts";
@@ -85,7 +87,7 @@ export function buildParts(
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
   const diskBudget = new DiskBudget(context, links);
-  const diskGuard = new DiskGuard(replica, output, diskBudget);
+  const diskGuard = new DiskGuard(context, diskBudget, (): boolean => handover.isPending());
   const appendSender = new AppendSender(replica, links, output, (index) => {
     // A corrupt entry that the other members have trimmed never comes back.
     if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
@@ -99,6 +101,7 @@ export function buildParts(
   const helpers = { standing, admin, diskGuard, expiry, retention };
   const built = buildRequests(context, links, helpers);
   const { requests, forwarding, reads, backups, groups, offloading } = built;
+  const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
 
   const duties: Duty[] = [
     clocks,
@@ -117,7 +120,6 @@ export function buildParts(
     entryRepair,
     replica.staleKeys,
     ...transfer.duties,
-    new Withholding(context),
     new StartRepair(replica, links, transfer.downloads, timeout, options.refillBytesMax),
     new LostTrims(replica, links, output, timeout),
     diskBudget,
@@ -135,9 +137,30 @@ export function buildParts(
     new CopiedLog(context),
     new MajorityWatch(replica, links, output),
     new AdmissionWatch(options, replica, links, output),
+    ...handover.duties,
   ];
   const { pins } = transfer;
   return { links, peers, requests, bootstrap, comparison, entryRepair, offloading, pins, duties };
+}
+
+interface HealthSources {
+  readonly diskBudget: DiskBudget;
+  readonly diskGuard: DiskGuard;
+  readonly offloading: Offloading;
+}
+
+function buildHandover(context: NodeContext, links: Links, sources: HealthSources) {
+  const { replica } = context;
+  const { diskBudget, diskGuard } = sources;
+  const withholding = new Withholding(context);
+  const health = new Health(context, links, () => ({
+    "disk-full": replica.log.room === "full",
+    "withholds-records": withholding.isWithholding,
+    "disk-nearly-full": replica.log.room === "scarce" || diskBudget.pressure !== "plenty",
+    "snapshot-unreadable": diskGuard.hasLostBase,
+  }));
+  const handover = new Handover(context, health, diskGuard);
+  return { duties: [withholding, health, handover], isPending: () => handover.isPending };
 }
 
 interface RequestHelpers {

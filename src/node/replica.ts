@@ -648,6 +648,13 @@ export class Replica implements Storage {
     return index < this.#leaderCommit || term !== this.#raft?.term;
   }
 
+  /** Whether this node knows of entries beyond its commit index, and gets no snapshot instead. */
+  get awaitsCommit(): boolean {
+    const { committed, end } = this.#state;
+    if (this.#log.incomingIndex !== NO_INDEX || this.#log.isInstalling) return false;
+    return committed.index < Math.max(end.index, this.#leaderCommit);
+  }
+
   /** Null unless Raft runs on an open log. */
   memory(): ReplicaMemory | null {
     const [log, raft] = [this.#log.memory(), this.#raft];

@@ -1,6 +1,7 @@
 // Requests of clients to a node and the answers, as plain data. The gRPC and REST servers translate
 // them from and to their protocols; simulated clients use them directly.
 
+import type { Condition } from "../base/conditions.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import type {
@@ -554,6 +555,8 @@ export interface NodeStatus {
   readonly owesMarkers?: boolean;
   /** The disk has operations pending, and has completed none for too long. */
   readonly isDiskHung?: boolean;
+  /** What is wrong with this member; empty if it is healthy. */
+  readonly conditions: readonly Condition[];
   readonly members: readonly MemberInfo[];
   /** The index of the entry with the membership; 0 before the cluster is founded. */
   readonly membershipIndex: LogIndex;

@@ -209,6 +209,11 @@ export type RaftEvent =
       readonly round: number;
       readonly snapshot: Snapshot;
     }
+  /**
+   * More of a snapshot has reached the peer. Without this event, a leader that needs the peer for
+   * its next commit takes a long transfer for a stall, and steps down (stalls.ts).
+   */
+  | { readonly kind: "snapshot-advanced"; readonly peer: MemberId }
   /** The host has sent a whole snapshot (ok), or has given up. */
   | { readonly kind: "snapshot-ended"; readonly peer: MemberId; readonly ok: boolean }
   /** The host deleted the log's entries up to `base`, all of them committed. */

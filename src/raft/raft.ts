@@ -20,7 +20,7 @@
 //        ^         leader found,                     timeout           |                     |
 //        |         pre-vote lost                                       |                     |
 //        +-------------------------------------------------------------+---------------------+
-//            a higher term, another leader, a lost election, or no contact with a majority
+//            a higher term, another leader, a lost election, no contact with a majority, a stall
 
 import { assert, unreachable } from "../base/assert.ts";
 import {
@@ -61,7 +61,7 @@ type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type TimeoutNow = Extract<RaftMessage, { kind: "timeout-now" }>;
 type EventOf<Kind extends RaftEvent["kind"]> = Extract<RaftEvent, { kind: Kind }>;
 
-/** A server whose host withholds records lets this many election timeouts pass. */
+/** A server that withholds records, or was stuck as leader, lets this many election timeouts pass. */
 const DEFERRED_TIMEOUTS = 2;
 
 /**
@@ -79,7 +79,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   #isStepping = false;
   #reportedCommit: LogIndex;
   #withholdsRecords = false;
-  /** The election timeouts that it has let pass for that reason since it last heard a leader. */
+  /** The election timeouts that it has let pass since it last knew of a leader. */
   #deferredCount = 0;
   #dropped = 0;
   #lastDropped: string | null = null;
@@ -319,6 +319,9 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
         this.#server.disk.setFull(this.#now, event.isFull);
         if (role.kind === "follower") role.diskRoomChanged();
         break;
+      case "snapshot-advanced":
+        if (role.kind === "leader") role.snapshotAdvanced(event.peer);
+        break;
       case "snapshot-ended":
         if (role.kind === "leader") role.snapshotEnded(this.#now, event.peer, event.ok);
         break;
@@ -342,7 +345,10 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     if (this.#now < this.#role.deadline) return;
     if (this.#role.kind !== "leader") this.#electionTimedOut();
     else if (this.#role.hasLostQuorum(this.#now)) this.#becomeFollower(this.term, null);
-    else this.#role.timePassed(this.#now);
+    else if (this.#role.isStuck(this.#now)) {
+      this.#server.stalls.resigned();
+      this.#becomeFollower(this.term, null);
+    } else this.#role.timePassed(this.#now);
   }
 
   /**
@@ -350,8 +356,8 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * clients are not sent to a server that is gone or has removed this one.
    */
   #electionTimedOut(): void {
-    const { disk, configuration, askingCopy } = this.#server;
-    const mayDefer = this.#withholdsRecords && !configuration.isOnlyVoter;
+    const { disk, configuration, askingCopy, stalls } = this.#server;
+    const mayDefer = (this.#withholdsRecords || stalls.hasResigned) && !configuration.isOnlyVoter;
     const defers = mayDefer && this.#deferredCount++ < DEFERRED_TIMEOUTS;
     if (this.#mayStand && !defers && !disk.isStuck(this.#now)) this.#becomePreCandidate();
     else this.#becomeFollower(this.term, null);
@@ -613,7 +619,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     if (this.#role.kind === "leader") return "a second leader in this term";
     if (this.#role.kind !== "follower") this.#becomeFollower(this.term, from);
     assert(this.#role.kind === "follower", "only a follower takes entries");
-    this.#deferredCount = 0;
+    this.#leaderFound();
     return this.#role.appendRequested(this.#now, from, request);
   }
 
@@ -680,7 +686,13 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   #becomeLeader(votes: Tally<"vote">): void {
     const leader = new Leader(this.#server, votes, this.#now);
     this.#role = leader;
+    this.#leaderFound();
     for (const read of this.#server.reads.takeAll()) leader.requestRead({ kind: "here", ...read });
+  }
+
+  #leaderFound(): void {
+    this.#deferredCount = 0;
+    this.#server.stalls.hasResigned = false;
   }
 
   /** Counts an ignored message. `why` is null if the message was not ignored. */

@@ -22,13 +22,14 @@ import { Transfers } from "./leader/transfer.ts";
 import { Outbox } from "./outbox.ts";
 import type { RaftMessage, RaftOptions, RaftRestored } from "./protocol.ts";
 import { RaftLog } from "./raft-log.ts";
+import { Stalls } from "./stalls.ts";
 
 type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;
 type LastEntry = Pick<VoteRequest, "lastIndex" | "lastTerm">;
 
 /** A copy draws the number of its loss between this and twice as much. */
-const COPY_LOSS_MIN = 2 ** 31;
+const COPY_LOSS_MIN = 0x8000_0000;
 
 export class Server {
   readonly options: RaftOptions;
@@ -37,6 +38,7 @@ export class Server {
   readonly log: RaftLog;
   readonly journal: Journal;
   readonly disk: DiskHealth;
+  readonly stalls: Stalls;
   readonly outbox = new Outbox();
   /** Linearizable reads that wait for the answer of a leader. */
   readonly reads: ForwardedReads;
@@ -71,6 +73,7 @@ export class Server {
     const { diskPatience = (DISK_PATIENCE_TIMEOUTS * electionTimeoutMax) as Micros } = options;
     assert(diskPatience >= electionTimeoutMax, "diskPatience is at least electionTimeoutMax");
     this.disk = new DiskHealth(this.journal, diskPatience);
+    this.stalls = new Stalls(options.electionTimeoutMin);
     this.#commitIndex = restored.base.index;
     const { index, term } = restored.committed ?? restored.base;
     this.#committedBefore = this.log.termAt(index) === term ? index : restored.base.index;

@@ -1,6 +1,6 @@
 // Whether a node is ready for clients, and for the next step of a rolling update: it knows the
 // leader, and has everything that was committed when it began to follow it. It is checked in the
-// same way as a linearizable read.
+// same way as a linearizable read. A node whose disk hangs is not ready.
 
 import { type Micros, millis } from "../base/ids.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
@@ -10,7 +10,7 @@ export const CATCH_UP: Micros = millis(5000);
 
 export interface ReadinessPorts {
   /** Null until there is a node. */
-  readonly status: () => Pick<NodeStatus, "state" | "leader"> | null;
+  readonly status: () => Pick<NodeStatus, "state" | "leader" | "isDiskHung"> | null;
   /** Resolves with true once this node has everything that was committed at the call. */
   readonly catchUp: () => Promise<boolean>;
 }
@@ -27,7 +27,7 @@ export class Readiness {
   /** Call it regularly: each call may begin what makes a later one return true. */
   look(): boolean {
     const status = this.#ports.status();
-    if (status?.state !== "serving" || status.leader === null) {
+    if (status?.state !== "serving" || status.leader === null || status.isDiskHung === true) {
       this.#hasCaughtUp = false;
       return false;
     }

@@ -63,7 +63,7 @@ describe("defaults", () => {
       peerTls: null,
       aclModelFile: null,
       aclPolicyFile: null,
-      directWrites: true,
+      directWrites: null,
       record: null,
       index: "auto",
     });

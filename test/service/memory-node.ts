@@ -319,6 +319,7 @@ export class MemoryNode implements NodeHost {
         } as const;
         return { ...member, ...rest, isLeader: member.id === leader };
       }),
+      conditions: [],
       membershipIndex: 1 as LogIndex,
       featureLevel: 0,
       featureLevelMax: 0,

@@ -56,6 +56,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: its disk has failed since it was started"
           what_to_do: "After a failed write or sync the node acknowledges nothing. Keep its directory, repair the disk and restart it. Use an empty directory only if the other members have a majority without it."
+      - alert: CairnMemberUnfit
+        # The other conditions have alerts of their own.
+        expr: cairn_node_condition{job="cairn", condition=~"withholds-records|snapshot-unreadable|log-incomplete"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has the condition {{ $labels.condition }}"
+          what_to_do: "Keep the other members up. `cairn status` explains the condition."
+      - alert: CairnMemberStuck
+        expr: cairn_node_condition{job="cairn", condition=~"disk-hung|commit-stalled"} == 1
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} runs but makes no progress: {{ $labels.condition }}"
+          what_to_do: "Check its volume, and whether large packets pass between the members (MTU)."
       - alert: CairnMending
         expr: cairn_raft_mending{job="cairn"} == 1
         labels: { severity: critical }

@@ -11,6 +11,7 @@ import { encodeFrame } from "../../../src/node/peers/wire/frame-wire.ts";
 import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
 import { encodeRaft } from "../../../src/node/peers/wire/raft-wire.ts";
 import { encodeRefill } from "../../../src/node/peers/wire/refill-wire.ts";
+import { encodeReport } from "../../../src/node/peers/wire/report-wire.ts";
 import { encodeSnapshot } from "../../../src/node/peers/wire/snapshot-wire.ts";
 import { encodeSpace } from "../../../src/node/peers/wire/space-wire.ts";
 import { encodeTransfer } from "../../../src/node/peers/wire/transfer-wire.ts";
@@ -94,6 +95,8 @@ function encode(decoded: Exclude<PeerMessage, { kind: "forward" }>): Uint8Array[
       return encodeFrame(route, decoded.message);
     case "refill":
       return encodeRefill(route, decoded.message);
+    case "report":
+      return encodeReport(route, decoded.message);
     case "space":
       return encodeSpace(route, decoded.message);
     case "compare":

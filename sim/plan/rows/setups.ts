@@ -190,7 +190,7 @@ export const AFTER_HEALING = {
     const count = s.prng.between(1, Math.max(1, (s.founders.length - 1) >> 1));
     const nodes: Target[] = s.prng.shuffled(s.founders).slice(0, count);
     if (s.oneIn(2)) nodes[0] = "leader";
-    const ways = ["power", "pause", "cut", "deaf", "silent", "disk-hang"] as const;
+    const ways = ["power", "pause", "cut", "deaf", "silent", "disk-hang", "small-frames"] as const;
     s.claim("permanent failure");
     s.set({ outside: nodes.map((node) => ({ node, how: s.pick(...ways) })) });
   },

@@ -51,6 +51,8 @@ export function describeEvent(event: RaftEvent): string {
       return event.isHung ? "disk-hung" : "disk-hung no more";
     case "log-holed":
       return event.isHoled ? "log-holed" : "log-holed no more";
+    case "snapshot-advanced":
+      return `snapshot-advanced ${event.peer}`;
     case "vote-floor":
       return `vote-floor ${JSON.stringify(event.floor)}`;
     case "records-withheld":

@@ -2,7 +2,7 @@
 // disk. file-disk.ts makes the calls.
 //
 // A write through the thread pool wakes two sleeping threads. That takes longer than the write
-// itself on a good disk: a third of the latency of a small append. But a thread that waits for a
+// itself on a good disk. But a thread that waits for a
 // hanging disk does nothing else, and under load the event loop has other work. So a write is made
 // directly only after many writes in a row were small and quick; the first large or slow one sends
 // the next ones to the pool again. See docs/design.md, "The log".
@@ -10,6 +10,8 @@
 // A small read mostly finds its bytes in the system's memory and takes a few microseconds; through
 // the pool it takes a hundred. If such a read has to wait for the disk after all, the event loop
 // waits with it, and the next reads go to the pool.
+//
+// By default only a single voter does either. Any other must stay able to hand over if its disk hangs.
 
 /** One append of a kilobyte with its marker. Several appends together soon exceed this. */
 const BYTES_MAX = 2048;
@@ -30,15 +32,17 @@ export class DirectReads {
   /** Small reads that still go to the pool before one is made directly. */
   #left: number;
   #quickInARow = 0;
+  readonly #mayBlock: () => boolean;
 
   /** `after`: DIRECT_AFTER or another number; Infinity for never. */
-  constructor(after: number) {
+  constructor(after: number, mayBlock: () => boolean = () => true) {
+    this.#mayBlock = mayBlock;
     this.#after = after;
     this.#left = after;
   }
 
   mayWaitFor(bytes: number): boolean {
-    if (bytes > READ_BYTES_MAX) return false;
+    if (bytes > READ_BYTES_MAX || !this.#mayBlock()) return false;
     if (this.#left === 0) return true;
     this.#left--;
     return false;
@@ -55,9 +59,11 @@ export class DirectReads {
 export class DirectWrites {
   readonly #after: number;
   #inARow = 0;
+  readonly #mayBlock: () => boolean;
 
   /** `after`: DIRECT_AFTER or another number; Infinity for never. */
-  constructor(after: number) {
+  constructor(after: number, mayBlock: () => boolean = () => true) {
+    this.#mayBlock = mayBlock;
     this.#after = after;
   }
 
@@ -65,7 +71,7 @@ export class DirectWrites {
     let bytes = 0;
     for (const part of parts) bytes += part.length;
     if (bytes > BYTES_MAX) this.#inARow = 0;
-    return bytes <= BYTES_MAX && this.#inARow >= this.#after;
+    return bytes <= BYTES_MAX && this.#inARow >= this.#after && this.#mayBlock();
   }
 
   /** Reports how long a durable write took, in whichever way it was made. */

@@ -54,6 +54,8 @@ export interface FileDiskOptions {
   readonly openFilesMax?: number;
   /** Small writes or reads in a row before one is made on this thread (direct-io.ts). */
   readonly directAfter?: number;
+  /** Whether this thread may wait for the disk now. Default: always. */
+  readonly mayBlock?: () => boolean;
   /** Gets a notice when the system lacks resources for an operation, and when it continues. */
   readonly telemetry?: Telemetry;
 }
@@ -95,8 +97,8 @@ export class FileDisk implements Disk {
     const { directAfter = DIRECT_AFTER, telemetry = SILENT } = options;
     this.#shortages = new Shortages(telemetry);
     this.#unreadable = new UnreadableFiles(telemetry, (read) => this.#perform(read));
-    this.#direct = new DirectWrites(directAfter);
-    this.#directReads = new DirectReads(directAfter);
+    this.#direct = new DirectWrites(directAfter, options.mayBlock);
+    this.#directReads = new DirectReads(directAfter, options.mayBlock);
   }
 
   /** Which kind of index is active: for the status, and for a notice at the start. */

@@ -25,15 +25,19 @@ export interface IndexMaps {
 }
 
 export class FileIndex implements IndexMaps {
-  readonly kind = "file";
+  readonly kind: IndexKind = "file";
   readonly #views = new Map<string, Uint8Array>();
 
   async map(file: string, fd: number, length: number): Promise<Uint8Array> {
     const { size } = await fstatAsync(fd);
     if (size !== length) throw new Error(`it has ${size} bytes instead of ${length}`);
-    const view = await readFully(fd, 0, length);
+    const view = await this.load(fd, length);
     this.#views.set(file, view);
     return view;
+  }
+
+  protected load(fd: number, length: number): Promise<Uint8Array> {
+    return readFully(fd, 0, length);
   }
 
   has(file: string): boolean {

@@ -1,25 +1,25 @@
-// Index files as shared memory of the kernel, with the optional package mmap-io.
+// Index files mapped into memory, with the optional package mmap-io. The mapping is private and is
+// populated at once, because a page fault of a shared one waits for the disk on the event loop.
+// Changes reach the file when they are flushed, as in file-index.ts.
 //
 // The addon has limits: sizes are 32-bit integers; there is no munmap, so a mapping ends when its
 // memory is garbage collected; and touching a page that the file no longer covers kills the
 // process. So a file must be written completely before it is mapped, and is never shortened (the
 // Disk port cannot do that).
 
-import { fstat } from "node:fs";
 import { createRequire } from "node:module";
-import { getSystemErrorName, promisify } from "node:util";
+import { getSystemErrorName } from "node:util";
 
-import type { IndexMaps } from "./file-index.ts";
-
-const fstatAsync = promisify(fstat);
+import { FileIndex } from "./file-index.ts";
 
 /** The part of mmap-io that is used; sizes below 2 GiB. */
 export interface Mmap {
   readonly PROT_READ: number;
   readonly PROT_WRITE: number;
-  readonly MAP_SHARED: number;
+  readonly MAP_PRIVATE: number;
+  /** Only on Linux. */
+  readonly MAP_POPULATE?: number;
   map(size: number, protection: number, flags: number, fd: number): Buffer;
-  sync(buffer: Buffer): void;
 }
 
 export type LoadedMmap =
@@ -46,55 +46,31 @@ function whyAbsent({ code, message }: NodeJS.ErrnoException): string {
 
 export const MAP_BYTES_MAX = 2 ** 31 - 1;
 
-export class MappedIndex implements IndexMaps {
-  readonly kind = "mmap";
+export class MappedIndex extends FileIndex {
+  override readonly kind = "mmap";
   readonly #mmap: Mmap;
-  readonly #maps = new Map<string, Buffer>();
 
   constructor(mmap: Mmap) {
+    super();
     this.#mmap = mmap;
   }
 
-  async map(file: string, fd: number, length: number): Promise<Uint8Array> {
+  override async map(file: string, fd: number, length: number): Promise<Uint8Array> {
     if (length < 1 || length > MAP_BYTES_MAX) {
       throw new Error(`${length} bytes cannot be mapped: expected 1 to ${MAP_BYTES_MAX}`);
     }
-    const { size } = await fstatAsync(fd);
-    if (size !== length) throw new Error(`it has ${size} bytes instead of ${length}`);
-    const { PROT_READ, PROT_WRITE, MAP_SHARED } = this.#mmap;
+    return super.map(file, fd, length);
+  }
+
+  protected override async load(fd: number, length: number): Promise<Uint8Array> {
+    // This read waits for the disk on another thread, so that populating finds the pages cached.
+    await super.load(fd, length);
+    const { PROT_READ, PROT_WRITE, MAP_PRIVATE, MAP_POPULATE = 0 } = this.#mmap;
     const mapped = withCode(() => {
-      return this.#mmap.map(length, PROT_READ | PROT_WRITE, MAP_SHARED, fd);
+      return this.#mmap.map(length, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_POPULATE, fd);
     });
-    this.#maps.set(file, mapped);
     // A plain Uint8Array: a Buffer's slice() would alias where the log's code expects a copy.
     return new Uint8Array(mapped.buffer, mapped.byteOffset, length);
-  }
-
-  has(file: string): boolean {
-    return this.#maps.has(file);
-  }
-
-  /**
-   * Does not wait (MS_ASYNC). The pages belong to the kernel's page cache already, so reads see
-   * them, and the fdatasync that makes them durable runs on another thread. A blocking msync would
-   * stop the event loop for as long as the disk takes.
-   */
-  async flush(file: string): Promise<void> {
-    const mapped = this.#maps.get(file);
-    if (mapped === undefined) throw new Error("it is not mapped");
-    this.#mmap.sync(mapped);
-  }
-
-  unmap(file: string): void {
-    this.#maps.delete(file);
-  }
-
-  renamed(from: string, to: string): void {
-    const mapped = this.#maps.get(from);
-    this.#maps.delete(to);
-    if (mapped === undefined) return;
-    this.#maps.delete(from);
-    this.#maps.set(to, mapped);
   }
 }
 

@@ -3,6 +3,7 @@
 // network. It shows no records.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { describeCondition } from "../../base/conditions.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
 
@@ -15,6 +16,8 @@ export interface MetricsServerOptions {
   /** The same as grpc.health.v1 reports for "" and for "liveness". */
   readonly isReady: () => boolean;
   readonly isAlive: () => boolean;
+  /** Both probes list these after their verdict. */
+  readonly conditions?: () => readonly string[];
 }
 
 const CONNECTIONS_MAX = 32;
@@ -61,7 +64,9 @@ export class MetricsServer {
   }
 
   #probe(response: ServerResponse, isTrue: boolean, what: string): void {
-    answer(response, isTrue ? 200 : 503, isTrue ? `${what}\n` : `not ${what}\n`);
+    const conditions = this.#options.conditions?.() ?? [];
+    const lines = [isTrue ? what : `not ${what}`, ...conditions.map(describeCondition)];
+    answer(response, isTrue ? 200 : 503, `${lines.join("\n")}\n`);
   }
 }
 

@@ -2,6 +2,7 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
+import { CONDITION_CODES } from "../../base/conditions.ts";
 import { kindOfLag } from "../../base/dead-letters.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
@@ -88,9 +89,12 @@ export class NodeMetrics {
   }
 
   #collectNode(): void {
-    const { state, leader, startOffset, endOffset, members } = this.#sources.host.status();
+    const { state, leader, startOffset, endOffset, members, conditions } =
+      this.#sources.host.status();
     for (const each of STATES)
       this.#set("cairn_node_state", each === state ? 1 : 0, { state: each });
+    for (const condition of CONDITION_CODES)
+      this.#set("cairn_node_condition", Number(conditions.includes(condition)), { condition });
     this.#set("cairn_node_knows_leader", leader === null ? 0 : 1);
     this.#set("cairn_log_start_offset", startOffset);
     this.#set("cairn_log_end_offset", endOffset);
@@ -236,6 +240,7 @@ type Described = readonly [help: string, labelNames?: string[]];
 
 const GAUGES = {
   cairn_node_state: ["1 for the node's state, 0 for the others.", ["state"]],
+  cairn_node_condition: ["1 while the member has this condition", ["condition"]],
   cairn_node_knows_leader: ["1 while the node knows a leader."],
   cairn_members: ["Members of the cluster, as this node knows them."],
   cairn_mailbox_events: ["Events that wait for the node's next turn, by class.", ["mail"]],

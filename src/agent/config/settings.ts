@@ -168,7 +168,7 @@ const TABLE = {
   ),
   limits: setting(kind("LIST", limits), "connections=100,... (docs/reference.md)"),
   index: choice("KIND", ["auto", "mmap", "file"], "auto"),
-  "direct-writes": setting(BOOL, "make small disk writes synchronously", ON),
+  "direct-writes": setting(BOOL, "small disk I/O on the main thread [if sole voter]"),
   // COMPAT 0.1b: its configuration files may have this setting.
   "warm-up": setting(BOOL, "has no effect; accepted for old settings", OFF),
   record: setting(DIR, "record all events, for cairn sim --replay"),

@@ -66,7 +66,7 @@ export class AbortLists implements Duty {
     for (let work = 0; work < TURN_RANGES; ) {
       const id = this.#left.at(-1);
       if (id === undefined) break;
-      if (this.#diskGuard.refusal(now) !== null) return false;
+      if (this.#diskGuard.refusal() !== null) return false;
       const { topics, end } = replica.state;
       const list = topics.ranges.nextList(id, topics.recordsAt(id), listRangesMax);
       work += PARTITION_COST + topics.ranges.producersIn(id) + (list?.ranges.length ?? 0);

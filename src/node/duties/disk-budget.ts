@@ -27,12 +27,10 @@ const PERIOD_MAX = millis(2000);
 const REPORT_PERIODS = 4;
 /** A member is left out if a majority can spare this part of the log's size more than it. */
 const MARGIN_DIVISOR = 4;
-const HAND_OVER_AGAIN = millis(5000);
 /** A warning is not repeated within this time. */
 const WARN_AGAIN = millis(60_000);
 
 const DISK_FULL: Fault = { code: "disk-full" };
-const HANDING_OVER: Fault = { code: "overloaded", what: "the disk", retryAfterMs: 50 };
 const REMEDY =
   "add space, or delete a topic, trim one or lower its retention: " +
   "`cairn topics list --sizes` shows what each takes";
@@ -62,8 +60,7 @@ export class DiskBudget implements Duty {
   #ownLimitBytes = Number.POSITIVE_INFINITY;
   #figures: SpaceFigures | null = null;
   readonly #reports = new Map<MemberId, Report>();
-  #handOverAt = 0 as Instant;
-  #isHandingOver = false;
+  #isLeftOut = false;
   readonly #warnedAt = new Map<string, Instant>();
 
   constructor(context: NodeContext, links: Pick<Links, "routeTo" | "send" | "isUp">) {
@@ -78,6 +75,16 @@ export class DiskBudget implements Duty {
 
   get pressure(): Pressure {
     return this.#pressure;
+  }
+
+  /** Whether a majority can spare far more than this leader. */
+  get isLeftOut(): boolean {
+    return this.#isLeftOut;
+  }
+
+  /** What a peer can spare, as far as this leader knows. */
+  roomOf(peer: MemberId): number {
+    return (this.#reports.get(peer)?.limitBytes ?? this.#admittedBytes) - this.#admittedBytes;
   }
 
   start(now: Instant): void {
@@ -135,7 +142,6 @@ export class DiskBudget implements Duty {
       this.#admittedBytes += bytes;
       return null;
     }
-    if (this.#isHandingOver) return HANDING_OVER;
     const member = this.#tightest === null ? "this node" : nameOf(this.#tightest);
     if (left > 0)
       this.#explain(now, "batch", `the disk of ${member} has no room for ${bytes} bytes`);
@@ -218,7 +224,7 @@ export class DiskBudget implements Duty {
     const { state, self } = this.#context.replica;
     const { voters, outgoing } = state.membership;
     const own = this.#ownLimitBytes;
-    [this.#limitBytes, this.#tightest] = [own, null];
+    [this.#limitBytes, this.#tightest, this.#isLeftOut] = [own, null, false];
     if (this.#figures === null || this.#peers.length === 0) return;
     const limits = new Map<MemberId, number>();
     for (const { peer, mode, isFull } of this.#peers) {
@@ -238,18 +244,6 @@ export class DiskBudget implements Duty {
       if (limit >= floor && limit < this.#limitBytes)
         [this.#limitBytes, this.#tightest] = [limit, peer];
     }
-    if (own < floor && this.#pressure !== "plenty") this.#maybeHandOver(now, limits);
-  }
-
-  #maybeHandOver(now: Instant, limits: ReadonlyMap<MemberId, number>): void {
-    const [roomiest] = [...limits].sort(([, a], [, b]) => b - a);
-    if (now < this.#handOverAt || roomiest === undefined) return;
-    const { replica, output } = this.#context;
-    this.#handOverAt = after(now, HAND_OVER_AGAIN);
-    this.#isHandingOver = true;
-    output.notice("warn", "hands-over", { why: "the other members have more room on their disks" });
-    replica.transferLeadership(now, roomiest[0], () => {
-      this.#isHandingOver = false;
-    });
+    this.#isLeftOut = own < floor;
   }
 }

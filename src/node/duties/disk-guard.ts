@@ -1,34 +1,59 @@
 // What a node does about a disk that is full or cannot be read: it refuses appends, spends the log's
-// reserve on entries that the cluster waits for, and gives up leadership (disk-handover.ts). Unless
+// reserve on entries that the cluster waits for, and knows the disk's reasons to hand over. Unless
 // other programs fill the disk, disk-budget.ts stops records before it comes to that.
 
 import type { Fault } from "../../base/faults.ts";
-import { type Instant, NO_INDEX } from "../../base/ids.ts";
+import { after, type Instant, type MemberId, millis, NO_INDEX } from "../../base/ids.ts";
 import type { LogOutput } from "../../log/protocol.ts";
+import type { NodeContext } from "../context.ts";
 import type { OutputDraft } from "../output.ts";
 import { hasOtherVoters } from "../repair/repairable.ts";
 import type { Replica } from "../replica.ts";
 import type { DiskBudget } from "./disk-budget.ts";
-import { DiskHandover } from "./disk-handover.ts";
-import type { Duty } from "./duties.ts";
+import type { Duties, Duty } from "./duties.ts";
+
+/** A disk may return a wrong byte once. After this many failed reads in a row the base is corrupt. */
+const FAILED_READS_MAX = 2;
+/** An idle log does not notice that room has returned, so its warning counts only for this long. */
+const SCARCE_TIME = millis(500);
+const RETRY_SOON: Fault = { code: "overloaded", what: "the disk", retryAfterMs: 50 };
 
 export class DiskGuard implements Duty {
   readonly #replica: Replica;
+  readonly #duties: Duties;
   readonly #output: OutputDraft;
-  readonly #handover: DiskHandover;
+  readonly #isHandingOver: () => boolean;
   readonly #budget: DiskBudget;
   /** The last entry for which the log may use its reserve. */
   #prioritized = NO_INDEX;
+  /** Failed reads of the base checkpoint in a row, in this leadership. */
+  #failedReads = 0;
+  #scarceUntil = 0 as Instant;
 
-  constructor(replica: Replica, output: OutputDraft, budget: DiskBudget) {
+  constructor(
+    { replica, output, duties }: NodeContext,
+    budget: DiskBudget,
+    isHandingOver: () => boolean,
+  ) {
+    this.#duties = duties;
     this.#budget = budget;
     this.#replica = replica;
     this.#output = output;
-    this.#handover = new DiskHandover(replica);
+    this.#isHandingOver = isHandingOver;
   }
 
-  get deadline(): Instant {
-    return this.#handover.deadline;
+  /** Whether a peer needs something that this leader cannot read. Another member may still have it. */
+  get hasLostBase(): boolean {
+    return this.#failedReads >= FAILED_READS_MAX && this.#replica.raft?.role === "leader";
+  }
+
+  /** Whether this disk is about to fill up, and those of the others may not be. */
+  fillsFirst(now: Instant): boolean {
+    return this.#budget.isLeftOut || now < this.#scarceUntil;
+  }
+
+  roomOf(peer: MemberId): number {
+    return this.#budget.roomOf(peer);
   }
 
   get awaitsEntries(): boolean {
@@ -38,23 +63,30 @@ export class DiskGuard implements Duty {
 
   advance(now: Instant): void {
     this.#maybePrioritize(now);
-    if (this.#handover.maybeHandOver(now)) this.#output.notice("warn", "hands-over", {});
   }
 
-  onLogOutput(_now: Instant, { room, bases }: LogOutput): void {
-    for (const base of bases) this.#handover.baseRead(base);
+  onLeadershipLost(): void {
+    this.#failedReads = 0;
+  }
+
+  onLogOutput(now: Instant, { room, bases }: LogOutput): void {
+    for (const base of bases) {
+      if (base.kind !== "failed") this.#failedReads = 0;
+      else if (base.fault.code === "damaged") this.#failedReads++;
+    }
     if (room === null) return;
-    this.#handover.room(room);
+    if (room === "scarce") this.#scarceUntil = after(now, SCARCE_TIME);
     this.#output.notice(room === "plenty" ? "info" : "warn", "disk-room", { room });
   }
 
   /** A peer needs an entry that this node has lost for good. */
   entryLost(): void {
-    this.#handover.entryLacks();
+    this.#failedReads = FAILED_READS_MAX;
+    this.#duties.wake();
   }
 
   /** Why appends are refused while the disk is full; null while there is room. */
-  refusal(now: Instant): Fault | null {
+  refusal(): Fault | null {
     const { raft } = this.#replica;
     const { room } = this.#replica.log;
     // No leader could commit the entry, which would wait until an operator makes room.
@@ -64,14 +96,14 @@ export class DiskGuard implements Duty {
       // No disk is full, but the majority needs a member that does not count yet.
       return { code: "overloaded", what: "members that recover lost entries", retryAfterMs: 100 };
     }
-    const isLate = room === "congested" || (room === "full" && this.#handover.isPending(now));
-    if (isLate) return { code: "overloaded", what: "the disk", retryAfterMs: 50 };
+    if (room === "congested" || (room === "full" && this.#isHandingOver())) return RETRY_SOON;
     return room === "full" ? { code: "disk-full" } : null;
   }
 
   /** Counts a new batch of records; or says why it is refused although other entries pass. */
   admitRecords(now: Instant, bytes: number): Fault | null {
-    return this.#budget.admit(now, bytes);
+    const refusal = this.#budget.admit(now, bytes);
+    return refusal !== null && this.#isHandingOver() ? RETRY_SOON : refusal;
   }
 
   /**

@@ -6,6 +6,7 @@
 // turns, and their deadlines are not computed again. Any other event wakes them all. If an event
 // failed to, they would only act late, so the simulator checks for that (Node.checkTurn).
 
+import type { Condition } from "../../base/conditions.ts";
 import type { Fault } from "../../base/faults.ts";
 import { earlier, type Instant, type MemberId, NEVER } from "../../base/ids.ts";
 import type { EntryHead, LogPoint } from "../../entries/entry.ts";
@@ -23,6 +24,7 @@ export interface Duty {
   readonly awaitsEntries?: boolean;
   /** What the node's status should tell an operator; null when all is well. */
   readonly trouble?: string | null;
+  readonly conditions?: readonly Condition[];
   /** Whether it cannot go on until the disk has more room, although the log may have enough. */
   readonly lacksRoom?: boolean;
   readonly pressure?: Pressure;
@@ -81,6 +83,10 @@ export class Duties {
   /** That of the first duty that has any. */
   get trouble(): string | null {
     return this.#duties.find(({ trouble }) => trouble != null)?.trouble ?? null;
+  }
+
+  get conditions(): readonly Condition[] {
+    return this.#duties.find(({ conditions }) => conditions !== undefined)?.conditions ?? [];
   }
 
   /** The worst that any duty reports. */

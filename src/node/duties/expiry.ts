@@ -150,7 +150,7 @@ export class Expiry implements Duty {
   #propose(now: Instant, time: WallMs, control: Control): boolean {
     const { replica, diskGuard } = this.#parts;
     const { end } = replica.state;
-    if (replica.raft?.role === "leader" && diskGuard.refusal(now) === null)
+    if (replica.raft?.role === "leader" && diskGuard.refusal() === null)
       replica.propose(now, controlDraft(control, time), () => undefined);
     return replica.state.end !== end;
   }

@@ -73,8 +73,7 @@ export class TransactionDuty implements Duty {
     replica.settleEvents();
     if (this.#turn.now !== now) this.#turn = { now, entries: 0 };
     for (const draft of this.#dueEntries(now)) {
-      if (this.#turn.entries++ >= ENTRIES_MAX || this.#diskGuard.refusal(now) !== null)
-        return false;
+      if (this.#turn.entries++ >= ENTRIES_MAX || this.#diskGuard.refusal() !== null) return false;
       const { end } = replica.state;
       replica.propose(now, draft, () => undefined);
       if (replica.state.end === end) return false;

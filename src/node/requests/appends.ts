@@ -121,7 +121,7 @@ export class Appends {
       this.refuse(requestId, notLeader());
       return;
     }
-    const full = makesRoom(draft) ? this.#diskGuard.trimRefusal() : this.#diskGuard.refusal(now);
+    const full = makesRoom(draft) ? this.#diskGuard.trimRefusal() : this.#diskGuard.refusal();
     if (full !== null) {
       this.refuse(requestId, full);
       return;

@@ -244,6 +244,8 @@ export class Snapshots {
     // The receiver has less than before: it started again, or found the checksum wrong. Start
     // again, too, and read the checkpoint from its beginning.
     if (sending.asked > 0 && position < (sending.position ?? 0)) return this.#end(from, false);
+    const hasMore = position > (sending.position ?? position);
+    if (hasMore) this.#log.consult(now, { kind: "snapshot-advanced", peer: from });
     const hasAdvanced = sending.position === null || position > sending.position;
     // The answer to a question: parts that were under way then are lost.
     if (sending.asked > 0 || sending.position === null) goBack(sending, position);

@@ -157,6 +157,8 @@ export class Uploads implements Duty {
       Object.assign(upload, { sent: written, last, inFlight: [] });
     }
     if (kind === "ack") upload.window?.acknowledged();
+    if (kind === "ack" && upload.startOf !== undefined)
+      this.#context.replica.consult(now, { kind: "snapshot-advanced", peer: upload.to });
     if (kind === "probe") this.#reply(upload, { kind: "part" });
     upload.inFlight = upload.inFlight.filter((end) => end > written);
     if (written > upload.sent) upload.sent = written;

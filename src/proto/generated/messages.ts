@@ -336,6 +336,8 @@ export interface StatusResponse {
   readonly limits: readonly Limit[];
   /** Absent if this member has no object store and the cluster has no objects. */
   readonly offload: OffloadStatus | null;
+  /** Codes of what is wrong with this member, such as disk-hung; empty if it is healthy. */
+  readonly conditions: readonly string[];
 }
 export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   name: wire.text(1),
@@ -359,6 +361,7 @@ export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   recordsTrimmed: wire.uint(23),
   limits: wire.repeated(wire.nested(30, Limit)),
   offload: wire.optional(wire.nested(31, OffloadStatus)),
+  conditions: wire.repeated(wire.text(32)),
 });
 
 /** What kind of cluster adopts. */

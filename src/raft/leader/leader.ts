@@ -19,7 +19,7 @@ import {
   type Term,
   type WallMs,
 } from "../../base/ids.ts";
-import { isJoint, type Membership } from "../../entries/cluster-members.ts";
+import { isJoint, isVoterIn, type Membership } from "../../entries/cluster-members.ts";
 import { controlDraft, makesRoom } from "../../entries/control.ts";
 import { type Draft, type Entry, FRAME_HEADER_BYTES, logTimeOf } from "../../entries/entry.ts";
 import type { Tally, VoteReply } from "../candidate.ts";
@@ -90,6 +90,7 @@ export class Leader {
     this.#peers = new PeerTable(server, this.#firstIndex, now);
     this.#replication = new Replication(server, this.#peers, now);
     this.#handover = new Handover(server, this.#peers);
+    server.stalls.reset();
     this.#append(NOOP);
   }
 
@@ -143,6 +144,31 @@ export class Leader {
    */
   hasLostQuorum(now: Instant): boolean {
     return now >= this.#quorumDeadline();
+  }
+
+  /**
+   * Whether no voter has come closer to the next commit for too long (stalls.ts). Full disks are no
+   * reason to step down, because only a leader can commit the trim that makes room.
+   */
+  isStuck(now: Instant): boolean {
+    const { log, journal, commitIndex, stalls, transfers } = this.#server;
+    if (transfers.current !== null) return false;
+    const isIdle = commitIndex === log.lastIndex;
+    if (isIdle || !this.#peers.hasVoters || this.#peers.needsFullDisk(this.#nextCommit)) {
+      stalls.reset();
+      return false;
+    }
+    const { progress, bytes } = this.#peers.progressTowards(this.#nextCommit, journal.durableIndex);
+    return stalls.isStuck(now, commitIndex + progress, bytes);
+  }
+
+  get #nextCommit(): LogIndex {
+    return Math.max(this.#server.commitIndex + 1, this.#firstIndex) as LogIndex;
+  }
+
+  /** Only a voter's snapshot leads to a commit. */
+  snapshotAdvanced(peer: MemberId): void {
+    if (isVoterIn(this.#server.membership, peer)) this.#server.stalls.reset();
   }
 
   /**

@@ -110,6 +110,35 @@ export class PeerTable {
     return this.reachedByQuorum(own, matchIndexOf) as LogIndex;
   }
 
+  /** Whether a voter waits for room to write the entry at `index`. */
+  needsFullDisk(index: LogIndex): boolean {
+    const { disk, journal } = this.#server;
+    if (disk.isFull && journal.durableIndex < index) return true;
+    return this.#voters.some(({ isFull, matchIndex }) => isFull && matchIndex < index);
+  }
+
+  /**
+   * The sum of what the voters have up to `index`, and the size of the largest entry that one of
+   * them needs next. `own` is the leader's durable index.
+   */
+  progressTowards(index: LogIndex, own: LogIndex): { progress: number; bytes: number } {
+    let [progress, bytes] = [0, 0];
+    const { log } = this.#server;
+    const places = [{ mode: "replicate", matchIndex: own, nextIndex: own }, ...this.#voters];
+    for (const { mode, matchIndex, nextIndex } of places) {
+      progress += Math.min(matchIndex, index);
+      // A probe begins at its guess, which may be far ahead of matchIndex.
+      const last = (mode === "probe" ? nextIndex - 1 : matchIndex) as LogIndex;
+      if (last < index)
+        bytes = Math.max(bytes, log.knownBytesBetween(last, (last + 1) as LogIndex));
+    }
+    return { progress, bytes };
+  }
+
+  get #voters(): Progress[] {
+    return this.#server.configuration.otherVoters.flatMap((id) => this.#progress.get(id) ?? []);
+  }
+
   /** Whether a majority is responsive and has room on its disks. */
   haveQuorumWithRoom(now: Instant): boolean {
     const own = this.#server.disk.isFull ? 0 : 1;

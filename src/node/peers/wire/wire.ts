@@ -40,6 +40,7 @@ import {
 } from "./head.ts";
 import { decodeRaft, isRaftType } from "./raft-wire.ts";
 import { decodeRefill, isRefillType, type RefillMessage } from "./refill-wire.ts";
+import { decodeReport, REPORT, type ReportMessage } from "./report-wire.ts";
 import { decodeSnapshot, isSnapshotType, type SnapshotMessage } from "./snapshot-wire.ts";
 import { decodeSpace, SPACE, type SpaceMessage } from "./space-wire.ts";
 import { decodeTransfer, TRANSFER, type TransferMessage } from "./transfer-wire.ts";
@@ -120,6 +121,7 @@ export type PeerPayload =
   | { readonly kind: "frame"; readonly route: Route; readonly message: FrameMessage }
   | { readonly kind: "refill"; readonly route: Route; readonly message: RefillMessage }
   | { readonly kind: "forward"; readonly route: Route; readonly message: ForwardMessage }
+  | { readonly kind: "report"; readonly route: Route; readonly message: ReportMessage }
   | { readonly kind: "space"; readonly route: Route; readonly message: SpaceMessage }
   | { readonly kind: "compare"; readonly route: Route; readonly message: CompareMessage }
   | { readonly kind: "compacted"; readonly route: Route; readonly message: CompactionMessage };
@@ -314,6 +316,7 @@ const HEAD_ONLY_NAMES: ReadonlyMap<number, string> = new Map([
   [FORWARD, "forward"],
   [COMPACTED, "compacted"],
   [SPACE, "space"],
+  [REPORT, "report"],
   [COMPARE, "compare"],
 ]);
 
@@ -323,6 +326,7 @@ function decodeHeadOnly(type: number, fields: Uint8Array) {
     message === null ? null : { kind, message };
   if (type === FORWARD) return as("forward", decodeForward(fields));
   if (type === COMPACTED) return as("compacted", decodeCompacted(viewOf(fields)));
+  if (type === REPORT) return as("report", decodeReport(fields));
   if (type === SPACE) return as("space", decodeSpace(viewOf(fields)));
   return type === COMPARE ? as("compare", decodeCompare(fields)) : null;
 }

@@ -1,15 +1,13 @@
 // Kafka's clients read only from the leader. So a member that cannot serve every partition leads
 // only if no other member can: it declines transfers, lets the others stand for election first
-// (src/raft/raft.ts), and hands over if it leads nevertheless. It still votes and acknowledges.
+// (src/raft/raft.ts), and hands over if it leads nevertheless (handover.ts). It still votes and
+// acknowledges.
 
-import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { after, type Instant, NEVER } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "./duties.ts";
-
-/** A transfer stops appends for a moment, so the pause between two grows up to this. */
-const PAUSE_MAX = millis(30_000);
+import type { Duty } from "../duties/duties.ts";
 
 const DAMAGED_ARCHIVE = "archived records are lost or corrupt on this disk";
 
@@ -20,8 +18,6 @@ export class Withholding implements Duty {
   #staleTopic: string | null = null;
   /** Why records are withheld; null if none are. */
   #why: string | null = null;
-  #attempts = 0;
-  #handOverAt = 0 as Instant;
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -29,6 +25,10 @@ export class Withholding implements Duty {
 
   get deadline(): Instant {
     return this.#checkAt;
+  }
+
+  get isWithholding(): boolean {
+    return this.#why !== null;
   }
 
   /** A damaged archive is reported by its repair. */
@@ -53,11 +53,6 @@ export class Withholding implements Duty {
     if (hasFoundCorrupt) this.#checkAt = now;
   }
 
-  onLeadershipLost(): void {
-    this.#attempts = 0;
-    this.#handOverAt = 0 as Instant;
-  }
-
   advance(now: Instant): void {
     if (now < this.#checkAt) return;
     const { replica, options, output } = this.#context;
@@ -72,7 +67,6 @@ export class Withholding implements Duty {
     this.#why = why;
     const mayChange = why !== null || log.absence !== undefined || log.isInstalling;
     this.#checkAt = mayChange ? after(now, options.electionTimeoutMin) : NEVER;
-    if (why !== null && now >= this.#handOverAt) this.#maybeHandOver(now, why);
   }
 
   #reason(): string | null {
@@ -81,21 +75,5 @@ export class Withholding implements Duty {
     const { log } = this.#context.replica;
     // Raft has a stricter rule for a log that lacks its start.
     return log.archiveGaps.length > 0 && !log.lacksStart ? DAMAGED_ARCHIVE : null;
-  }
-
-  /** Asks the voters in turn. One that withholds records itself declines. */
-  #maybeHandOver(now: Instant, why: string): void {
-    const { replica, options, output } = this.#context;
-    const { voters } = replica.state.membership;
-    const able = (replica.raft?.status().peers ?? []).filter(
-      ({ peer, mode, isFull }) => voters.includes(peer) && mode === "replicate" && !isFull,
-    );
-    const next = able[this.#attempts % able.length];
-    if (next === undefined) return;
-    const rounds = 1 + Math.floor(this.#attempts++ / able.length);
-    const pause = options.electionTimeoutMin * rounds * rounds;
-    this.#handOverAt = after(now, Math.min(pause, PAUSE_MAX) as Micros);
-    output.notice("warn", "hands-over", { why });
-    replica.transferLeadership(now, next.peer, () => undefined);
   }
 }
