@@ -498,6 +498,9 @@ const OCCURRED: Readonly<
     expect(archives.count("offload-held")).toBeGreaterThan(0);
     expect(marks["object-deleted"]).toBeGreaterThan(0);
   },
+  "copy-lowers-its-grace": ({ archives }) => {
+    expect(archives.count("offload-shared")).toBeGreaterThan(0);
+  },
   "object-is-never-listed": ({ archives }, { counts, marks }) => {
     expect(archives.count("disk-room")).toBeGreaterThanOrEqual(2);
     expect(archives.count("trim-repeated")).toBe(0);
