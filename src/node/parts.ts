@@ -158,6 +158,7 @@ function buildHandover(context: NodeContext, links: Links, sources: HealthSource
     "withholds-records": withholding.isWithholding,
     "disk-nearly-full": replica.log.room === "scarce" || diskBudget.pressure !== "plenty",
     "snapshot-unreadable": diskGuard.hasLostBase,
+    "wrong-store": sources.offloading.storeFault !== null,
   }));
   const handover = new Handover(context, health, diskGuard);
   return { duties: [withholding, health, handover], isPending: () => handover.isPending };

@@ -38,7 +38,7 @@ describe("an index", () => {
   });
 
   if (HAS_MMAP) {
-    test("that is mapped survives a kill -9 of its process", async () => {
+    test("that is mapped keeps what was flushed through a kill -9, and nothing else", async () => {
       const length = 3 * 4096 + 12;
       writeFileSync(file, new Uint8Array(length));
       const program = compileProgram("test/adapters/children/map-writer.ts");
@@ -48,7 +48,6 @@ describe("an index", () => {
       program.remove();
       const expected = new Uint8Array(length);
       expected.set([1, 2, 3]);
-      expected.set([4, 5, 6], length - 3);
       expect(Buffer.compare(readFileSync(file), expected)).toBe(0);
     });
   }

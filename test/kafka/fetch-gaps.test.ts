@@ -47,9 +47,11 @@ test.each([
     minBytes: 0,
     topics: [{ topic: "keys", partitions }],
   };
-  const reads = new ConnectionReads({ service, clock: { now: () => 0 as Instant } }, readRoom());
+  const clock = { now: () => 0 as Instant };
+  const reads = new ConnectionReads({ service, clock }, readRoom());
   const call = {
     service,
+    clock,
     reads,
     responses: new Responses(service.node.memory, "kafka", () => undefined),
     version: 12,

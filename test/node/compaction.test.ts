@@ -73,7 +73,7 @@ class OnePartition {
           return { members: self.members.map((id) => ({ id })) };
         },
         get committed() {
-          return { timestamp: entries.length * 60_000 };
+          return { index: entries.length, timestamp: entries.length * 60_000 };
         },
       },
       read: (

@@ -74,7 +74,7 @@ class End {
       askAgainAfter: millis(300),
     };
     const { readBase, readBasePart, stepLog } = this.asked;
-    const consult = (_: Instant, event: RaftEvent) => void events.push(event);
+    const consult = (_: Instant, event: RaftEvent) => hear(event);
     const log = { readBase, readBasePart, stepLog, consult };
     this.snapshots = new Snapshots(bounds, log, links, new OutputDraft(), () => MEMBERSHIP);
   }
@@ -92,15 +92,17 @@ let now = 0;
 /** Of the leader's log. */
 let state = freeze(new Uint8Array(0));
 let events: RaftEvent[] = [];
+let advances = 0;
 
 beforeEach(() => {
   [leader, follower, log] = [new End(A, B), new End(B, A), openedLog()];
-  [now, events, isDiskIdle] = [0, [], true];
+  [now, events, advances, isDiskIdle] = [0, [], 0, true];
   state = freeze(Uint8Array.from({ length: 20 * PART_BYTES_MAX + 5 }, (_, n) => n * 7 + (n >> 9)));
 });
 
 const hear = (event: RaftEvent | null) => {
-  if (event !== null) events.push(event);
+  if (event?.kind === "snapshot-advanced") advances += 1;
+  else if (event !== null) events.push(event);
 };
 
 function begin(): void {
@@ -183,6 +185,7 @@ describe("a checkpoint", () => {
     expect(events.map(({ kind }) => kind)).toEqual(["snapshot-received", "snapshot-ended"]);
     expect(received()[0]?.snapshot).toMatchObject({ at: AT, membership: MEMBERSHIP });
     expect(isWhole()).toBe(true);
+    expect(advances).toBeGreaterThan(1);
   });
 
   test("continues after a lost part, once the receiver was asked", () => {

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 
-/** The events of a run with production's timeouts, in which n1 leads when the faults begin. */
+/** The events of a run with production's timeouts, in which n0 leads when the faults begin. */
 function eventsOf(forMs: number, ...mishaps: PlanDraft["mishaps"]) {
   const plan = planOf({
     format: 1,
@@ -47,14 +47,14 @@ const NO_ENTRIES = {
 
 test("a leader whose entries do not arrive warns, and is replaced within 13 s", () => {
   const events = eventsOf(13_000, { ...NO_ENTRIES, from: [0], forMs: 13_000 });
-  expect(events).toContain("n1 condition-began commit-stalled");
-  expect(leadersIn(events)).toEqual([expect.stringMatching(/^n[23]/)]);
+  expect(events).toContain("n0 condition-began commit-stalled");
+  expect(leadersIn(events)).toEqual([expect.stringMatching(/^n[12]/)]);
 });
 
 test("a leader whose disk hangs warns, and is replaced within 13 s", () => {
   const events = eventsOf(13_000, { kind: "disk-stall", node: 0, atMs: 6000, forMs: 13_000 });
-  expect(events).toContain("n1 condition-began disk-hung");
-  expect(leadersIn(events)).toEqual([expect.stringMatching(/^n[23]/)]);
+  expect(events).toContain("n0 condition-began disk-hung");
+  expect(leadersIn(events)).toEqual([expect.stringMatching(/^n[12]/)]);
 });
 
 test("leadership stops circling if entries are slow between all members", () => {
@@ -77,6 +77,6 @@ test("moved members name the voter that they wait for", () => {
     atMs: 6000,
     forMs: 10_000,
   });
-  expect(events).toEqual(expect.arrayContaining(["n1 copy-waits n3", "n2 copy-waits n3"]));
+  expect(events).toEqual(expect.arrayContaining(["n0 copy-waits n2", "n1 copy-waits n2"]));
   expect(leadersIn(events)).toEqual([]);
 });

@@ -395,9 +395,8 @@ const OCCURRED: Readonly<
     expect(counts.tornWrites).toBeGreaterThan(0);
     expect(counts.lossyCrashes).toBeGreaterThan(2);
   },
-  "rolled-back-voter-waits": (_, { counts, losses }) => {
-    // Only the disk of the node that is down has the last appends.
-    expect(losses.join()).toContain("commit-durable-quorum");
+  "rolled-back-voter-waits": ({ archives }, { counts }) => {
+    expect(archives.count("n2 copy-waits")).toBeGreaterThan(0);
     expect(counts).toMatchObject({ disksReplaced: 1, lost: 0, excused: 0 });
   },
   "vote-forgotten-by-power-loss": (dangers, { counts }) => {
@@ -479,7 +478,8 @@ const OCCURRED: Readonly<
   },
   "full-majority-is-trimmed": (_, { counts, marks }) => {
     expect(marks["log-trimmed"]).toBeGreaterThan(0);
-    expect(counts.leaders).toBe(2);
+    // The second leader is full, and hands over when the first returns.
+    expect(counts.leaders).toBe(3);
   },
   "local-trim-is-lost-after-files-are-gone": ({ archives }, { marks }) => {
     expect(archives.count("trim-repeated")).toBeGreaterThan(0);

@@ -162,6 +162,7 @@ export class Cluster {
     const inForce = node.cached.membershipAt(node.cached.lastIndex);
     this.#messageOracle.beforeStep(node.name, event);
     node.raft.step(this.now, event);
+    if (node.disk.isCopy === true && !node.raft.isCopy) this.seen.recoveries += 1;
     node.disk.isCopy = node.raft.isCopy;
     this.oracle.checkRole(node);
     this.#messageOracle.afterStep(node.name, node.raft, term, event);

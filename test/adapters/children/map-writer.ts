@@ -1,5 +1,5 @@
-// Maps the index file given as its argument, writes into the memory, releases the mapping, prints
-// "written" and waits to be killed. It never flushes.
+// Maps the index file given as its argument, writes into the memory, flushes, releases the mapping,
+// writes again, prints "written" and waits to be killed.
 
 import { closeSync, openSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
@@ -11,8 +11,9 @@ const file = process.argv[2] ?? "";
 const { maps } = chooseIndex("mmap");
 const fd = openSync(file, "r+");
 const view = await maps.map("index", fd, Number(process.argv[3]));
-closeSync(fd);
 view.set([1, 2, 3]);
+await maps.flush("index", fd);
+closeSync(fd);
 maps.unmap("index");
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
