@@ -14,6 +14,7 @@ import type { AgentConfig } from "./config/config.ts";
 import { grpcBoundsOf, restBoundsOf } from "./config/node-options.ts";
 import type { KafkaListener } from "./kafka-listener.ts";
 import type { CertificateUser } from "./security/agent-security.ts";
+import { AgentUsers } from "./security/agent-users.ts";
 import type { TlsPems } from "./security/tls-files.ts";
 
 export interface ClientServerParts {
@@ -27,6 +28,7 @@ export interface ClientServerParts {
 }
 
 export class ClientServers implements CertificateUser {
+  readonly users: AgentUsers;
   readonly #config: AgentConfig;
   readonly #telemetry: Telemetry;
   readonly #grpc: GrpcServer;
@@ -41,8 +43,15 @@ export class ClientServers implements CertificateUser {
     this.#service = service;
     this.#parts = parts;
     this.#telemetry = telemetry;
+    this.users = new AgentUsers(service.access);
+    const passwords = config.passwordLogin ? this.users.sasl : undefined;
     const { loghouse: forLoghouse } = config;
-    this.#grpc = new GrpcServer(service, { ...grpcBoundsOf(config), ...parts, forLoghouse });
+    this.#grpc = new GrpcServer(service, {
+      ...grpcBoundsOf(config),
+      ...parts,
+      forLoghouse,
+      passwords,
+    });
     const { restAddr: rest } = config;
     this.#rest =
       rest === null
@@ -51,6 +60,7 @@ export class ClientServers implements CertificateUser {
             ...restBoundsOf(config),
             ...rest,
             tls,
+            passwords,
             telemetry,
             logins: this.#grpc.logins,
           });
@@ -71,6 +81,8 @@ export class ClientServers implements CertificateUser {
 
   /** Opens the ports that are set. Throws a CommandError if it cannot listen. */
   async listen(): Promise<void> {
+    const { kafkaUsersFile } = this.#config;
+    if (kafkaUsersFile !== null) this.users.watch(kafkaUsersFile, this.#telemetry);
     await this.#listenForRest();
     await this.#listenForKafka();
   }
@@ -82,6 +94,8 @@ export class ClientServers implements CertificateUser {
     this.#kafka = new KafkaListener(kafka, this.#config, {
       ...this.#parts,
       service: this.#service,
+      users: () => this.users.ofFile,
+      passwords: this.users.sasl,
       table: this.#grpc.table,
       logins: this.#grpc.logins,
       dataDir: this.#config.dataDir,
@@ -110,6 +124,7 @@ export class ClientServers implements CertificateUser {
 
   /** Refuses new calls, gives calls in progress up to `graceMs` to finish, and closes the rest. */
   async close(graceMs: number): Promise<void> {
+    this.users.close();
     await Promise.all([
       this.#grpc.close(graceMs),
       this.#rest?.close(graceMs),

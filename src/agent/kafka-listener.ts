@@ -1,8 +1,7 @@
-// An agent's listeners for Kafka clients, with their settings and the file of users. This module is
+// An agent's listeners for Kafka clients, with their settings. This module is
 // loaded only if there is a listener.
 
 import { KafkaServer, type KafkaServerOptions } from "../adapters/kafka/kafka-server.ts";
-import type { Users } from "../adapters/kafka/users.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
 import type { BrokerContext } from "../kafka/broker/handler.ts";
@@ -13,12 +12,10 @@ import { CommandError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { describeListeners, type KafkaConfig, type ListenerConfig } from "./config/kafka-config.ts";
 import { bracketed, isLoopback } from "./config/member-names.ts";
-import { Reloader, type ReloadSource } from "./security/reload.ts";
-import { readUsers } from "./security/users-file.ts";
 
 type Parts = Pick<
   KafkaServerOptions,
-  "tls" | "telemetry" | "observers" | "table" | "logins" | "dataDir"
+  "tls" | "telemetry" | "observers" | "table" | "logins" | "dataDir" | "users" | "passwords"
 > &
   Pick<BrokerContext, "service" | "clock">;
 
@@ -26,7 +23,6 @@ const COMPARE_EVERY_MS = 5000;
 
 export class KafkaListener {
   readonly server: KafkaServer;
-  readonly #reloader: Reloader;
   readonly #listeners: readonly (ListenerConfig & Listener)[];
   readonly #telemetry: Telemetry;
   readonly #comparing: SharedInterval;
@@ -34,13 +30,11 @@ export class KafkaListener {
   #missing = "";
   /** The same for addresses that another member advertises, too. */
   #shared = "";
-  #users: Users = new Map();
 
   constructor(config: KafkaConfig, settings: AgentConfig, { service, clock, ...parts }: Parts) {
-    const { limits, kafkaUsersFile: usersFile } = settings;
+    const { limits } = settings;
     this.#listeners = config.listeners.map((each, at) => ({ ...each, isFirst: at === 0 }));
     this.#telemetry = parts.telemetry;
-    const sources = usersFile === null ? [] : [this.#loadUsers(usersFile)];
     this.server = new KafkaServer(
       {
         service,
@@ -52,7 +46,6 @@ export class KafkaListener {
       },
       {
         ...parts,
-        users: usersFile === null ? null : () => this.#users,
         threadsMax: settings.memory.checkThreadsMax,
         limits: {
           requestBytesMax: limits["kafka-request-bytes"],
@@ -68,7 +61,6 @@ export class KafkaListener {
         },
       },
     );
-    this.#reloader = new Reloader(parts.telemetry, sources);
     this.#comparing = new SharedInterval(COMPARE_EVERY_MS, () => {
       this.#warnOfMissing(service);
       this.#warnOfShared(service);
@@ -103,7 +95,6 @@ export class KafkaListener {
 
   close(graceMs: number): Promise<void> {
     this.#comparing.stop();
-    this.#reloader.close();
     return this.server.close(graceMs);
   }
 
@@ -136,14 +127,5 @@ export class KafkaListener {
     if (shared !== "" && shared !== this.#shared)
       this.#telemetry.notice({ level: "warn", what: "kafka-address-shared", facts: { shared } });
     this.#shared = shared;
-  }
-
-  #loadUsers(file: string): ReloadSource {
-    const load = (): string => {
-      this.#users = readUsers(file, "kafka-users-file");
-      return `${this.#users.size} users`;
-    };
-    load();
-    return { what: "users", files: [file], reload: async () => load() };
   }
 }

@@ -1,6 +1,7 @@
 // Finds the cluster and the certificate of a client command, from its flags, CAIRN_PROFILE or the
 // nearest .cairn/profile.yaml, and connects to it.
 
+import { statSync } from "node:fs";
 import path from "node:path";
 import type { TlsFiles } from "../agent/config/config.ts";
 import { splitAddress } from "../agent/config/member-names.ts";
@@ -9,10 +10,12 @@ import {
   certificateFiles,
   clientBase,
 } from "../agent/security/certificate-files.ts";
-import { readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
+import { readAuthorityFile, readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
+import type { CredentialsSource } from "../client/connection/channel.ts";
 import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import { readText } from "../terminal/text-file.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
 import { readProfile } from "./profile.ts";
 
@@ -20,7 +23,7 @@ import { readProfile } from "./profile.ts";
 export interface Target {
   readonly addresses: readonly string[];
   /** A function if the files may be renewed while the command runs. Absent: no TLS. */
-  readonly credentials?: TlsPems | (() => TlsPems);
+  readonly credentials?: CredentialsSource;
   /** The id of the only cluster to accept. Absent: the one at these addresses. */
   readonly cluster?: string;
   /** Where the addresses came from, for errors. */
@@ -43,12 +46,35 @@ export function findTarget(flags: ClusterFlags): Target {
   return { addresses, ...tls, from, ...(cluster === undefined ? {} : { cluster }) };
 }
 
-function credentialsOf(flags: ClusterFlags, profile: Profile | null): () => TlsPems {
+function credentialsOf(flags: ClusterFlags, profile: Profile | null): CredentialsSource {
+  if (flags.user !== undefined) return passwordOf(flags.user, flags, profile);
   const { files, nameOf } = certificatesOf(flags, profile);
   const credentials = (): TlsPems => readTlsFiles(files, nameOf);
   // Reports wrong files now instead of at the first connection.
   credentials();
   return credentials;
+}
+
+function passwordOf(user: string, flags: ClusterFlags, profile: Profile | null): CredentialsSource {
+  const { tlsCaFile, certsDir, passwordFile: file } = flags;
+  const caFile =
+    tlsCaFile ?? (certsDir && certificateFiles(certsDir, AUTHORITY_BASE).cert) ?? profile?.ca;
+  if (caFile === undefined)
+    throw new CommandError("--user: needs the cluster's ca.pem: set --tls-ca-file", EXIT.usage);
+  const credentials = () => {
+    const text =
+      file === undefined ? process.env["CAIRN_PASSWORD"] : readText(file, "--password-file");
+    const [, password] = /^([^\r\n]{1,1024})\r?\n?$/.exec(text ?? "") ?? [];
+    if (password === undefined)
+      throw new CommandError(
+        "--user: expected one line with the password in --password-file or CAIRN_PASSWORD",
+        EXIT.usage,
+      );
+    return { ca: readAuthorityFile(caFile, "the authority"), user, password };
+  };
+  const first = credentials();
+  // A pipe can be read only once.
+  return file === undefined || statSync(file).isFile() ? credentials : first;
 }
 
 /** A client of the target's members. */

@@ -44,6 +44,12 @@ const RULES: readonly Rule[] = [
     isIgnored: ({ values }) => values["checkObjects"] === "none",
     why: "does not go with --check-objects none",
   },
+  { flags: ["--password-file"], isIgnored: ({ has }) => !has("--user"), why: "needs --user" },
+  {
+    flags: ["--as", "--tls-cert-file", "--tls-key-file", "--plaintext"],
+    isIgnored: ({ has }) => has("--user"),
+    why: "does not go with --user, which logs in with a password over TLS",
+  },
   { flags: ["--if-node"], isIgnored: ({ has }) => !has("--node-name"), why: "needs --node-name" },
   {
     flags: ["--as", "--certs-dir"],

@@ -13,6 +13,8 @@ export interface ClusterFlags {
   readonly addr?: string;
   readonly cluster?: string;
   readonly as?: string;
+  readonly user?: string;
+  readonly passwordFile?: string;
   readonly certsDir?: string;
   readonly plaintext?: boolean;
   readonly tlsCaFile?: string;
@@ -67,6 +69,8 @@ const FLAG_NAMES: Readonly<Record<keyof ClusterFlags, string>> = {
   addr: "--addr",
   cluster: "--cluster",
   as: "--as",
+  user: "--user",
+  passwordFile: "--password-file",
   certsDir: "--certs-dir",
   plaintext: "--plaintext",
   tlsCaFile: "--tls-ca-file",

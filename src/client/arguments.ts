@@ -14,7 +14,7 @@ import type { AdminChange } from "../proto/rpc-messages.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
 import { TIMER_MS_MAX } from "./client-time.ts";
-import type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
+import type { Credentials, CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 import type { GossipQuery } from "./gossip-events.ts";
 import { warnOfIgnored, warnOfUnknown } from "./options.ts";
@@ -358,16 +358,30 @@ export function credentialsOf(
   return typeof given === "function" ? () => checkedPems(given()) : checkedPems(given);
 }
 
-function checkedPems(given: ClientCredentials): ClientCredentials {
+function checkedPems(given: Credentials): Credentials {
   const place = "connect: credentials";
   if (types.isPromise(given)) {
     // Without this handler its error would be an unhandled rejection.
     given.catch(() => undefined);
     throw new CairnError("malformed", `${place}: the function must not be async`);
   }
-  if (typeof given !== "object" || given === null) throw wrong(place, "{ ca, cert, key }", given);
-  for (const part of PARTS) {
-    const pem: unknown = given[part];
+  // These errors do not show the value, which may be a password.
+  if (typeof given !== "object" || given === null)
+    throw new CairnError(
+      "malformed",
+      `${place}: expected { ca, cert, key } or { ca, user, password }`,
+    );
+  const parts = given as unknown as Readonly<Record<string, unknown>>;
+  const isLogin = parts["cert"] === undefined && ("user" in parts || "password" in parts);
+  for (const part of isLogin ? ["user", "password"] : []) {
+    if (typeof parts[part] === "string" && /^[^\0\r\n]{1,1024}$/.test(parts[part])) continue;
+    throw new CairnError(
+      "malformed",
+      `${place}: ${part}: expected a string of 1 to 1024 characters without a line break`,
+    );
+  }
+  for (const part of isLogin ? ["ca"] : PARTS) {
+    const pem = parts[part];
     if (!(typeof pem === "string" || ArrayBuffer.isView(pem))) {
       throw wrong(`${place}: ${part}`, "the contents of a PEM file", pem);
     }

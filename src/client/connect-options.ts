@@ -11,7 +11,7 @@ export interface ConnectOptions {
   /** host:port of one or more servers. The client finds the others through them. */
   readonly addresses: readonly string[];
   /**
-   * The client's certificate and key, and the servers' authority; absent for a cluster without TLS.
+   * `{ ca, cert, key }` or `{ ca, user, password }`; absent for a cluster without TLS.
    * A function is called for each new connection, so that renewed certificates are used.
    */
   readonly credentials?: CredentialsSource;

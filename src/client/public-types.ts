@@ -32,7 +32,11 @@ export type {
   ReadCursorOptions,
 } from "./calls.ts";
 export type { ConnectOptions, ProfileConnectOptions } from "./connect-options.ts";
-export type { ClientCredentials, CredentialsSource } from "./connection/channel.ts";
+export type {
+  ClientCredentials,
+  CredentialsSource,
+  PasswordCredentials,
+} from "./connection/channel.ts";
 export type { CairnErrorCode, LogBounds } from "./errors.ts";
 export type { GossipEvent, GossipQuery } from "./gossip-events.ts";
 export type {

@@ -12,7 +12,7 @@ export interface CallOrigin {
   readonly peer: string | null;
   /** The client's id for the call, or a generated one. */
   readonly requestId: string | null;
-  /** Whether a certificate was verified, even one without a subject. */
+  /** Whether the call came over TLS, where nobody is anonymous. */
   readonly isSecure: boolean;
   /** Null when the call is not traced. */
   readonly span: CallSpan | null;
@@ -22,6 +22,13 @@ export interface CallOrigin {
 export interface CallSpan {
   /** Records an event that happened `ago` microseconds before. */
   event(name: string, ago: Micros): void;
+}
+
+/** A user who has shown a password. */
+export interface Login {
+  readonly user: string;
+  /** Whether the user was removed since, or has another password. */
+  isRevoked(): boolean;
 }
 
 /** The origin of calls that this process makes itself. */
@@ -34,15 +41,15 @@ const INSIDE: CallOrigin = {
 };
 
 export class Caller {
-  /**
-   * The subject of the verified certificate; null without a certificate, or if it names no subject.
-   */
+  /** The subject of the verified certificate, or the user of the password. Null without either. */
   readonly subject: string | null;
   readonly origin: CallOrigin;
   /** How long the client waits for the answer; null if it did not say. */
   readonly timeout: Micros | null;
   /** Holds the memory of the records that this call reads. Null: they are not kept for a client. */
   responses: Responses | null = null;
+  /** Null unless the subject comes from a password. */
+  login: Login | null = null;
   #gone = false;
   #onDisconnect: (() => void) | null = null;
 

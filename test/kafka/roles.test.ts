@@ -31,7 +31,7 @@ test.each([
     () => users,
     (name) => access.isRole(name),
   );
-  expect(await sasl.begin("PLAIN")(Buffer.from(`\0${user}\0secret`))).toMatchObject(expected);
+  expect(await sasl.begin("PLAIN", "")(Buffer.from(`\0${user}\0secret`))).toMatchObject(expected);
 });
 
 test("cairn users add refuses the name of a role", async () => {

@@ -68,7 +68,7 @@ test.each([
   [{ [LISTENERS]: "INSIDE://:1" }, "INSIDE has no protocol"],
   [{ [LISTENERS]: "INSIDE://:1", [PROTOCOLS]: "INSIDE:TLS" }, "expected NAME:PROTOCOL"],
   [{ [LISTENERS]: "SSL://:1" }, "set certs-dir"],
-  [{ [LISTENERS]: "SASL_PLAINTEXT://:1" }, "set kafka-users-file"],
+  [{ "password-login": true }, "needs TLS"],
   [{ [LISTENERS]: "PLAINTEXT://:1", "kafka-users-file": "users.txt" }, "needs a listener with"],
   [{ [LISTENERS]: "PLAINTEXT://:1", "kafka-plaintext": true }, "needs kafka-addr"],
   [{ [LISTENERS]: "PLAINTEXT://:1", [ADVERTISED]: "OUTSIDE://a:1" }, "OUTSIDE is not one of"],

@@ -19,6 +19,7 @@ import { subjectOf } from "../tls/subject.ts";
 import { requestIdOf } from "./grpc-gate.ts";
 import type { BegunCall, CallWatch, CallWatcher } from "./grpc-interceptor.ts";
 import { REQUEST_ID } from "./grpc-status.ts";
+import { loginOf } from "./password-gate.ts";
 
 const nameOfStatus = (code: number) => Status[code] ?? String(code);
 
@@ -134,7 +135,7 @@ export class LogWatcher implements CallWatcher {
     const requestId = requestIdOf(typeof given === "string" ? given : undefined);
     // The audit log uses the same id.
     metadata.set(REQUEST_ID, requestId);
-    const subject = subjectOf(call.getAuthContext().sslPeerCertificate);
+    const subject = loginOf(metadata)?.user ?? subjectOf(call.getAuthContext().sslPeerCertificate);
     const facts = { method: path, subject, peer: call.getPeer(), requestId };
     return {
       ended: (code) => {

@@ -24,6 +24,7 @@ import {
 } from "./grpc-interceptor.ts";
 import { grpcStatusOf, type SentStatus, statusForClient } from "./grpc-status.ts";
 import { MessageDecoder } from "./message-decoder.ts";
+import type { PasswordGate } from "./password-gate.ts";
 
 /** The methods whose messages may be as large as a topic allows. */
 const APPENDS = /\.Log\/(Append|Produce)/;
@@ -34,6 +35,7 @@ export interface CallParts {
   readonly watchers: readonly CallWatcher[];
   readonly messageBytesMax: number;
   readonly arrivals: Arrivals;
+  readonly passwords?: PasswordGate | undefined;
 }
 
 /** A stream whose headers have arrived. */
@@ -99,7 +101,8 @@ export abstract class DirectCall implements ArrivingCall {
     this.stream.resume();
   }
 
-  begin(): void {
+  /** `endStream` is as in BegunCall. */
+  begin(endStream?: (status: SentStatus) => void): void {
     const { stream } = this;
     // "close" follows every error.
     stream.on("error", ignore);
@@ -112,7 +115,13 @@ export abstract class DirectCall implements ArrivingCall {
     });
     // A stream that the client resets ends, too.
     stream.on("end", () => this.isOver || this.requestsEnded());
-    const begun = { path: this.path, metadata: this.#metadata, call: this.#connection };
+    const begun = {
+      path: this.path,
+      metadata: this.#metadata,
+      call: this.#connection,
+      stream,
+      endStream,
+    };
     const refusal = this.#parts.guard(begun);
     this.watches = beginWatches(this.#parts.watchers, begun);
     if (refusal !== null) this.finish(refusal);

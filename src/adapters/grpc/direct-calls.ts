@@ -24,7 +24,7 @@ export function serveDirectly(server: object, served: ServedMethods, parts: Call
   const { _streamHandler: usual, onStreamOpened } = taker;
   if (typeof usual !== "function" || typeof onStreamOpened !== "function") return false;
   const methods = new Map(Object.entries(served));
-  taker._streamHandler = (extra, stream, headers) => {
+  const begin: typeof usual = (extra, stream, headers) => {
     const method = methods.get(headers[":path"] ?? "");
     const timeoutMs = timeoutMsOf(headers["grpc-timeout"]);
     const { session } = stream;
@@ -40,6 +40,12 @@ export function serveDirectly(server: object, served: ServedMethods, parts: Call
     if (method.kind === "unary") new DirectUnaryCall(parts, opened, method).begin();
     else new DirectDuplexCall(parts, opened, method).begin();
   };
+  const { passwords } = parts;
+  taker._streamHandler =
+    passwords === undefined
+      ? begin
+      : (extra, stream, headers) =>
+          passwords.check(stream, headers, () => begin(extra, stream, headers));
   return true;
 }
 

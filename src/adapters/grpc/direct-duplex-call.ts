@@ -31,7 +31,7 @@ export class DirectDuplexCall extends DirectCall implements DuplexCall {
   }
 
   override begin(): void {
-    super.begin();
+    super.begin((status) => this.finish(status));
     if (this.isOver) return;
     afterEachChunk(this.stream, () => this.#isPaused && this.charge());
     this.stream.on("close", () => this.#listener?.closed?.());

@@ -24,6 +24,7 @@ import { subjectOf } from "../tls/subject.ts";
 import { gatherWrites, resetStream, streamOf } from "./gathered-writes.ts";
 import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";
 import { grpcStatusOf, REQUEST_ID } from "./grpc-status.ts";
+import { loginOf } from "./password-gate.ts";
 
 /**
  * The bytes of a unary request until they are decoded. grpc-js keeps the request until the answer
@@ -182,8 +183,8 @@ export function guardOf(service: LogService): CallGuard {
 }
 
 /**
- * The subject is that of the certificate which the TLS layer verified (tls-acceptor.ts). `deadline`
- * is a wall time in ms, or infinite.
+ * The subject is that of the certificate which the TLS layer verified (tls-acceptor.ts), or else the
+ * user of the password. `deadline` is a wall time in ms, or infinite.
  */
 export function callerOf(
   connection: Connection,
@@ -192,9 +193,17 @@ export function callerOf(
   deadline: number,
 ): Caller {
   const certificate = connection.getAuthContext().sslPeerCertificate;
-  const origin = new GrpcOrigin(connection, metadata, path, certificate !== undefined);
+  const login = certificate === undefined ? loginOf(metadata) : null;
+  const origin = new GrpcOrigin(
+    connection,
+    metadata,
+    path,
+    certificate !== undefined || login !== null,
+  );
   const timeout = Number.isFinite(deadline) ? millis(Math.max(0, deadline - Date.now())) : null;
-  return new Caller(subjectOf(certificate), origin, timeout);
+  const caller = new Caller(login?.user ?? subjectOf(certificate), origin, timeout);
+  caller.login = login;
+  return caller;
 }
 
 class GrpcOrigin implements CallOrigin {

@@ -1,6 +1,7 @@
 // A gRPC interceptor that reports each call from its beginning to its status to the watchers in
 // call-watchers.ts: metrics, tracing and the debug log. Its guard refuses calls at their headers.
 
+import type { ServerHttp2Stream } from "node:http2";
 import {
   Metadata,
   ServerInterceptingCall,
@@ -24,6 +25,9 @@ export interface BegunCall {
   readonly path: string;
   readonly metadata: Metadata;
   readonly call: Connection;
+  readonly stream?: ServerHttp2Stream | null;
+  /** Ends a call that has a stream of responses. Undefined for a unary one. */
+  readonly endStream?: ((status: SentStatus) => void) | undefined;
 }
 
 /** How one watcher observes one call. */
@@ -192,7 +196,9 @@ class WatchedCall extends ServerInterceptingCall {
 
   #began(metadata: Metadata, listener: Listener): void {
     this.#received = metadata;
-    const begun = { path: this.#path, metadata, call: this.#call };
+    const endStream = this.#isUnary ? undefined : (status: SentStatus) => this.sendStatus(status);
+    const stream = streamBelow(this.#call);
+    const begun = { path: this.#path, metadata, call: this.#call, stream, endStream };
     const refusal = this.#guard(begun);
     this.#watches = beginWatches(this.#watchers, begun);
     if (refusal === null) within(this.#watches, () => listener.onReceiveMetadata(metadata));

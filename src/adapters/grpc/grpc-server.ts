@@ -3,6 +3,7 @@
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { TLSSocket } from "node:tls";
 import { type ConnectionInjector, Server, ServerCredentials } from "@grpc/grpc-js";
 import { assert } from "../../base/assert.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -10,6 +11,7 @@ import type { LogService } from "../../service/log-service.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
 import { LoginTable } from "../sockets/login-table.ts";
+import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { Arrivals } from "./arrivals.ts";
@@ -21,10 +23,13 @@ import { grpcMethods } from "./grpc-methods.ts";
 import { STANDARD_PATHS, StandardServices } from "./grpc-standard.ts";
 import { withArrivals } from "./library-arrivals.ts";
 import { UnreadAnswers } from "./method-kinds.ts";
+import { PasswordGate } from "./password-gate.ts";
 
 export interface GrpcServerOptions {
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
   readonly tls: ServerTls | null;
+  /** With these and TLS, a client may show a password instead of a certificate. */
+  readonly passwords?: PasswordCheck | undefined;
   /** Larger requests are refused with RESOURCE_EXHAUSTED before they are read. */
   readonly messageBytesMax: number;
   /** The requests of all calls that have not begun yet. */
@@ -36,7 +41,7 @@ export interface GrpcServerOptions {
   readonly callsMax: number;
   /** Unary answers that one connection has not read. Further calls are refused. */
   readonly unreadBytesMax: number;
-  /** Timeout of the TLS handshake. */
+  /** Timeout of the TLS handshake, and then of the first login. */
   readonly handshakeMsMax: number;
   /** How long a connection without a call stays open. */
   readonly idleMsMax: number;
@@ -90,10 +95,19 @@ export class GrpcServer {
 
   constructor(service: LogService, options: GrpcServerOptions) {
     this.#service = service;
-    const [isOurs, mayCome] = [clusterGuardOf(service), guardOf(service)];
-    const guard: CallGuard = (call) => isOurs(call) ?? mayCome(call);
+    const { tls, handshakeMsMax } = options;
+    this.#refusals = new RefusalLog(options.telemetry);
     const arrivals = new Arrivals(options.arrivingBytesMax);
     this.arrivals = arrivals;
+    const passwords =
+      options.passwords &&
+      new PasswordGate(
+        new PasswordLogins(options.passwords, this.#refusals, handshakeMsMax),
+        arrivals,
+      );
+    const [isOurs, mayCome] = [clusterGuardOf(service), guardOf(service)];
+    const isKnown: CallGuard = (call) => isOurs(call) ?? passwords?.refusalOf(call) ?? null;
+    const guard: CallGuard = (call) => isKnown(call) ?? mayCome(call);
     this.#server = new Server({
       "grpc.max_receive_message_length": options.messageBytesMax,
       "grpc.max_send_message_length": -1,
@@ -121,7 +135,8 @@ export class GrpcServer {
     const { watchers = [], messageBytesMax } = options;
     serveDirectly(this.#server, methods, {
       service,
-      guard: isOurs,
+      guard: isKnown,
+      passwords,
       watchers,
       messageBytesMax,
       arrivals,
@@ -132,15 +147,20 @@ export class GrpcServer {
     // nevertheless.
     widenWindows(this.#server, options.arrivingBytesMax);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
-    const { tls, handshakeMsMax } = options;
-    const opened = (socket: Socket) => this.#serve(socket, true);
+    const opened = (socket: TLSSocket) =>
+      this.#serve(socket, !passwords?.logins.awaitsLogin(socket, () => this.#loggedIn(socket)));
+    const isCertificateOptional = passwords !== undefined;
     const refused = (why: string, remote: string | null) => this.#refuse(why, remote);
-    this.#refusals = new RefusalLog(options.telemetry);
     this.table = new ConnectionTable(options.connectionsMax, "clients", refused);
     this.logins = new LoginTable(options.loginsMax, refused);
     this.#tlsAcceptor =
-      tls === null ? null : new TlsAcceptor({ tls, handshakeMsMax, opened, refused });
-    this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => service.expire());
+      tls === null
+        ? null
+        : new TlsAcceptor({ tls, handshakeMsMax, isCertificateOptional, opened, refused });
+    this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => {
+      service.expire();
+      passwords?.endRevoked();
+    });
   }
 
   /** Open connections, including those in a TLS handshake. */
@@ -175,9 +195,13 @@ export class GrpcServer {
   }
 
   #serve(socket: Socket, isLoggedIn: boolean): void {
+    if (!isLoggedIn || this.#loggedIn(socket)) this.#injector.injectConnection(socket);
+  }
+
+  /** Moves a connection to the table of clients. False if that had no room, and closed it. */
+  #loggedIn(socket: Socket): boolean {
     const tcp = tcpOf(socket);
-    if (isLoggedIn && this.logins.remove(tcp) && !this.table.maybeAdd(tcp, socket)) return;
-    this.#injector.injectConnection(socket);
+    return !this.logins.remove(tcp) || this.table.maybeAdd(tcp, socket);
   }
 
   #refuse(why: string, remote: string | null): void {

@@ -10,6 +10,7 @@ import { Broker, type BrokerLimits } from "../../kafka/broker/broker.ts";
 import type { Connection } from "../../kafka/broker/connection.ts";
 import type { BrokerContext } from "../../kafka/broker/handler.ts";
 import type { Listener } from "../../kafka/broker/listener.ts";
+import type { Passwords } from "../../kafka/broker/passwords.ts";
 import { TimeIndex } from "../../kafka/broker/records/time-index.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { readInto } from "../peers/socket-reads.ts";
@@ -22,7 +23,6 @@ import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { CheckThreadPool } from "./check-threads.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
-import { Sasl } from "./sasl.ts";
 import { SocketTransport } from "./socket-transport.ts";
 import { TimeIndexer } from "./time-indexer.ts";
 import type { Users } from "./users.ts";
@@ -45,7 +45,8 @@ export interface ListenerOptions extends Listener {
 export interface KafkaServerOptions {
   readonly dataDir: string;
   readonly tls: ServerTls | null;
-  readonly users: (() => Users) | null;
+  readonly users: () => Users;
+  readonly passwords: Passwords;
   readonly limits: BrokerLimits;
   /** The most threads that check compressed batches. */
   readonly threadsMax: number;
@@ -82,7 +83,7 @@ export class KafkaServer {
       ...given,
       threads: this.#threads,
       dataDir: path.resolve(options.dataDir),
-      users: () => users?.() ?? new Map(),
+      users,
       after,
       random: () => randomInt(2 ** 32),
       times: new TimeIndex(),
@@ -93,7 +94,7 @@ export class KafkaServer {
     };
     this.#indexer = new TimeIndexer(context, path.join(options.dataDir, "time-index"), failed);
     this.#broker = new Broker(context, limits, {
-      passwords: users && new Sasl(users, (name) => given.service.access.isRole(name)),
+      passwords: options.passwords,
       watcher: observers && watcherOf(observers),
       disconnected: ({ host, subject }, why) =>
         this.#refusals.warn("kafka-connection-closed", { remote: host, subject, why }),

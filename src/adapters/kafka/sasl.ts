@@ -4,6 +4,7 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Passwords, SaslExchange, SaslStep } from "../../kafka/broker/passwords.ts";
+import { HashQueue } from "./hash-queue.ts";
 import {
   type Credential,
   deriveCredential,
@@ -18,12 +19,13 @@ import {
 const CLIENT_FIRST = /^([ny],(?:a=([^,]+))?,)(n=([^,]+),r=([^,]+)(?:,.*)?)$/;
 const CLIENT_FINAL = /^(c=([^,]+),r=([^,]+)(?:,[^p,][^,]*)*),p=([^,]+)$/;
 const MALFORMED: SaslStep = { kind: "refused", user: null, why: "a malformed SASL message" };
-/** The credential against which PLAIN checks a password. */
-const PLAIN_HASH = "SCRAM-SHA-256";
-const HASHES_WAITING_MAX = 1024;
-const HASHES_KEPT_MAX = 4 * HASHES_WAITING_MAX;
+const HASHES_KEPT_MAX = 4096;
+const LOGINS_KEPT_MAX = 65_536;
 /** Slows down a client that retries a wrong password at once. Kafka waits as long. */
 const REFUSAL_DELAY_MS = 100;
+
+/** One for the process, whose nodes share the thread pool. */
+const hashing = new HashQueue();
 
 export class Sasl implements Passwords {
   readonly mechanisms: readonly string[] = ["PLAIN", ...SCRAM_MECHANISMS];
@@ -31,9 +33,8 @@ export class Sasl implements Passwords {
   readonly #isRole: (name: string) => boolean;
   readonly #secret = randomBytes(32);
   readonly #hashesSecret = randomBytes(32);
-  /** Passwords are hashed one at a time, because fsyncs need the same thread pool. */
-  #hashing: Promise<unknown> = Promise.resolve();
-  #hashesWaiting = 0;
+  /** The last right password of each user, as a key of `#hashes`. Wrong ones never displace it. */
+  readonly #accepted = new Map<string, { readonly key: string; readonly proven: Buffer }>();
   /**
    * Recent results, by a keyed hash of their input. The instances of a program share a password, so
    * a crowd of them costs one hash, whether the password is right or wrong.
@@ -45,50 +46,43 @@ export class Sasl implements Passwords {
     this.#users = users;
   }
 
-  begin(mechanism: string): SaslExchange {
-    const exchange = this.#exchangeOf(mechanism);
-    return async (token) => {
-      const step = await exchange(token);
-      return step.kind === "refused" ? sleep(REFUSAL_DELAY_MS, step) : step;
-    };
-  }
-
-  #exchangeOf(mechanism: string): SaslExchange {
-    if (mechanism === "PLAIN") return (token) => this.#plain(Buffer.from(token).toString());
+  begin(mechanism: string, host: string): SaslExchange {
     let steps: Generator<SaslStep, SaslStep, string> | undefined;
-    return (token) => {
+    return async (token) => {
       const message = Buffer.from(token).toString();
+      if (mechanism === "PLAIN") return this.#plain(message, host);
       steps ??= this.#scram(mechanism as ScramMechanism, message);
-      return Promise.resolve(steps.next(message).value);
+      return delayRefusal(steps.next(message).value);
     };
   }
 
-  async #plain(message: string): Promise<SaslStep> {
+  /** Checks a password from the address `host`. One that was accepted before needs no promise. */
+  verify(user: string, password: string, host: string): SaslStep | Promise<SaslStep> {
+    const known = this.#users().get(user);
+    const mechanism = SCRAM_MECHANISMS.find((each) => known?.[each]) ?? "SCRAM-SHA-256";
+    const { salt, iterations } = this.#credentialOf(user, mechanism);
+    const input = `${mechanism} ${salt.toString("hex")} ${iterations} ${password}`;
+    const key = createHmac("sha256", this.#hashesSecret).update(input).digest("base64");
+    const last = this.#accepted.get(user);
+    if (last?.key === key) return delayRefusal(this.#verdict(user, mechanism, last.proven, ""));
+    const derived =
+      this.#hashes.get(key) ??
+      hashing.add(host, () => deriveCredential(mechanism, password, salt, iterations));
+    if (derived === null) return { kind: "busy" };
+    remember(this.#hashes, key, derived, HASHES_KEPT_MAX);
+    return derived.then(({ storedKey: proven }) => {
+      const step = this.#verdict(user, mechanism, proven, "");
+      if (step.kind === "accepted")
+        remember(this.#accepted, user, { key, proven }, LOGINS_KEPT_MAX);
+      return delayRefusal(step);
+    });
+  }
+
+  #plain(message: string, host: string): SaslStep | Promise<SaslStep> {
     const [actsAs, user, password, ...rest] = message.split("\0");
     if (!user || !password || rest.length > 0 || (actsAs !== "" && actsAs !== user))
-      return MALFORMED;
-    const derived = this.#derive(password, this.#credentialOf(user, PLAIN_HASH));
-    if (derived === null) return { kind: "busy" };
-    return this.#verdict(user, PLAIN_HASH, (await derived).storedKey, "");
-  }
-
-  /** Null if too many passwords wait. */
-  #derive(password: string, { salt, iterations }: Credential): Promise<Credential> | null {
-    const input = `${salt.toString("hex")} ${iterations} ${password}`;
-    const key = createHmac("sha256", this.#hashesSecret).update(input).digest("base64");
-    let derived = this.#hashes.get(key);
-    if (derived === undefined) {
-      if (this.#hashesWaiting >= HASHES_WAITING_MAX) return null;
-      derived = this.#hashing.then(() => deriveCredential(PLAIN_HASH, password, salt, iterations));
-      const done = (): number => this.#hashesWaiting--;
-      this.#hashesWaiting++;
-      this.#hashing = derived.then(done, done);
-    }
-    this.#hashes.delete(key);
-    this.#hashes.set(key, derived);
-    const [oldest = key] = this.#hashes.keys();
-    if (this.#hashes.size > HASHES_KEPT_MAX) this.#hashes.delete(oldest);
-    return derived;
+      return delayRefusal(MALFORMED);
+    return this.verify(user, password, host);
   }
 
   *#scram(mechanism: ScramMechanism, first: string): Generator<SaslStep, SaslStep, string> {
@@ -132,4 +126,21 @@ export class Sasl implements Passwords {
     const key = randomBytes(keyBytes);
     return { iterations: ITERATIONS, salt, storedKey: key, serverKey: key };
   }
+}
+
+function delayRefusal(step: SaslStep): SaslStep | Promise<SaslStep> {
+  return step.kind === "refused" ? sleep(REFUSAL_DELAY_MS, step) : step;
+}
+
+/** A full map forgets the entry that was set longest ago. */
+function remember<Value>(
+  map: Map<string, Value>,
+  key: string,
+  value: Value,
+  sizeMax: number,
+): void {
+  map.delete(key);
+  map.set(key, value);
+  const [oldest = key] = map.keys();
+  if (map.size > sizeMax) map.delete(oldest);
 }

@@ -5,6 +5,13 @@ import type { IncomingHttpHeaders } from "node:http";
 import { isIP } from "node:net";
 import { HttpRefusal, PERMISSION_DENIED } from "./rest-answers.ts";
 
+/** A browser remembers a password, and adds it to the requests of any page. */
+export const PASSWORD_OF_PAGE: HttpRefusal = new HttpRefusal(
+  403,
+  PERMISSION_DENIED,
+  "a request with the header Origin cannot log in with a password",
+);
+
 /**
  * Null for programs, and for pages of this origin. `localHost` is the configured host of a server on
  * loopback without TLS, and null for any other server.

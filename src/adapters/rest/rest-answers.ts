@@ -63,7 +63,8 @@ export function answerError(
   if (why instanceof HttpRefusal) {
     for (const [name, value] of Object.entries(why.headers)) response.setHeader(name, value);
   }
-  if (status === 401) response.setHeader("www-authenticate", CHALLENGE);
+  if (status === 401 && !response.hasHeader("www-authenticate"))
+    response.setHeader("www-authenticate", CHALLENGE);
   if (error.retryAfterMs !== undefined) {
     response.setHeader("retry-after", Math.ceil(error.retryAfterMs / 1000));
   }

@@ -9,7 +9,7 @@ import type { Fault } from "../../base/faults.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { TopicTarget } from "../../proto/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
-import { Caller, type CallOrigin } from "../../service/caller.ts";
+import { Caller, type CallOrigin, type Login } from "../../service/caller.ts";
 import type { ConsumeSink, LogService } from "../../service/log-service.ts";
 import { Responses } from "../../service/memory/responses.ts";
 import type { ConsumedRecord } from "../../service/reads/records.ts";
@@ -19,10 +19,11 @@ import { ConnectionTable } from "../sockets/connection-table.ts";
 import { preconditionOf, targetOf } from "../sockets/http-rules.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
 import { LoginTable } from "../sockets/login-table.ts";
+import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
-import { refusalOfPage } from "./foreign-pages.ts";
+import { PASSWORD_OF_PAGE, refusalOfPage } from "./foreign-pages.ts";
 import {
   answerError,
   answerJson,
@@ -55,8 +56,10 @@ export interface RestServerOptions extends BodyLimits {
   readonly port: number;
   /** Null for plaintext; the option `anonymousSubject` of the service applies then. */
   readonly tls: ServerTls | null;
+  /** With these and TLS, a client may show a password instead of a certificate. */
+  readonly passwords?: PasswordCheck | undefined;
   readonly connectionsMax: number;
-  /** Has the connections during their TLS handshake. Absent: a table of `connectionsMax`. */
+  /** Has the connections until they have logged in. Absent: a table of `connectionsMax`. */
   readonly logins?: LoginTable;
   readonly handshakeMsMax: number;
   /** Timeout for receiving a request with its body. */
@@ -87,6 +90,7 @@ export class RestServer {
   readonly #refusals: RefusalLog;
   readonly #server: Server;
   readonly #tlsAcceptor: TlsAcceptor | null;
+  readonly #passwords: PasswordLogins | undefined;
   readonly #bodies: BodyReader;
   readonly #connections = new Set<Socket>();
   /** When each connection made its first request, by performance.now(). */
@@ -100,6 +104,9 @@ export class RestServer {
     this.#service = service;
     this.#options = options;
     this.#refusals = new RefusalLog(options.telemetry);
+    this.#passwords =
+      options.passwords &&
+      new PasswordLogins(options.passwords, this.#refusals, options.handshakeMsMax);
     this.#bodies = new BodyReader(options);
     const { requestMsMax } = options;
     this.#server = createServer({
@@ -166,11 +173,15 @@ export class RestServer {
     const { logins = new LoginTable(connectionsMax, refused) } = this.#options;
     const opened = (socket: Socket): void => {
       const tcp = tcpOf(socket);
-      if (logins.remove(tcp) && !table.maybeAdd(tcp, socket)) return;
-      serve?.call(this.#server, socket);
+      const loggedIn = (): boolean => !logins.remove(tcp) || table.maybeAdd(tcp, socket);
+      if (this.#passwords?.awaitsLogin(socket as TLSSocket, loggedIn) || loggedIn())
+        serve?.call(this.#server, socket);
     };
+    const isCertificateOptional = this.#passwords !== undefined;
     const protocols = ["http/1.1", "http/1.0"];
-    const acceptor = tls && new TlsAcceptor({ tls, handshakeMsMax, protocols, opened, refused });
+    const acceptor =
+      tls &&
+      new TlsAcceptor({ tls, handshakeMsMax, protocols, isCertificateOptional, opened, refused });
     this.#server.removeAllListeners("connection");
     this.#server.on("connection", (socket) => {
       socket.on("error", () => undefined);
@@ -231,8 +242,14 @@ export class RestServer {
       else answerError(request, response, parsed);
       return;
     }
-    const caller = callerOf(request, parsed.route, requestId);
     const { socket } = request;
+    const login = this.#passwords ? await this.#loginOf(request, response) : null;
+    if (socket.destroyed) return;
+    if (isRefused(login)) {
+      answerError(request, response, login);
+      return;
+    }
+    const caller = callerOf(request, parsed.route, requestId, login);
     const responses = new Responses(this.#service.node.memory, "records", () => socket.destroy());
     caller.responses = responses;
     // A response that waits behind another one reports no "close" when its connection ends.
@@ -251,6 +268,18 @@ export class RestServer {
     if (why !== null) answerError(request, response, why);
     responses.writing();
     responses.complete();
+  }
+
+  /** Null for a client with a certificate. */
+  async #loginOf(
+    { socket, headers }: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<Login | Fault | HttpRefusal | null> {
+    const login = (await this.#passwords?.check(socket, headers.authorization)) ?? null;
+    if (login !== null && headers.origin !== undefined) return PASSWORD_OF_PAGE;
+    if (isFault(login))
+      response.setHeader("www-authenticate", 'Basic realm="cairn", charset="UTF-8"');
+    return login;
   }
 
   async #perform(
@@ -421,12 +450,19 @@ function textOf(header: string | string[] | undefined): string | undefined {
   return typeof header === "string" ? header : undefined;
 }
 
-function callerOf({ socket }: IncomingMessage, method: string, requestId: string): Caller {
+function callerOf(
+  { socket }: IncomingMessage,
+  method: string,
+  requestId: string,
+  login: Login | null,
+): Caller {
   const isSecure = "getPeerCertificate" in socket;
   const certificate = isSecure ? (socket as TLSSocket).getPeerCertificate() : undefined;
   const peer = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
   const origin: CallOrigin = { method, peer, requestId, isSecure, span: null };
-  return new Caller(subjectOf(certificate), origin);
+  const caller = new Caller(login?.user ?? subjectOf(certificate), origin);
+  caller.login = login;
+  return caller;
 }
 
 /** Writes records as lines of JSON, as fast as the client reads. */

@@ -148,6 +148,8 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
     if (values.allowEveryone && settings.has(key))
       settings.refuse(key, "would have no effect with allow-everyone: remove one of the two");
   }
+  if (values.passwordLogin && serverTls === null)
+    settings.refuse("password-login", "needs TLS: set certs-dir");
   const memory = shareMemory(values.memoryBytes, hostMemory());
   const rest = {
     dataDir: path.resolve(values.dataDir ?? defaultDataDir()),

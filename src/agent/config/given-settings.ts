@@ -19,6 +19,7 @@ import { faultOfText } from "./typed-text.ts";
 
 /** Variables that begin with CAIRN_ and are not settings of an agent. */
 const OTHER_CAIRN_NAMES = new Set([
+  "CAIRN_PASSWORD",
   "CAIRN_PROFILE",
   "CAIRN_REQUIRE_ALL",
   "CAIRN_TESTS",

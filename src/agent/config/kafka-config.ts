@@ -56,7 +56,9 @@ export function buildKafka(
   hasTls: boolean,
 ): KafkaConfig | null {
   const isGiven = (key: SettingName): boolean => settings.has(key);
+  const { passwordLogin } = settings.values;
   for (const key of settings.names) {
+    if (key === "kafka-users-file" && passwordLogin) continue;
     const needed = NEEDS[key] ?? ["kafka-addr", LISTENERS];
     if (key.startsWith("kafka-") && !needed.some(isGiven))
       settings.refuse(key, `needs ${needed.join(" or ")}`);
@@ -65,8 +67,16 @@ export function buildKafka(
   const host = splitAddress(ownAddress)?.host ?? "0.0.0.0";
   const node = { host, hasTls, hasUsers: settings.values.kafkaUsersFile !== null };
   const listeners = [...unnamedListener(settings, node), ...namedListeners(settings, node)];
-  if (node.hasUsers && listeners.length > 0 && !listeners.some(({ hasSasl }) => hasSasl))
-    settings.refuse("kafka-users-file", "needs a listener with SASL_SSL or SASL_PLAINTEXT");
+  if (
+    node.hasUsers &&
+    !passwordLogin &&
+    listeners.length > 0 &&
+    !listeners.some(({ hasSasl }) => hasSasl)
+  )
+    settings.refuse(
+      "kafka-users-file",
+      "needs a listener with SASL_SSL or SASL_PLAINTEXT, or password-login",
+    );
   return {
     listeners,
     advertised: formatKafkaAddresses(
@@ -92,7 +102,8 @@ function unnamedListener(settings: GivenSettings, node: Node): ListenerConfig[] 
     settings.refuse("kafka-addr", `any address but loopback needs TLS: ${remedy}`);
   }
   const subject = hasTls || node.hasUsers ? null : "root";
-  const security = { hasTls, hasSasl: node.hasUsers, trustsCertificate: hasTls, subject };
+  const hasSasl = node.hasUsers || (hasTls && settings.values.passwordLogin);
+  const security = { hasTls, hasSasl, trustsCertificate: hasTls, subject };
   return [{ name: "", ...listen, advertised, ...security }];
 }
 
@@ -114,8 +125,6 @@ function namedListeners(settings: GivenSettings, node: Node): ListenerConfig[] {
     const security = PROTOCOLS[protocol];
     if (security.hasTls && !node.hasTls)
       settings.refuse(LISTENERS, `${name} uses ${protocol}, so set certs-dir`);
-    if (security.hasSasl && !node.hasUsers)
-      settings.refuse(LISTENERS, `${name} uses ${protocol}, so set kafka-users-file`);
     const place = reached?.get(name) ?? { host: isUnspecified(host) ? "" : host, port };
     const advertised = addressOf({ ...place, host: place.host || ownHost }, ADVERTISED, settings);
     return [{ name, host, port, advertised, ...security }];

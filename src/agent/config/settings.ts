@@ -139,6 +139,7 @@ const TABLE = {
   "acl-model-file": setting(FILE, "Casbin model [subject, object, action]"),
   "acl-policy-file": setting(FILE, "access rules [root may do everything]", EVERYDAY),
   "allow-everyone": setting(SWITCH, "no access rules; for development and tests", OFF),
+  "password-login": setting(SWITCH, "gRPC and REST also take passwords, over TLS", OFF),
   "rest-addr": setting(ADDRESS, "serve REST here [off]"),
   "kafka-listeners": setting(LISTENERS, "serve Kafka clients: NAME://host:port,..."),
   "kafka-advertised-listeners": setting(LISTENERS, "where they reach them"),
@@ -152,7 +153,7 @@ const TABLE = {
   "kafka-plaintext": setting(SWITCH, "no TLS, all are root; on loopback only", {
     option: "kafka.plaintext",
   }),
-  "kafka-users-file": setting(FILE, "passwords for SASL, from cairn users", {
+  "kafka-users-file": setting(FILE, "users with passwords, from cairn users", {
     option: "kafka.usersFile",
   }),
   "kafka-auto-create-topics": setting(SWITCH, "create topics on first use", {

@@ -62,6 +62,16 @@ export function readTlsFiles(files: TlsFiles, nameOf: NameOfPart, now = Date.now
   return pems;
 }
 
+/** For a client without a certificate. Throws a CommandError that begins with `setting`. */
+export function readAuthorityFile(file: string, setting: string): string {
+  const bytes = readBytes(file, setting);
+  try {
+    return writeCertificates(readAuthorities(bytes));
+  } catch (error) {
+    throw new CommandError(`${setting}: ${file}: ${describeError(error)}`, EXIT.usage);
+  }
+}
+
 /** True if both hold the same bytes. */
 export function samePems(a: TlsPems, b: TlsPems): boolean {
   return a.cert.equals(b.cert) && a.key.equals(b.key) && a.ca.equals(b.ca);

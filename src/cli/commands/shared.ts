@@ -26,6 +26,8 @@ export function withCluster(command: Command): Command {
     .option("--addr <LIST>", "addresses of members: host:port,host:port,...")
     .option("--as <SUBJECT>", "the client certificate to use [root]")
     .option("--certs-dir <DIR>", "has ca.pem, SUBJECT-client.pem and its key")
+    .addOption(rare("--user <NAME>", "log in with a password instead of a certificate"))
+    .addOption(rare("--password-file <FILE>", "has that password [$CAIRN_PASSWORD]"))
     .addOption(rare("--cluster <ID>", "refuse any other cluster; 32 hex digits"))
     .addOption(rare("--plaintext", "no TLS, for an agent without certificates"))
     .addOption(rare("--tls-ca-file <FILE>", "authority of the members' certificates, PEM"))

@@ -27,7 +27,13 @@ import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError, errorOfCall } from "../errors.ts";
 import { beginSpan, type CallSpan } from "../span.ts";
-import { compareAuthorities, OTHER_AUTHORITY, reasonOf } from "./connection-errors.ts";
+import {
+  CLOSED,
+  CLOSED_WITH_PASSWORD,
+  compareAuthorities,
+  OTHER_AUTHORITY,
+  reasonOf,
+} from "./connection-errors.ts";
 import { Connections, dialerTarget } from "./dialer.ts";
 import { alarmOnSilence, LARGE_REQUEST_BYTES } from "./silence.ts";
 
@@ -40,12 +46,27 @@ export interface ClientCredentials {
   readonly ca: Buffer | string;
 }
 
+/** For servers with the setting `password-login`. The password is sent only over TLS. */
+export interface PasswordCredentials {
+  readonly user: string;
+  readonly password: string;
+  /** The authority that signs the servers' certificates, as PEM. */
+  readonly ca: Buffer | string;
+}
+
+export type Credentials = ClientCredentials | PasswordCredentials;
+
+/** A certificate wins, as it does at the server. */
+export function hasCertificate(credentials: Credentials): credentials is ClientCredentials {
+  return (credentials as Partial<ClientCredentials>).cert !== undefined;
+}
+
 /**
- * Credentials, or a function that returns them. The function is called for each new connection, so
- * that renewed certificates are used. If it throws, or returns credentials that cannot be used, the
- * client keeps the ones it has.
+ * Credentials, or a function that returns them. The function is called for each new connection and
+ * after a refused password, so that renewed ones are used. If it throws, or returns credentials that
+ * cannot be used, the client keeps the ones it has.
  */
-export type CredentialsSource = ClientCredentials | (() => ClientCredentials);
+export type CredentialsSource = Credentials | (() => Credentials);
 
 /** Keeps the channels of one client to one cluster. */
 export interface ClusterCheck {
@@ -117,7 +138,10 @@ export class Channel {
   /** Paths that this server does not serve. A new connection may reach an upgraded one. */
   readonly missingMethods = new Set<string>();
   readonly #source: CredentialsSource | null;
-  #credentials: ClientCredentials | null = null;
+  #credentials: Credentials | null = null;
+  /** The header with the password, if there is one. */
+  #authorization: string | null = null;
+  #newPasswordAtMs = Number.NEGATIVE_INFINITY;
   /** Null until there are usable credentials. */
   #client: Client | null = null;
   /** All of the client's, also those that are still being made. */
@@ -344,14 +368,26 @@ export class Channel {
     // If a call is refused at once, its trailers are the only metadata.
     if (error.metadata !== undefined) this.#identify(error.metadata);
     const known = errorOfCall(error, this.address);
+    if (known.code === "unauthenticated" && this.#hasNewPassword())
+      return this.#unsent(known.message);
     if (known.code !== "other-cluster" || this.#check === null) return known;
     return this.#check.refused(this.address, known);
+  }
+
+  /** Whether a refused call may have carried an older password than the source has now. */
+  #hasNewPassword(): boolean {
+    const old = this.#authorization;
+    if (old === null) return false;
+    this.#renew();
+    if (this.#authorization !== old) this.#newPasswordAtMs = performance.now();
+    return performance.now() - this.#newPasswordAtMs <= CLOSE_TIMEOUT_MS;
   }
 
   #begin(path: string): CallSpan {
     const begun = beginSpan(path, this.address);
     const cluster = this.#check?.cluster ?? null;
     if (cluster !== null) begun.metadata.set(CLUSTER_METADATA, cluster);
+    if (this.#authorization !== null) begun.metadata.set("authorization", this.#authorization);
     this.#isTraced = begun.isTraced;
     return begun;
   }
@@ -400,7 +436,7 @@ export class Channel {
     return this.#client;
   }
 
-  #use(credentials: ClientCredentials | null): void {
+  #use(credentials: Credentials | null): void {
     const connections = new Connections();
     const client =
       this.#time?.dial?.(this.address) ?? clientOf(this.address, credentials, connections);
@@ -408,6 +444,7 @@ export class Channel {
     this.#client = client;
     this.#connections = connections;
     this.#credentials = credentials;
+    this.#authorization = authorizationOf(credentials);
     this.#authorities = null;
   }
 
@@ -470,6 +507,7 @@ export class Channel {
 
   async #findReason(client: Client): Promise<string | null> {
     const reason = await reasonFrom(client);
+    if (reason === CLOSED && this.#authorization !== null) return CLOSED_WITH_PASSWORD;
     if (reason !== OTHER_AUTHORITY || this.#credentials === null) return reason;
     this.#authorities ??= await compareAuthorities(this.address, this.#credentials);
     return `${reason}${this.#authorities}`;
@@ -506,7 +544,7 @@ function textOf(error: unknown): string {
 
 function clientOf(
   address: string,
-  credentials: ClientCredentials | null,
+  credentials: Credentials | null,
   connections: Connections,
 ): Client {
   const host = hostOf(address);
@@ -515,8 +553,8 @@ function clientOf(
       ? ChannelCredentials.createInsecure()
       : ChannelCredentials.createSsl(
           pemOf(credentials.ca),
-          Buffer.from(credentials.key),
-          pemOf(credentials.cert),
+          hasCertificate(credentials) ? Buffer.from(credentials.key) : null,
+          hasCertificate(credentials) ? pemOf(credentials.cert) : null,
           { checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate) },
         );
   // By RFC 6066 an IP address is no server name, and Node warns about one. Another name is sent
@@ -529,10 +567,19 @@ function clientOf(
 const pemOf = (pem: string | Uint8Array): Buffer =>
   Buffer.from(certificatePem(Buffer.from(pem).toString("latin1")));
 
-function isSame(a: ClientCredentials, b: ClientCredentials): boolean {
-  return (["cert", "key", "ca"] as const).every((part) =>
-    Buffer.from(a[part]).equals(Buffer.from(b[part])),
-  );
+/** HTTP's Basic scheme, which allows no colon in the name. */
+function authorizationOf(credentials: Credentials | null): string | null {
+  if (credentials === null || hasCertificate(credentials)) return null;
+  const { user, password } = credentials;
+  return `Basic ${Buffer.from(`${user.replaceAll(":", "%3A")}:${password}`).toString("base64")}`;
+}
+
+function isSame(a: Credentials, b: Credentials): boolean {
+  const joined = (each: Credentials): string =>
+    [each.ca, ...(hasCertificate(each) ? [each.cert, each.key] : [each.user, each.password])]
+      .map((part) => Buffer.from(part).toString("base64"))
+      .join();
+  return joined(a) === joined(b);
 }
 
 function closed(facts: CairnError["facts"] = {}): CairnError {

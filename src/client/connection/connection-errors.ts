@@ -11,6 +11,11 @@ import { certificatePem } from "../../base/encoding/pem.ts";
 export const OTHER_AUTHORITY =
   "its certificate is of another authority than ours: is this the cluster's ca.pem?";
 
+export const CLOSED =
+  "it closed the connection: is our certificate of its authority? Its log says why";
+export const CLOSED_WITH_PASSWORD =
+  "it closed the connection: does it have the setting password-login? Its log says why";
+
 /** The first match counts, because a refused certificate also breaks the connection. */
 const REASONS: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, "connection refused: is it running?"],
@@ -22,10 +27,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     /SSL routines|wrong version number|no application protocol/,
     "it does not speak gRPC over TLS there: is this its --rpc-port?",
   ],
-  [
-    /ECONNRESET|socket hang up|socket disconnected|Failed to connect/,
-    "it closed the connection: is our certificate of its authority? Its log says why",
-  ],
+  [/ECONNRESET|socket hang up|socket disconnected|Failed to connect/, CLOSED],
 ];
 
 /** Node's error about a certificate for other host names. */
@@ -46,7 +48,8 @@ export function reasonOf(details: string): string {
 
 const COMPARE_TIMEOUT_MS = 2000;
 
-type Pems = Readonly<Record<"ca" | "cert" | "key", string | Uint8Array>>;
+type Pem = string | Uint8Array;
+type Pems = { readonly ca: Pem; readonly cert?: Pem; readonly key?: Pem };
 
 /**
  * Names the authority of the server's certificate and ours, each with its key; empty when the
@@ -57,8 +60,8 @@ export function compareAuthorities(address: string, { ca, cert, key }: Pems): Pr
   if (place === null) return Promise.resolve("");
   const pems = {
     ca: certificatePem(Buffer.from(ca).toString("latin1")),
-    cert: Buffer.from(cert),
-    key: Buffer.from(key),
+    cert: cert && Buffer.from(cert),
+    key: key && Buffer.from(key),
   };
   const ours = describeAuthority(pems.ca);
   return new Promise((resolve) => {

@@ -123,7 +123,7 @@ export class Connection {
     this.#transport = transport;
     this.#listener = listener;
     const passwords = listener.hasSasl ? shared.passwords : null;
-    this.#session = new Session(client.subject, passwords, shared.handlers);
+    this.#session = new Session(client, passwords, shared.handlers);
     this.#checks = new BatchChecks(shared.context, this.#advance);
     this.#rackReads = new RackReads(shared.catchUps);
     this.#reads = new ConnectionReads(shared.context, shared.readRoom);

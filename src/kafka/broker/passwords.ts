@@ -1,9 +1,11 @@
 // Checks the passwords of Kafka clients, by SASL. The adapter is src/adapters/kafka/sasl.ts.
 
+import type { Login } from "../../service/caller.ts";
+
 export interface Passwords {
   readonly mechanisms: readonly string[];
   /** Begins one client's authentication with one of the mechanisms. */
-  begin(mechanism: string): SaslExchange;
+  begin(mechanism: string, host: string): SaslExchange;
 }
 
 /** Takes the client's next token. It is called again only after a challenge. */
@@ -16,9 +18,3 @@ export type SaslStep =
   | { readonly kind: "busy" }
   /** `why` is for the operator, not for the client. */
   | { readonly kind: "refused"; readonly user: string | null; readonly why: string };
-
-export interface Login {
-  readonly user: string;
-  /** Whether the user was removed since, or has another password. */
-  isRevoked(): boolean;
-}

@@ -1,12 +1,13 @@
 // Who a connection's client is, and the APIs that it may call before that is known: ApiVersions and
 // SASL. A client is known by its certificate or by a password.
 
+import type { Login } from "../../service/caller.ts";
 import { ApiVersions, SaslAuthenticate, SaslHandshake } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import type { Api, ResponseOf } from "../protocol/schema.ts";
 import { FEATURES } from "./admin/features.ts";
 import { Disconnect, type Handler, serve } from "./handler.ts";
-import type { Login, Passwords, SaslExchange } from "./passwords.ts";
+import type { Passwords, SaslExchange } from "./passwords.ts";
 import { forAnyone } from "./rights.ts";
 
 const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
@@ -22,6 +23,7 @@ export class Session {
   /** See `Call.software`. */
   software = "";
   readonly #passwords: Passwords | null;
+  readonly #host: string;
   readonly #handlers: ReadonlyMap<number, Handler>;
   #exchange: SaslExchange | null = null;
   #login: Login | null = null;
@@ -51,11 +53,12 @@ export class Session {
   ];
 
   constructor(
-    subject: string | null,
+    { subject, host }: { readonly subject: string | null; readonly host: string },
     passwords: Passwords | null,
     handlers: ReadonlyMap<number, Handler>,
   ) {
     this.subject = subject;
+    this.#host = host;
     this.#passwords = passwords;
     this.#handlers = handlers;
   }
@@ -80,7 +83,7 @@ export class Session {
     }
     // From here on only the password counts, even if the client has a certificate.
     this.subject = null;
-    this.#exchange = this.#passwords.begin(mechanism);
+    this.#exchange = this.#passwords.begin(mechanism, this.#host);
     this.expectsBareToken = version === 0;
     return { mechanisms };
   }
