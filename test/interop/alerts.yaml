@@ -17,7 +17,7 @@ tests:
           - exp_labels: { severity: critical, job: cairn, instance: n1, operation: read, code: EIO }
             exp_annotations:
               summary: "n1: its disk has failed since it was started"
-              what_to_do: "After a failed write or sync the node acknowledges nothing. Replace the disk, begin with an empty directory."
+              what_to_do: "After a failed write or sync the node acknowledges nothing. Keep its directory, repair the disk and restart it. Use an empty directory only if the other members have a majority without it."
 
   - name: the day on which a disk is full is predicted, unless it is far away or never comes
     interval: 1m
@@ -126,7 +126,29 @@ tests:
           - exp_labels: { severity: warning, job: cairn, instance: n1, group: billing, topic: orders }
             exp_annotations:
               summary: "The consumer group billing falls behind in orders"
-              what_to_do: "cairn groups describe shows its members: start more of them, or find out why they are slow."
+              what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
+
+  - name: a small lag that never falls is reported while the group has members
+    interval: 1m
+    input_series:
+      - { series: 'cairn_group_behind_records{job="cairn", group="stuck", topic="orders"}', values: 3x40 }
+      - { series: 'cairn_group_members{job="cairn", group="stuck"}', values: 1x40 }
+      - { series: 'cairn_group_behind_records{job="cairn", group="slow", topic="orders"}', values: 50-1x40 }
+      - { series: 'cairn_group_members{job="cairn", group="slow"}', values: 1x40 }
+      - { series: 'cairn_group_behind_records{job="cairn", group="idle", topic="orders"}', values: 0x40 }
+      - { series: 'cairn_group_members{job="cairn", group="idle"}', values: 1x40 }
+      - { series: 'cairn_group_behind_records{job="cairn", group="resting", topic="orders"}', values: 3x40 }
+      - { series: 'cairn_group_members{job="cairn", group="resting"}', values: 0x40 }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CairnGroupStuck
+      - eval_time: 35m
+        alertname: CairnGroupStuck
+        exp_alerts:
+          - exp_labels: { severity: warning, job: cairn, group: stuck, topic: orders }
+            exp_annotations:
+              summary: "The lag of the running group stuck in orders does not fall"
+              what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing, and in cairn transactions for one that holds it back."
 
   - name: a dead letter is reported until it is replayed
     interval: 1m

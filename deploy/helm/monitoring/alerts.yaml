@@ -196,6 +196,14 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} falls behind in {{ $labels.topic }}"
           what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
+      - alert: CairnGroupStuck
+        # Any lag counts, if it never falls. A group without members may rest.
+        expr: cairn_group_behind_records{job="cairn"} > 0 and resets(cairn_group_behind_records{job="cairn"}[10m]) == 0 and ignoring (topic) max_over_time(cairn_group_members{job="cairn"}[10m]) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The lag of the running group {{ $labels.group }} in {{ $labels.topic }} does not fall"
+          what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing, and in cairn transactions for one that holds it back."
       - alert: CairnDeadLetters
         expr: max by (cairn_cluster, topic) (cairn_dead_letters_waiting{job="cairn"}) > 0
         for: 5m
