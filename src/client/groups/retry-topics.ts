@@ -170,12 +170,12 @@ function prefixOf(group: string): string {
 }
 
 function checkSettings({ name, settings }: TopicDescription): void {
+  const flags = "--retention unlimited --retention-bytes unlimited";
   if (settings.cleanup !== "delete") {
-    const remedy = `run: cairn topics configure ${name} --cleanup delete`;
+    const remedy = `run: cairn topics configure ${name} --cleanup delete ${flags}`;
     throw new CairnError("malformed", `compaction would delete waiting retries; ${remedy}`);
   }
   if ((settings.retentionMs ?? settings.retentionBytes ?? null) === null) return;
-  const flags = "--retention unlimited --retention-bytes unlimited";
   warn(`retention may delete waiting retries; run: cairn topics configure ${name} ${flags}`);
 }
 
