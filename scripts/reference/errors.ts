@@ -45,7 +45,8 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "topic-deleted": "The topic was deleted. A new one with its name has new offsets.",
   "topic-exists": "The name is taken, ignoring case.",
   "invalid-topic": "The name is invalid, or `default` does not allow this.",
-  "too-many-partitions": "See the [limits](guarantees.md#limits).",
+  "too-many-partitions":
+    "See the limits of [a topic](guarantees.md#limits) and of [the cluster](guarantees.md#growing-old).",
   "topics-unsupported": "Start or upgrade the members that the message names.",
   "feature-unavailable":
     "Start or upgrade the members that the message names, or raise their `feature-level`.",

@@ -30,10 +30,12 @@ function table(head: Row, rows: readonly Row[]): string {
 }
 
 function settings(): Row[] {
-  return [...SETTINGS].map(([name, { argument, help, schema, option }]) => {
+  // docs/upgrading.md describes warm-up, which has no effect.
+  const current = [...SETTINGS].filter(([name]) => name !== "warm-up");
+  return current.map(([name, { argument, help, schema, option }]) => {
     // A numeric setting names its range when it refuses a value.
     const refusal = schema.safeParse(-1).error?.issues[0]?.message ?? "";
-    const range = argument.includes(":") ? undefined : /from (\d+ to \d+)$/.exec(refusal)?.[1];
+    const range = /:|LIST/.test(argument) ? undefined : /from (\d+ to \d+)$/.exec(refusal)?.[1];
     const values = range?.replace(`to ${Number.MAX_SAFE_INTEGER}`, "or more");
     const meaning = [help, values, option && `in \`createNode\`: ${code(option)}`];
     return [code(`${name} ${argument}`.trim()), meaning.filter(Boolean).join("; ")];

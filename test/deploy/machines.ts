@@ -62,9 +62,9 @@ export class Machine {
     return [...target, "--root", "bash", "-c", `cd /root\n${line}`];
   }
 
-  /** Runs a line of bash to its end. Throws if it fails. */
+  /** Runs lines of bash to their end. Throws if any of them fails. */
   run(line: string): string {
-    return run("nsenter", this.#words(line), { env: cleanEnvironment() });
+    return run("nsenter", this.#words(`set -e\n${line}`), { env: cleanEnvironment() });
   }
 
   /** Runs a line of bash while the test goes on. */

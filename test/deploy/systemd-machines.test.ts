@@ -32,11 +32,11 @@ describe.skipIf(!hasMachines)("three machines", () => {
       const { name } = machine;
       machine.run(`ln -sfn ${repository} "$(npm root --global)/cairnlog"`);
       machine.run(install);
-      machine.run("mkdir /etc/cairn/certs");
       for (const file of ["ca.pem", `${name}.pem`, `${name}-key.pem`]) {
         machine.run(`echo '${admin.run(`cat certs/${file}`)}' > /etc/cairn/certs/${file}`);
       }
       machine.run(enable);
+      // The unit's StateDirectory.
       machine.run("install -d -m 700 -o cairn -g cairn /var/lib/cairn");
     }
     const agents = machines.map((machine) => {

@@ -22,8 +22,7 @@ test("the recipe for three machines works as written", async () => {
       // Without a shell in between, signals reach the agent.
       .replace(/^cairn (agent )?/, (_all, agent = "") => {
         return `${agent === "" ? "" : "exec "}${process.execPath} ${mainFile} ${agent}`;
-      })
-      .replace("--count N", "--count 3");
+      });
   const lines = blocksOf("Three machines").join("").trim().split("\n");
   const isAgent = (line: string) => line.startsWith("cairn agent ");
   expect(lines.filter(isAgent)).toHaveLength(3);
@@ -36,7 +35,12 @@ test("the recipe for three machines works as written", async () => {
   });
   await Promise.all(agents.map((agent) => agent.says(/"msg":"serving"/)));
   const rest = lines.filter((line) => !isAgent(line) && !certificates.includes(line));
-  expect(rest.map((line) => line.split(" ")[1])).toEqual(["members", "produce", "consume"]);
+  expect(rest.map((line) => line.split(" ")[1])).toEqual([
+    "members",
+    "topics",
+    "produce",
+    "consume",
+  ]);
   for (const line of rest) {
     const { code, stdout, stderr } = await shell(local(line), { cwd: folder });
     expect(code, `${line}: ${stderr}`).toBe(0);

@@ -1,27 +1,19 @@
 // The TypeScript of the documentation: it is compiled with strict options and run block by block
-// against one node, in the order of the pages.
+// against `cairn dev`, in the order of the pages.
 
 import { spawnSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
-import { writeProfile } from "../../src/cli/profile.ts";
-import {
-  createAuthority,
-  createClientCertificate,
-  createNodeCertificate,
-} from "../../src/cli/security/certificate-authority.ts";
-import { createNode, type EmbeddedNode } from "../../src/exports/node.ts";
+import { connect, fromProfile } from "../../src/exports/client.ts";
 import { blocksOf } from "../deploy/page.ts";
-import { mainFile, Running, repository, useFolder } from "../e2e/program.ts";
+import { mainFile, Running, repository, start, useFolder } from "../e2e/program.ts";
 
 const pages = ["README.md", "docs/client.md", "docs/embedding.md", "docs/transactions.md"];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
-const certs = path.join(folder, "certs");
-let node: EmbeddedNode;
+let dev: Running;
 let address: string;
 /** Of the member that a page makes itself. */
 let ownAddress: string;
@@ -45,28 +37,16 @@ function programsOf(page: string): string[] {
 }
 
 beforeAll(async () => {
-  const [port = 0, ownPort = 0] = await findFreePorts(2);
-  address = `127.0.0.1:${port}`;
-  ownAddress = `127.0.0.1:${ownPort}`;
-  const authority = await createAuthority(certs, "Cairn test CA");
-  const files = await createNodeCertificate(authority, certs, "n1", ["127.0.0.1"]);
-  const root = await createClientCertificate(authority, certs, "root");
-  const ca = certificateFiles(certs, "ca").cert;
-  const own = { cert: readFileSync(files.cert), key: readFileSync(files.key) };
-  const pems = { ...own, ca: readFileSync(ca) };
-  node = await createNode({
-    name: "n1",
-    dataDir: path.join(folder, "n1"),
-    address,
-    peers: { n1: address },
-    tls: { server: pems, peer: pems },
-    electionTimeoutMs: 100,
-  });
-  const profile = { addresses: { n1: address }, ca, subjects: { root }, as: "root" };
-  await writeProfile(path.join(folder, ".cairn", "profile.yaml"), profile);
+  ownAddress = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+  dev = start(["dev"], { cwd: folder });
+  [, address = ""] = await dev.says(/n1 (127\.0\.0\.1:\d+) /);
+  symlinkSync(".cairn/certs", path.join(folder, "certs"));
 });
 
-afterAll(() => node?.stop());
+afterAll(async () => {
+  dev.child.kill("SIGTERM");
+  await dev.ended;
+});
 
 test("the examples of the pages compile and run", { timeout: 60_000 }, async () => {
   const names: string[] = [];
@@ -96,20 +76,26 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
   expect(code).toBe(0);
   expect(stdout).toContain("-- README-1\n0 2 apples\n");
   // Both examples of groups commit their work.
-  const again = await new Running(process.execPath, ["out/README-1.js"], { cwd: folder }).ended;
+  writeFileSync(path.join(folder, "try.mjs"), programsOf("README.md")[0] ?? "");
+  const again = await new Running(process.execPath, ["try.mjs"], { cwd: folder }).ended;
   expect(again).toMatchObject({ code: 0, stdout: "1 2 apples\n" });
-  const committed = await node.client.group("audit").committed("default");
+  await using client = connect(fromProfile({ file: path.join(folder, ".cairn", "profile.yaml") }));
+  const committed = await client.group("audit").committed("default");
   expect(committed).toEqual([100]);
   expect(stdout).toContain("-- transactions-2\nreceived 5\n");
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
 });
 
-test("the first commands of Getting started run", { timeout: 60_000 }, async () => {
+test.each([
+  ["getting-started", "Try it", /home.*checkout/s],
+  ["offloading", "Switch it on", /6h/],
+  ["operate", "Settings of the cluster", /topic-retention-ms\W+7d/],
+])("the commands of %s under '%s' run", { timeout: 60_000 }, async (page, heading, printed) => {
   const cairn = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }`;
-  const script = [cairn, ...blocksOf("Try it", "docs/getting-started.md")].join("\n");
+  const script = [cairn, ...blocksOf(heading, `docs/${page}.md`)].join("\n");
   const { code, stdout } = await new Running("bash", ["-ec", script], { cwd: folder }).ended;
   expect(code).toBe(0);
-  expect(stdout).toMatch(/home.*checkout/s);
+  expect(stdout).toMatch(printed);
 });
 
 test("the tests of the page on testing pass", async () => {

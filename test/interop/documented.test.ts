@@ -5,9 +5,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { endOffsetOf } from "../../src/cli/connect.ts";
-import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
-import { mainFile, repository, useFolder, useProgram } from "../e2e/program.ts";
+import { type Running, repository, start, useFolder, useProgram } from "../e2e/program.ts";
 
 useProgram();
 const page = readFileSync(path.join(repository, "docs", "client.md"), "utf8");
@@ -15,7 +13,7 @@ const folder = useFolder();
 const goModule = path.join(folder, "go", "src", "example");
 const tools = `eval "$('${repository}scripts/ci-tools' env)"`;
 const found = spawnSync("bash", ["-c", tools], { encoding: "utf8" });
-let cluster: LocalCluster;
+let dev: Running;
 let address: string;
 
 function example(name: string): Buffer {
@@ -43,20 +41,14 @@ if (isExcused) process.stderr.write(`documented.test.ts is not run: ${found.stde
 
 describe.skipIf(isExcused)("the page for other languages", () => {
   beforeAll(async () => {
-    cluster = await LocalCluster.create({
-      folder: path.join(folder, ".cairn"),
-      mainFile,
-      clusterId: "00112233445566778899aabbccddeeff",
-      electionTimeoutMs: 500,
-      died: (_name, line) => process.stderr.write(`${line}\n`),
-    });
-    await cluster.startAll();
-    // Once there is a leader, as `cairn dev` prints its addresses.
-    await endOffsetOf(cluster.profile());
-    address = cluster.addressOf("n1");
+    dev = start(["dev"], { cwd: folder });
+    [, address = ""] = await dev.says(/n1 (127\.0\.0\.1:\d+) /);
   });
 
-  afterAll(() => cluster?.stopAll());
+  afterAll(async () => {
+    dev.child.kill("SIGTERM");
+    await dev.ended;
+  });
 
   test("has a Python program that runs", () => {
     writeFileSync(path.join(folder, "example.py"), example("example.py"));
