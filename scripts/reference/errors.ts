@@ -49,7 +49,7 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
     "See the limits of [a topic](guarantees.md#limits) and of [the cluster](guarantees.md#growing-old).",
   "topics-unsupported": "Start or upgrade the members that the message names.",
   "feature-unavailable":
-    "Start or upgrade the members that the message names, or raise their `feature-level`.",
+    "Start or upgrade the members that the message names, or raise their `feature-level`. Then run `cairn upgrade finish`.",
   "change-refused": "The change of members or leader is not possible now.",
   "backup-ended": "The member abandoned the backup. Use another.",
 };

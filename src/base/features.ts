@@ -8,8 +8,12 @@ export const KAFKA_LEVEL = 1;
 export const ARCHIVE_LEVEL = 2;
 /** Settings of the cluster, expiry by entries of the leader, and large batches. */
 export const AGEING_LEVEL = 3;
+/** Users and access rules in the log. */
+export const ACCESS_LEVEL = 4;
 
+/** An existing cluster rises further only by `cairn upgrade finish`. */
+export const AUTOMATIC_LEVEL_MAX: number = AGEING_LEVEL;
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = AGEING_LEVEL;
-/** The level that a cluster reaches unless its operator holds it back. */
-export const FEATURE_LEVEL_DEFAULT: number = AGEING_LEVEL;
+export const FEATURE_LEVEL_MAX: number = ACCESS_LEVEL;
+/** The level that a member accepts unless its operator holds it back. */
+export const FEATURE_LEVEL_DEFAULT: number = ACCESS_LEVEL;

@@ -123,3 +123,12 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const log = topic === undefined ? "the log" : `partition ${partition ?? 0} of ${topic}`;
   await printResult(flags, { startOffset }, `${log} begins at offset ${grouped(startOffset)} now`);
 }
+
+export async function runFinishUpgrade(flags: OutputFlags): Promise<void> {
+  const featureLevel = await withClient(findTarget(flags), {}, (client) => client.finishUpgrade());
+  await printResult(
+    flags,
+    [{ featureLevel }],
+    [`the upgrade is finished: the cluster is at feature level ${featureLevel}`],
+  );
+}

@@ -11,7 +11,14 @@ import {
   addReachability,
   addRtt,
 } from "./commands/gossip.ts";
-import { addAdmin, addConsole, addMembers, addStatus, addTop } from "./commands/members.ts";
+import {
+  addAdmin,
+  addConsole,
+  addMembers,
+  addStatus,
+  addTop,
+  addUpgrade,
+} from "./commands/members.ts";
 import { addAgent, addLocalClusters } from "./commands/nodes.ts";
 import { addBench, addConsume, addMirror, addProduce, addTail } from "./commands/records.ts";
 import { addAcl, addCerts, addUsers } from "./commands/security.ts";
@@ -64,6 +71,7 @@ export function createProgram(program: Program): PlainCommand {
   addReachability(root);
   addKeys(root);
   addAdmin(root);
+  addUpgrade(root);
   addCerts(root);
   addAcl(root);
   addUsers(root);

@@ -28,6 +28,7 @@ import {
   changeMembershipCall,
   changeSettingsCall,
   findOrphansCall,
+  finishUpgradeCall,
   forceLeaveCall,
   gossipKeysCall,
   leaveCall,
@@ -115,6 +116,15 @@ export class AdminClient {
   async changeMembership(change: MembershipChange, options: CallOptions = {}): Promise<void> {
     const { signal } = callOptions("changeMembership", options);
     return this.#caller.call(changeMembershipCall(membershipChange(change), signal));
+  }
+
+  /**
+   * Raises the feature level to the highest, and returns it. No member can be downgraded afterwards.
+   * Rejects with "feature-unavailable" unless all members are up and upgraded. Requires the action `admin`.
+   */
+  async finishUpgrade(options: CallOptions = {}): Promise<number> {
+    const { signal } = callOptions("finishUpgrade", options);
+    return (await this.#caller.call(finishUpgradeCall(signal))).featureLevel;
   }
 
   /** Makes another voter the leader: the member `to`, or by default the most caught-up one. */

@@ -347,6 +347,10 @@ export function trimCall(before: number, signal: Signal): Call<{ readonly startO
   return callOf(RPC.Trim, { before }, rest);
 }
 
+export function finishUpgradeCall(signal: Signal): Call<{ readonly featureLevel: number }> {
+  return callOf(RPC.FinishUpgrade, {}, { signal, leader: true, isRepeatable: true });
+}
+
 export function listSettingsCall(signal: Signal): Call<{ readonly settings: readonly Setting[] }> {
   const rest = { signal, leader: true, ...READ };
   return callOf(RPC.ListSettings, {}, rest);

@@ -159,6 +159,14 @@ export function errorOfCall(error: ServiceError, address: string): CairnError {
     const why = `${address} runs a release without transactions: upgrade all members first`;
     return new CairnError("feature-unavailable", why, { facts: { nodes: address } });
   }
+  // COMPAT 0.2: it has neither.
+  if (
+    error.code === status.UNIMPLEMENTED &&
+    /cairn\.v1\.(Access\/|Admin\/FinishUpgrade)/.test(error.details)
+  ) {
+    const why = `${address} runs a release without feature level 4: upgrade all members first`;
+    return new CairnError("feature-unavailable", why, { facts: { nodes: address } });
+  }
   if (error.code === status.CANCELLED) return new CairnError("cancelled", message);
   if (error.code === status.DEADLINE_EXCEEDED) return new CairnError("deadline-exceeded", message);
   return new CairnError("unreachable", message, { facts: { grpcStatus: String(error.code) } });

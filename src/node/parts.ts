@@ -244,6 +244,7 @@ function standingOf(
       return isStopping ? { code: "not-serving", state: "stopping" } : bootstrap.refusal;
     },
     notLeader: () => notLeader(replica, links),
+    raisingFault: (wanted) => level.faultOfRaising(wanted),
     featureFault: (needed) => level.faultOf(needed),
     withoutTopics() {
       if (replica.state.latestFeatureLevel > 0) return [];

@@ -149,7 +149,10 @@ const table: Table = {
   }),
   "feature-unavailable": ({ level, nodes }) => ({
     code: GRPC.failedPrecondition,
-    message: `this needs feature level ${level}: start or upgrade ${nodes}, or raise the setting feature-level there; a level cannot be lowered again`,
+    message:
+      nodes === ""
+        ? `this needs feature level ${level}: run \`cairn upgrade finish\`, after which you cannot downgrade`
+        : `this needs feature level ${level}: start or upgrade ${nodes}, or raise the setting feature-level there; a level cannot be lowered again`,
   }),
   "unknown-member": ({ member }) => ({
     code: GRPC.notFound,

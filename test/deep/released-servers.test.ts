@@ -3,9 +3,10 @@
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
+import { AUTOMATIC_LEVEL_MAX, FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
 import { type CairnClient, connect, type LogRecord } from "../../src/client/client.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";
 import { until } from "../until.ts";
@@ -42,6 +43,10 @@ class Servers {
   async stop(nth: number, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
     this.#running[nth]?.child.kill(signal);
     await this.#running[nth]?.ended;
+  }
+
+  says(nth: number, pattern: RegExp): Promise<unknown> {
+    return (this.#running[nth] as Running).says(pattern);
   }
 
   wipe(nth: number): void {
@@ -152,7 +157,8 @@ for (const { commit, hasTopics, hasTransactions } of RELEASES) {
         // The last of the old servers leads the new ones.
         if (nth === 1) await appendOn(2);
       }
-      await until(async () => (await servers.status(2))?.featureLevel === FEATURE_LEVEL_DEFAULT);
+      await until(async () => (await servers.status(2))?.featureLevel === AUTOMATIC_LEVEL_MAX);
+      expect(await client.finishUpgrade()).toBe(FEATURE_LEVEL_MAX);
       await servers.stop(0);
       servers.wipe(0);
       servers.start(0, mainFile);
@@ -166,3 +172,60 @@ for (const { commit, hasTopics, hasTransactions } of RELEASES) {
     });
   });
 }
+
+const previous = releasedMain("dcc0bcb8") ?? "";
+
+test.skipIf(previous === "")(
+  "members can go back under load until the upgrade is finished",
+  { timeout: 600_000 },
+  async () => {
+    const servers = new Servers(await findFreePorts(3));
+    for (const nth of NAMES.keys()) servers.start(nth, nth === 2 ? previous : mainFile);
+    const client = connect({ addresses: [...servers.addresses], credentials, timeoutMs: 120_000 });
+    onTestFinished(async () => {
+      client.close();
+      for (const nth of NAMES.keys()) await servers.stop(nth, "SIGKILL");
+    });
+    const finish = () =>
+      cairn(["upgrade", "finish", "--certs-dir", certs, "--addr", servers.addresses.join()]);
+    await client.createTopic("orders");
+    const written: string[] = [];
+    let isWriting = true;
+    const load = (async () => {
+      while (isWriting) {
+        const value = `${written.length}`.padEnd(2000);
+        await client.topic("orders").append([{ value }]);
+        await client.commitCursor("c", 0);
+        written.push(value);
+        await sleep(20);
+      }
+    })();
+    const run = async (nth: number, main: string) => {
+      await servers.stop(nth, nth === 1 ? "SIGKILL" : "SIGTERM");
+      servers.start(nth, main);
+      await servers.lead(nth);
+      // More than a segment.
+      const count = written.length + 40;
+      await Promise.race([load, until(() => written.length > count, 60_000)]);
+      expect((await servers.status(nth))?.featureLevel).toBe(AUTOMATIC_LEVEL_MAX);
+    };
+
+    await servers.lead(0);
+    expect(await finish()).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("upgrade n2"),
+    });
+    await run(2, mainFile);
+    for (const nth of NAMES.keys()) await run(nth, previous);
+    expect(await finish()).toMatchObject({ code: 1, stderr: expect.stringMatching(/upgrade/) });
+    for (const nth of NAMES.keys()) await run(nth, mainFile);
+    expect(await finish()).toMatchObject({ code: 0 });
+    await until(async () => (await servers.status(0))?.featureLevel === FEATURE_LEVEL_MAX);
+    await servers.stop(0);
+    servers.start(0, previous);
+    await servers.says(0, /newer|version 6/);
+    isWriting = false;
+    await load;
+    expect(await texts(client.topic("orders").read())).toEqual(written);
+  },
+);

@@ -7,7 +7,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
+import { AUTOMATIC_LEVEL_MAX } from "../../src/base/features.ts";
 import { connect } from "../../src/client/client.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";
 import { until } from "../until.ts";
@@ -153,7 +153,7 @@ async function expectEverythingOn(member: Member): Promise<void> {
   }
   const latest = [...new Map(await read("prices"))].filter(([, value]) => value !== "");
   expect(new Map(latest)).toEqual(prices);
-  other.start(FEATURE_LEVEL_MAX);
+  other.start(AUTOMATIC_LEVEL_MAX);
 }
 
 describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, () => {
@@ -174,16 +174,16 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
   });
 
   test("can be undone while the level is held back", async () => {
-    await members[0].restart(FEATURE_LEVEL_MAX);
-    await members[1].restart(FEATURE_LEVEL_MAX, "SIGKILL");
+    await members[0].restart(AUTOMATIC_LEVEL_MAX);
+    await members[1].restart(AUTOMATIC_LEVEL_MAX, "SIGKILL");
     await members[2].restart(0);
     expect(await levels()).toEqual([0, 0, 0]);
     await members[2].restart();
   });
 
   test("raises the level with the last member", async () => {
-    await members[2].restart(FEATURE_LEVEL_MAX);
-    await until(async () => (await levels()).every((level) => level === FEATURE_LEVEL_MAX));
+    await members[2].restart(AUTOMATIC_LEVEL_MAX);
+    await until(async () => (await levels()).every((level) => level === AUTOMATIC_LEVEL_MAX));
   });
 
   test("makes the earlier release refuse the directory, unchanged", async () => {
@@ -203,13 +203,13 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
   test("refuses an empty node of the earlier release", async () => {
     rmSync(members[1].directory, { recursive: true });
     members[1].start();
-    await members[2].process?.says(new RegExp(`feature level ${FEATURE_LEVEL_MAX}`));
+    await members[2].process?.says(new RegExp(`feature level ${AUTOMATIC_LEVEL_MAX}`));
     expect((await members[1].status())?.lastIndex).toBe(0);
   });
 
   test("sends the archive to a new member", async () => {
     await until(() => members[2].files(".archive").length > 0, 4 * MINUTE);
-    await members[1].restart(FEATURE_LEVEL_MAX);
+    await members[1].restart(AUTOMATIC_LEVEL_MAX);
     await members[1].process?.says(/archive-received/);
   });
 
@@ -219,7 +219,7 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     await member.stop();
     const bySize = member.files(".archive").sort((a, b) => statSync(b).size - statSync(a).size);
     for (const file of bySize.slice(0, 2)) rmSync(file);
-    await member.start(FEATURE_LEVEL_MAX).says(/archive-repaired/);
+    await member.start(AUTOMATIC_LEVEL_MAX).says(/archive-repaired/);
   });
 
   test("has lost nothing", async () => {

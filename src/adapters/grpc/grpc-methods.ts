@@ -373,6 +373,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
       const given = Object.entries(values).map(([name, text]) => [name, text === "" ? null : text]);
       return settings.change(caller, Object.fromEntries(given));
     },
+    FinishUpgrade: (caller) => admin.finishUpgrade(caller),
     AdoptObjects: (caller, { isCopy }) => offload.adopt(caller, isCopy),
     FindOrphans: (caller, request) => offload.findOrphans(caller, request),
     Backup: serverStream(RPC.Backup.request.decode, (caller, request, call) => {

@@ -99,11 +99,9 @@ const TABLE = {
   }),
   peers: setting(PEERS, "the members: name=host:port,...", { ...EVERYDAY, option: "peers" }),
   "auto-replace-wiped": setting(BOOL, "replace a member that lost its disk", ON),
-  "feature-level": setting(
-    amount("N", 0, FEATURE_LEVEL_MAX),
-    "hold the feature level at N, so that you can downgrade",
-    { standard: FEATURE_LEVEL_DEFAULT },
-  ),
+  "feature-level": setting(amount("N", 0, FEATURE_LEVEL_MAX), "accept no feature level above N", {
+    standard: FEATURE_LEVEL_DEFAULT,
+  }),
   bootstrap: setting(SWITCH, "start a new cluster of one node", EVERYDAY),
   "cluster-id": setting(CLUSTER_ID, "a name or 32 hex digits [from the peers]", {
     option: "clusterId",

@@ -76,6 +76,18 @@ export function addAdmin(root: Command): void {
     .action(async (before, flags) => (await import("../admin.ts")).runTrim(before, flags));
 }
 
+export function addUpgrade(root: Command): void {
+  const upgrade = root
+    .command("upgrade")
+    .summary("make an upgrade final")
+    .description("Make an upgrade final, once all members run the new version.")
+    .notes("Example:\n  cairn upgrade finish");
+  const what = "Raise the feature level. No member can be downgraded afterwards.";
+  adderTo(upgrade)("finish", what, "finish").action(async (flags) =>
+    (await import("../admin.ts")).runFinishUpgrade(flags),
+  );
+}
+
 const CHANGES_BY_NAME = {
   remove: "Remove a member.",
   promote: "Make a learner a voter.",

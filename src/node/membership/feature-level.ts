@@ -1,8 +1,11 @@
 // Raises the cluster's feature level (src/base/features.ts). Each hello names the highest level that
 // its sender accepts, and the leader proposes the lowest of them. Only open links count: a member
 // that is down may come back with an older release.
+//
+// Only a new cluster passes AUTOMATIC_LEVEL_MAX by itself. In any other, an operator asks for the entry.
 
 import type { Fault } from "../../base/faults.ts";
+import { AUTOMATIC_LEVEL_MAX } from "../../base/features.ts";
 import { after, type Instant, type MemberId, NEVER, type WallMs } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import { controlDraft } from "../../entries/control.ts";
@@ -17,10 +20,13 @@ export class FeatureLevel implements Duty {
   /** Raft may refuse the proposal, for example during a leadership transfer. */
   #retryAt: Instant = NEVER;
   #hasWarned = false;
+  /** Whether this process saw the cluster begin. Null until it leads. */
+  #isNew: boolean | null;
 
   constructor(context: NodeContext, links: Links) {
     this.#context = context;
     this.#links = links;
+    this.#isNew = context.replica.isEmpty ? null : false;
   }
 
   get deadline(): Instant {
@@ -32,14 +38,27 @@ export class FeatureLevel implements Duty {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
     const { replica, options } = this.#context;
     if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
-    if (replica.state.latestFeatureLevel >= acceptedLevel(this.#context)) return;
+    const target = this.#automaticLevel();
+    if (replica.state.latestFeatureLevel >= target) return;
     replica.settleEvents();
     const { membership, latestFeatureLevel } = replica.state;
-    const level = Math.min(...membership.members.map(({ id }) => this.#levelOf(id)));
+    const common = Math.min(...membership.members.map(({ id }) => this.#levelOf(id)));
+    const level = Math.min(common, target);
     if (level <= latestFeatureLevel || replica.log.room === "full") return;
     this.#retryAt = after(now, options.electionTimeoutMax);
     const draft = controlDraft({ kind: "feature-level", level }, 0 as WallMs);
     replica.propose(now, draft, () => undefined);
+  }
+
+  #automaticLevel(): number {
+    const { committed, topics, latestFeatureLevel } = this.#context.replica.state;
+    const accepted = acceptedLevel(this.#context);
+    // A wiped member of an old cluster starts empty, too.
+    this.#isNew ??= committed.endOffset === 0 && !topics.isUsed;
+    this.#isNew &&=
+      latestFeatureLevel === 0 &&
+      this.#links.greetings.every(({ member }) => this.#levelOf(member) >= accepted);
+    return this.#isNew ? accepted : Math.min(accepted, AUTOMATIC_LEVEL_MAX);
   }
 
   onControlEntry({ control, index }: EntryHead): void {
@@ -52,12 +71,21 @@ export class FeatureLevel implements Duty {
 
   /** Why the leader cannot append an entry that needs `level`; null if it can. */
   faultOf(level: number): Fault | null {
+    if (this.#context.replica.state.latestFeatureLevel >= level) return null;
+    const lack = this.faultOfRaising(level);
+    if (lack !== null) return lack;
+    if (level > AUTOMATIC_LEVEL_MAX && this.#isNew === false)
+      return { code: "feature-unavailable", level, nodes: "" };
+    return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
+  }
+
+  /** Why the leader cannot raise the level to `level`; null if it can. */
+  faultOfRaising(level: number): Fault | null {
     const { latestFeatureLevel, membership } = this.#context.replica.state;
     if (latestFeatureLevel >= level) return null;
     const lacking = membership.members.filter(({ id }) => this.#levelOf(id) < level);
     const nodes = lacking.map(({ id }) => nameOf(id)).join(", ");
-    if (nodes !== "") return { code: "feature-unavailable", level, nodes };
-    return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
+    return nodes === "" ? null : { code: "feature-unavailable", level, nodes };
   }
 
   /** The operator may believe that the setting keeps a way back to an earlier build. */

@@ -66,6 +66,8 @@ export interface Standing {
   withoutTopics(): readonly NodeId[];
   /** Why the leader cannot append an entry that needs this feature level; null if it can. */
   featureFault(level: number): Fault | null;
+  /** Why the leader cannot raise the feature level to this one; null if it can. */
+  raisingFault(level: number): Fault | null;
 }
 
 export class Requests implements Duty {
@@ -238,6 +240,7 @@ export class Requests implements Duty {
     }
     if (replica.raft?.role !== "leader") return null;
     if (featureLevel !== undefined) return standing.featureFault(featureLevel);
+    if (control?.kind === "feature-level") return standing.raisingFault(control.level);
     if (control?.kind === "settings")
       return (
         standing.featureFault(AGEING_LEVEL) ?? faultOfSwitchingOff(control.changes, replica.state)

@@ -704,6 +704,17 @@ export interface ChangeSettingsRequest {
 }
 export const ChangeSettingsRequest = wire.message<ChangeSettingsRequest>("ChangeSettingsRequest", { values: wire.textMap(1, 100) });
 
+/** Has no fields. */
+export interface FinishUpgradeRequest {}
+export const FinishUpgradeRequest = wire.message<FinishUpgradeRequest>("FinishUpgradeRequest", {});
+
+/** The result of an upgrade. */
+export interface FinishUpgradeResponse {
+  /** The feature level of the cluster. */
+  readonly featureLevel: number;
+}
+export const FinishUpgradeResponse = wire.message<FinishUpgradeResponse>("FinishUpgradeResponse", { featureLevel: wire.uint(1) });
+
 /** A partition of a topic. */
 export interface TopicPartition {
   /** Its number in the cluster, which is never used again, not even for a topic with the same name. */

@@ -17,6 +17,7 @@ export const GENERATED_RPCS = {
   Trim: { path: "/cairn.v1.Admin/Trim", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.TrimRequest, response: messages.TrimResponse },
   ListSettings: { path: "/cairn.v1.Admin/ListSettings", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.ListSettingsRequest, response: messages.ListSettingsResponse },
   ChangeSettings: { path: "/cairn.v1.Admin/ChangeSettings", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.ChangeSettingsRequest, response: NO_RESULT },
+  FinishUpgrade: { path: "/cairn.v1.Admin/FinishUpgrade", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.FinishUpgradeRequest, response: messages.FinishUpgradeResponse },
   AdoptObjects: { path: "/cairn.v1.Admin/AdoptObjects", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.AdoptObjectsRequest, response: NO_RESULT },
   FindOrphans: { path: "/cairn.v1.Admin/FindOrphans", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.FindOrphansRequest, response: messages.FindOrphansResponse },
   Backup: { path: "/cairn.v1.Admin/Backup", action: "admin", isOfTopic: false, route: "any", isStream: true, request: messages.BackupRequest, response: messages.BackupResponse },

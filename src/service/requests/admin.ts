@@ -2,6 +2,7 @@
 // log-service.ts passes the requests to the node.
 
 import type { Fault } from "../../base/faults.ts";
+import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../../base/ids.ts";
 import {
   type FeedMessage,
@@ -102,6 +103,15 @@ export class AdminRequests {
   transfer(caller: Caller, to: string): Promise<Done | Faulted> {
     const name = to === "" ? null : (to as NodeId);
     return this.#done(caller, { kind: "transfer-leadership", to: name });
+  }
+
+  async finishUpgrade(caller: Caller): Promise<{ featureLevel: number } | Faulted> {
+    const fault = this.#access.refusal(caller, ADMIN);
+    if (fault !== null) return { kind: "fault", fault };
+    const level = FEATURE_LEVEL_MAX;
+    if (this.#node.status()?.featureLevel === level) return { featureLevel: level };
+    const raised = await this.#node.change(caller, { kind: "feature-level", level });
+    return raised.kind === "fault" ? raised : { featureLevel: level };
   }
 
   /** Gossip starts after the service, if it is enabled. */
