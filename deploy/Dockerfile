@@ -27,9 +27,8 @@ RUN mkdir -p /image/etc /image/opt/cairn /image/usr/bin /own/certs /own/data \
  && echo 'hosts: files dns' > /image/etc/nsswitch.conf \
  && echo 'cairn:x:10001:10001::/data:/sbin/nologin' > /image/etc/passwd \
  && echo 'cairn:x:10001:' > /image/etc/group \
- && chmod +x dist/src/main.js \
  && cp -r package.json dist node_modules proto scenarios /image/opt/cairn/ \
- && ln -s /opt/cairn/dist/src/main.js /image/usr/bin/cairn
+ && ln -s /opt/cairn/dist/bundle/command/main.js /image/usr/bin/cairn
 
 FROM scratch
 COPY --from=build /image/ /

@@ -3,11 +3,12 @@
 //
 // Owns: calling `tsc -b`, one build at a time in a working tree, removing outputs whose source is
 // gone. Does not own: what is compiled and how (tsconfig*.json), the compiled .proto files
-// (descriptors.mjs). Silent unless there is trouble.
+// (descriptors.mjs), the bundles (bundle.mjs). Silent unless there is trouble.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { writeBundles } from "./bundle.mjs";
 import { writeDescriptors } from "./descriptors.mjs";
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
@@ -28,7 +29,9 @@ export async function build({ withTests = false } = {}) {
     if (run.error) {
       console.error(`build: the compiler did not start: ${run.error.message}`);
     }
-    return run.status === 0 && writeDescriptors(root);
+    if (run.status !== 0) return false;
+    await writeBundles();
+    return writeDescriptors(root);
   } finally {
     release();
   }
@@ -86,6 +89,7 @@ function isHolderAlive(lock) {
 /** `tsc -b` leaves the outputs of deleted sources behind, and an import of one would still work. */
 function removeOrphans() {
   for (const entry of readdirSync(dist, { recursive: true })) {
+    if (entry.startsWith("bundle")) continue;
     const stem = entry.replace(outputSuffix, "");
     const isSource = (ending) => existsSync(path.join(root, stem + ending));
     if (stem !== entry && !isSource(".ts") && !isSource(".tsx")) {

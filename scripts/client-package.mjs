@@ -7,7 +7,7 @@ import { build } from "./build.mjs";
 import { writeCommonJs } from "./commonjs.mjs";
 
 const root = path.dirname(import.meta.dirname);
-const IMPORT = /(?:^(?:import|export) [^;"]*from |\b(?:import|require)\()"([^"]+)"/gm;
+const IMPORT = /(?:^(?:import|export) [^;"]*from |^import |\b(?:import|require)\()"([^"]+)"/gm;
 const README = `# cairnlog-client
 
 The client library of Cairn, a replicated commit log, without the server. It has the same exports as \`cairnlog/client\`,

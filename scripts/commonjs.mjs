@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "no
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "./build.mjs";
+import { moduleOf } from "./bundle.mjs";
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const dist = path.join(root, "dist");
@@ -20,7 +21,7 @@ export async function writeCommonJs() {
   writeDeclarations(entries.map((entry) => path.join(root, entry.types)));
   const { build: convert } = await import("rolldown");
   await convert({
-    input: entries.map((entry) => path.join(root, entry.default)),
+    input: entries.map(moduleOf),
     platform: "node",
     external: (name) => !name.startsWith(".") && !path.isAbsolute(name),
     output: {

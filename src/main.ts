@@ -4,7 +4,6 @@
 // src/cli.
 
 import { readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { CommanderError } from "commander";
 import { describeError, Failure } from "./base/failure.ts";
 
@@ -16,7 +15,8 @@ import { paint } from "./terminal/terminal.ts";
 /** How long to wait at exit for a reader of standard error. */
 const EXIT_WAIT_MS = 2000;
 
-const mainFile = fileURLToPath(import.meta.url);
+/** Unlike `import.meta.url`, this names the bundle, so the agents of `cairn dev` run it too. */
+const mainFile = import.meta.filename;
 
 function packageVersion(): string {
   // dist/src/main.js and src/main.ts are at different depths below package.json.

@@ -65,7 +65,12 @@ export async function cairnBrokers(
 ): Promise<Brokers & { readonly cluster: LocalCluster }> {
   const cluster = await LocalCluster.create({
     folder,
-    mainFile: path.join(REPOSITORY, "dist/src/main.js"),
+    // A profile needs the names of the source files.
+    mainFile: path.join(
+      REPOSITORY,
+      nodeFlags.length > 0 ? "dist/src" : "dist/bundle/command",
+      "main.js",
+    ),
     clusterId: "0123456789abcdef0123456789abcdef",
     electionTimeoutMs,
     nodeFlags,
@@ -86,7 +91,7 @@ export async function cairnBrokers(
 export async function loneCairn(folder: string, shared: string): Promise<Brokers> {
   const [address = "", own] = await freeAddresses(2);
   const words = [
-    ...[path.join(REPOSITORY, "dist/src/main.js"), "agent", "--node-name", "n1"],
+    ...[path.join(REPOSITORY, "dist/bundle/command/main.js"), "agent", "--node-name", "n1"],
     ...["--data-dir", folder, "--certs-dir", certificateFolder(shared)],
     ...["--peers", `n1=${own}`, "--kafka-addr", address],
   ];

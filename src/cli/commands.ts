@@ -82,7 +82,7 @@ export function createProgram(program: Program): PlainCommand {
   addRecover(root);
   addMirror(root);
   addBench(root);
-  addSim(root, program);
+  addSim(root);
   addVersion(root, program);
   refuseIgnoredFlags(root);
   addHelpAllBelow(root);
@@ -102,7 +102,7 @@ function addHelpAllBelow(above: PlainCommand): void {
   }
 }
 
-function addSim(root: Command, program: Program): void {
+function addSim(root: Command): void {
   root
     .command("sim")
     .summary("simulate clusters and faults (see cairn sim --help)")
@@ -114,7 +114,7 @@ function addSim(root: Command, program: Program): void {
     .notes("Example:\n  cairn sim --seed 42")
     .action(async (flags: string[]) => {
       const { runSim } = await import("./sim.ts");
-      await runSim(flags, program.mainFile);
+      await runSim(flags);
     });
 }
 

@@ -3,14 +3,14 @@
 
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
-import path from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { CommandError } from "../terminal/exit.ts";
 import { programName } from "./hints.ts";
 
 /** Passes all flags on, in order. The exit code is the simulator's. */
-export async function runSim(flags: readonly string[], mainFile: string): Promise<void> {
-  const simulator = path.resolve(path.dirname(mainFile), "..", "sim", "main.js");
+export async function runSim(flags: readonly string[]): Promise<void> {
+  const simulator = fileURLToPath(new URL("../../sim/main.js", import.meta.url));
   const env = { ...process.env, CAIRN_SIM_COMMAND: `${programName()} sim` };
   const child = spawn(process.execPath, [simulator, ...flags], { stdio: "inherit", env });
   // Ctrl-C reaches the child, too. Wait until it exits.

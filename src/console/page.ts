@@ -49,7 +49,8 @@ export function pageFiles(): ReadonlyMap<string, PageFile> {
   ]);
   for (const [name, module] of Object.entries(LIBRARIES)) files.set(`/lib/${name}`, script(module));
   for (const name of readdirSync(new URL("view", import.meta.url))) {
-    if (name.endsWith(".js")) files.set(`/view/${name}`, script(`./view/${name}`));
+    const { href } = new URL(`view/${name}`, import.meta.url);
+    if (name.endsWith(".js")) files.set(`/view/${name}`, script(href));
   }
   return files;
 }

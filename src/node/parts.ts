@@ -175,7 +175,6 @@ interface RequestHelpers {
 function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpers) {
   const { options, replica, clocks, output } = context;
   const { standing, admin, diskGuard, expiry, retention } = helpers;
-  const { batchBytesMax } = options;
   const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
   const offloading = new Offloading(context, {
     links,
@@ -187,7 +186,7 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const fetches: Fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupPatience);
-  const groups = new ConsumerGroups(replica, output, standing, clocks, batchBytesMax, expiry);
+  const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
   return { requests, ...handlers };

@@ -8,6 +8,7 @@ import type { LogSizes } from "../base/log-sizes.ts";
 import type { Notice } from "../base/notice.ts";
 import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Founding } from "../entries/founding.ts";
+import type { GroupOptions } from "../groups/protocol.ts";
 import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 import type { Lane } from "../ports/network.ts";
 import type { StoreRequest, StoreResult } from "../ports/object-store.ts";
@@ -95,6 +96,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
    * lists it, before it founds one; absent: not at all.
    */
   readonly foundingPatience?: Micros;
+  /** Absent: GROUP_OPTIONS. */
+  readonly groups?: GroupOptions;
   /** A leap of the clocks by more than a day is accepted after this time; absent: an hour. */
   readonly clockPatience?: Micros;
   /** A backup ends after this time without a request of its client; absent: a minute. */

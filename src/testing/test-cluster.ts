@@ -180,6 +180,9 @@ export class TestCluster {
       "data-dir": path.join(this.directory, name),
       "offload-to": path.join(this.directory, "objects"),
       "cluster-id": this.#id,
+      "bootstrap-wait-ms": 0,
+      // Loading mmap-io would take a tenth of the start.
+      index: "file",
       "election-timeout-ms": this.#options.electionTimeoutMs ?? 300,
       peers: Object.fromEntries(this.names.map((peer, nth) => [peer, this.addresses[nth]])),
       ...(broker && {

@@ -6,7 +6,8 @@ import { mkdir } from "node:fs/promises";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import type { AgentConfig } from "../agent/config/config.ts";
 import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
-import type { Micros } from "../base/ids.ts";
+import { millis } from "../base/ids.ts";
+import { GROUP_OPTIONS } from "../groups/groups.ts";
 import type { Network } from "../ports/network.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 
@@ -29,8 +30,8 @@ export async function startNode(
     measured: (disk) => disk,
     recorder: null,
     network: (links) => withSwitch(links, isIsolated),
-    // No older cluster can claim this node, so it need not wait for one.
-    overrides: { foundingPatience: 0 as Micros },
+    // The members of a test's group start together, so the leader need not wait long for more.
+    overrides: { groups: { ...GROUP_OPTIONS, gathering: millis(10), firstJoinDelay: millis(100) } },
   });
   try {
     await node.listen();

@@ -103,7 +103,7 @@ export class Network {
   async add(name: string, address: string): Promise<Machine> {
     const place = path.join(this.#folder, name);
     mkdirSync(place);
-    const main = path.join(repository, "dist", "src", "main.js");
+    const main = path.join(repository, "dist", "bundle", "command", "main.js");
     const own = ["--net", "--mount", "--uts", "--pid"];
     const holder = hold(own, ["bash", "-c", MACHINE, "machine", place, name, main]);
     const pid = await childOf(holder);

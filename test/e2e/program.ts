@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll } from "vitest";
 
 export const repository = fileURLToPath(new URL("../../", import.meta.url));
-export const mainFile = path.join(repository, "dist", "src", "main.js");
+export const mainFile = path.join(repository, "dist", "bundle", "command", "main.js");
 
 /** Ends the processes that a test file has started when the file is done. */
 export function useProgram(): void {

@@ -61,7 +61,7 @@ describe.skipIf(isExcused)("a Go client", () => {
     if (problem !== null) throw new Error(`no Go client: ${problem}`);
     cluster = await LocalCluster.create({
       folder,
-      mainFile: path.join(repository, "dist/src/main.js"),
+      mainFile: path.join(repository, "dist/bundle/command/main.js"),
       clusterId: "0123456789abcdef0123456789abcdef",
       electionTimeoutMs: 500,
       died: (_name, line) => process.stderr.write(`${line}\n`),

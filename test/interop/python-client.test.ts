@@ -55,7 +55,7 @@ describe.skipIf(isExcused)("a Python client", () => {
     if (problem !== null) throw new Error(`no Python client: ${problem}`);
     cluster = await LocalCluster.create({
       folder,
-      mainFile: path.join(repository, "dist/src/main.js"),
+      mainFile: path.join(repository, "dist/bundle/command/main.js"),
       clusterId: "fedcba9876543210fedcba9876543210",
       electionTimeoutMs: 500,
       died: (_name, line) => process.stderr.write(`${line}\n`),

@@ -4,14 +4,9 @@
 
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import type {
-  MethodDefinition,
-  Server,
-  ServerDuplexStream,
-  UntypedServiceImplementation,
-} from "@grpc/grpc-js";
+import type { MethodDefinition, Server } from "@grpc/grpc-js";
 import type { PackageDefinition } from "@grpc/proto-loader";
-import type { HealthImplementation } from "grpc-health-check";
+import type { HealthImplementation, ServingStatus } from "grpc-health-check";
 import type { NodeStatus } from "../../ports/client-requests.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { bytes, message, repeated } from "../../proto/message.ts";
@@ -33,18 +28,21 @@ const UPDATE_EVERY_MS = 250;
  */
 const IS_BUNDLED = !/\/grpc-standard\.(ts|js|cjs)\b/.test(import.meta.url ?? "");
 
-const REFLECTION_PATHS = [
-  "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-  "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
-] as const;
+const HEALTH_METHODS = {
+  "/grpc.health.v1.Health/Check": "unary",
+  "/grpc.health.v1.Health/Watch": "serverStream",
+  "/grpc.health.v1.Health/List": "unary",
+};
+const REFLECTION_METHODS = {
+  "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": "bidi",
+  "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": "bidi",
+};
 
 /** Their methods; each needs a row in the access table. */
-export const STANDARD_PATHS = [
-  "/grpc.health.v1.Health/Check",
-  "/grpc.health.v1.Health/Watch",
-  "/grpc.health.v1.Health/List",
-  ...REFLECTION_PATHS,
-] as const;
+export const STANDARD_PATHS: readonly string[] = Object.keys({
+  ...HEALTH_METHODS,
+  ...REFLECTION_METHODS,
+});
 
 /** Not alive: it will not serve again until it is restarted. */
 export function isAlive({ state }: Pick<NodeStatus, "state">): boolean {
@@ -59,15 +57,18 @@ export interface Probed {
 }
 
 export class StandardServices {
-  readonly #health: HealthImplementation | null;
+  #health: HealthImplementation | null = null;
   readonly #service: Probed;
   readonly #updating: SharedInterval;
   /** What the health service reports, by name. */
-  readonly #reported = new Map<string, boolean>();
+  readonly #reported = new Map<string, ServingStatus>();
 
   constructor(server: Server, service: Probed) {
     this.#service = service;
-    this.#health = IS_BUNDLED ? null : addServices(server);
+    if (!IS_BUNDLED) {
+      addLazily(server, HEALTH_METHODS, () => this.#loadHealth());
+      addLazily(server, REFLECTION_METHODS, loadReflection);
+    }
     this.update();
     this.#updating = new SharedInterval(UPDATE_EVERY_MS, () => this.update());
   }
@@ -81,10 +82,18 @@ export class StandardServices {
   }
 
   #report(service: string, isServing: boolean): void {
+    const status = isServing ? "SERVING" : "NOT_SERVING";
     // The library notifies watchers each time, also when nothing has changed.
-    if (this.#reported.get(service) === isServing) return;
-    this.#reported.set(service, isServing);
-    this.#health?.setStatus(service, isServing ? "SERVING" : "NOT_SERVING");
+    if (this.#reported.get(service) === status) return;
+    this.#reported.set(service, status);
+    this.#health?.setStatus(service, status);
+  }
+
+  #loadHealth(): Library {
+    const load = createRequire(import.meta.url);
+    const checks = load("grpc-health-check") as typeof import("grpc-health-check");
+    this.#health = new checks.HealthImplementation(Object.fromEntries(this.#reported));
+    return this.#health;
   }
 
   /** Notifies watchers that the server is about to stop. */
@@ -94,41 +103,48 @@ export class StandardServices {
   }
 }
 
-function addServices(server: Server): HealthImplementation {
-  const load = createRequire(import.meta.url);
-  const checks = load("grpc-health-check") as typeof import("grpc-health-check");
-  const health = new checks.HealthImplementation();
-  health.addToServer(server);
-  for (const path of REFLECTION_PATHS) {
-    server.register<unknown, unknown>(
-      path,
-      (call: Call) => reflectionAt(path).serve(call),
-      (response) => reflectionAt(path).responseSerialize(response),
-      (request) => reflectionAt(path).requestDeserialize(request),
-      "bidi",
-    );
-  }
-  return health;
+type Serve = (...parameters: unknown[]) => void;
+type Method = MethodDefinition<unknown, unknown> & { readonly serve: Serve };
+
+interface Library {
+  addToServer(server: Pick<Server, "addService">): void;
 }
 
-type Call = ServerDuplexStream<unknown, unknown>;
-type Method = MethodDefinition<unknown, unknown> & { serve(call: Call): void };
-
-const reflection = new Map<string, Method>();
-
-/** PERF: loading reflection takes a tenth of a start, and most nodes are never asked. */
-function reflectionAt(path: string): Method {
-  if (reflection.size === 0) {
-    const load = createRequire(import.meta.url);
-    const { ReflectionService } = load("@grpc/reflection") as typeof import("@grpc/reflection");
-    new ReflectionService(ourPackage()).addToServer({
-      addService(methods, handlers: UntypedServiceImplementation) {
-        for (const [name, method] of Object.entries(methods))
-          reflection.set(method.path, { ...method, serve: handlers[name] as Method["serve"] });
-      },
-    });
+/** PERF: loading either library takes a tenth of a start, and most nodes are never asked. */
+function addLazily(server: Server, kinds: Record<string, string>, load: () => Library): void {
+  let methods: ReadonlyMap<string, Method> | null = null;
+  for (const [path, kind] of Object.entries(kinds)) {
+    const method = (): Method => {
+      methods ??= methodsOf(load());
+      return methods.get(path) as Method;
+    };
+    server.register<unknown, unknown>(
+      path,
+      (...parameters: unknown[]) => method().serve(...parameters),
+      (response) => method().responseSerialize(response),
+      (request) => method().requestDeserialize(request),
+      kind,
+    );
   }
-  return reflection.get(path) as Method;
+}
+
+function methodsOf(library: Library): ReadonlyMap<string, Method> {
+  const byPath = new Map<string, Method>();
+  library.addToServer({
+    addService(methods, handlers) {
+      for (const [name, method] of Object.entries(methods)) {
+        const serve = (handlers[name] ?? handlers[method.originalName ?? name]) as Serve;
+        byPath.set(method.path, { ...method, serve });
+      }
+    },
+  });
+  return byPath;
+}
+
+function loadReflection(): Library {
+  const load = createRequire(import.meta.url);
+  const { ReflectionService } = load("@grpc/reflection") as typeof import("@grpc/reflection");
+  return new ReflectionService(ourPackage());
 }
 
 const DESCRIPTORS = message<{ readonly files: readonly Uint8Array[] }>("FileDescriptorSet", {

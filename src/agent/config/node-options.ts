@@ -29,8 +29,6 @@ const OWN_ENTRIES_BYTES = 64 * KIB;
 
 /** The longest interval between attempts to connect to another member. */
 const REDIAL_MAX: Micros = millis(500);
-/** How long a new node waits for members of an existing cluster to contact it. */
-const FOUNDING_PATIENCE: Micros = millis(800);
 
 /** A batch must have room for one record of the largest size with its key and headers. */
 export function batchBytesMax({ recordBytesMax }: AgentConfig): number {
@@ -84,7 +82,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     snapshotBytesMax: 1024 * MIB,
     redialMin: millis(50),
     redialMax: REDIAL_MAX,
-    foundingPatience: FOUNDING_PATIENCE,
+    foundingPatience: millis(config.bootstrapWaitMs),
     ...(givesUpFounding === null ? {} : { givesUpFounding }),
     retentionBytes: config.retentionBytes,
     retentionMs: config.retentionMs,

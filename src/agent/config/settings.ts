@@ -103,6 +103,11 @@ const TABLE = {
     standard: FEATURE_LEVEL_DEFAULT,
   }),
   bootstrap: setting(SWITCH, "start a new cluster of one node", EVERYDAY),
+  "bootstrap-wait-ms": setting(
+    amount("MS", 0, 600_000),
+    "first wait for an older cluster; 0 for tests",
+    { standard: 800 },
+  ),
   "cluster-id": setting(CLUSTER_ID, "a name or 32 hex digits [from the peers]", {
     option: "clusterId",
   }),

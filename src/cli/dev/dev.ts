@@ -4,6 +4,7 @@
 
 import { existsSync, rmSync } from "node:fs";
 import path from "node:path";
+import { fileURLToPath } from "node:url";
 import { DataDirectoryInUse, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
@@ -87,7 +88,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
       await withClient(findTarget({ profile: profileFile }), {}, (client) =>
         client.changeSettings(changes),
       );
-    const text = findText(mainFile);
+    const text = findText();
     page = await serveConsole(findTarget({ profile: profileFile }), 0);
     const shown = {
       url: page.url,
@@ -191,9 +192,9 @@ function removeData(folder: string): void {
 }
 
 /** A text to try: the README in this directory, or a file of this package. */
-function findText(mainFile: string): DemoText {
+function findText(): DemoText {
   const here = ["README.md", "package.json"].find((name) => existsSync(name));
-  return readText(here ?? path.resolve(path.dirname(mainFile), "..", "..", "package.json"));
+  return readText(here ?? fileURLToPath(new URL("../../../../package.json", import.meta.url)));
 }
 
 interface Shown {

@@ -18,6 +18,7 @@ import type { GroupOutput } from "../../groups/protocol.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { Expiry } from "../duties/expiry.ts";
 import type { AnswerOutput } from "../output.ts";
+import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { placesOf } from "./group-reads.ts";
 
@@ -49,20 +50,23 @@ export class ConsumerGroups {
     output: AnswerOutput,
     peers: GroupPeers,
     clocks: Clocks,
-    entryBytesMax: number,
+    options: Pick<NodeOptions, "batchBytesMax" | "groups">,
     expiry: Pick<Expiry, "makeRoom">,
   ) {
     this.#expiry = expiry;
-    this.#entryBytesMax = entryBytesMax;
+    this.#entryBytesMax = options.batchBytesMax;
     this.#replica = replica;
     this.#clocks = clocks;
     this.#output = output;
     this.#peers = peers;
-    this.#machine = new Groups({
-      partitionsOf: (topic) => replica.state.topics.partitionsOf(topic),
-      generationOf: (group) => replica.state.groups.generationOf(group),
-      isDeleted: (partition) => replica.state.topics.placeOf(partition) === null,
-    });
+    this.#machine = new Groups(
+      {
+        partitionsOf: (topic) => replica.state.topics.partitionsOf(topic),
+        generationOf: (group) => replica.state.groups.generationOf(group),
+        isDeleted: (partition) => replica.state.topics.placeOf(partition) === null,
+      },
+      options.groups,
+    );
   }
 
   get deadline(): Instant {
