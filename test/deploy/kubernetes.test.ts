@@ -167,4 +167,17 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
     await untilVoters(pods.get(0), 3);
     use(...all);
   }, 240_000);
+
+  test("starts three empty pods at once after the unchanged command of the page", async () => {
+    const all = [0, 1, 2].map((ordinal) => pods.get(ordinal));
+    await Promise.all(all.map((pod) => pod.stop("SIGKILL")));
+    for (const { machine } of all) machine.run("rm -r /data/cairn");
+    written = 0;
+    api.run("helm uninstall cairn");
+    api.run(install, repository);
+    await Promise.all([0, 1, 2].map((ordinal) => pods.start(ordinal)));
+    await Promise.all(all.map((pod) => pod.untilReady()));
+    await untilVoters(pods.get(0), 3);
+    use(...all);
+  }, 240_000);
 });
