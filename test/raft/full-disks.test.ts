@@ -1,6 +1,7 @@
 // How a server with a full disk still takes part, so that a trim can make room: it votes, and the
 // leader keeps sending it entries. The leader also knows when a majority has no room.
 // test/log/full-disk.test.ts tests the log's part.
+
 import { describe, expect, test } from "vitest";
 import {
   after,
@@ -10,6 +11,7 @@ import {
   type WriteId,
 } from "../../src/base/ids.ts";
 import { controlDraft } from "../../src/entries/control.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { appendRequest, at, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
 
 const FULL = { kind: "disk-full", isFull: true } as const;
@@ -119,6 +121,15 @@ describe("a leader", () => {
     const draft = controlDraft({ kind: "trim", startOffset: 3 as Offset }, 0 as WallMs);
     leader.step({ kind: "proposed", proposalId: 99, draft });
     expect(refused()).toBe(before);
+  });
+
+  test("accepts a trim behind one entry that exceeds the limit", () => {
+    const leader = new Subject("a", { options: { uncommittedBytesMax: 1000 } }).lead("b", "c");
+    const large = draftOf([{ value: new Uint8Array(5000) }], 0 as WallMs);
+    leader.ack("b", 1).ack("c", 1).step({ kind: "proposed", proposalId: 1, draft: large });
+    const draft = controlDraft({ kind: "trim", startOffset: 3 as Offset }, 0 as WallMs);
+    leader.step({ kind: "proposed", proposalId: 2, draft });
+    expect(leader.status).toMatchObject({ commitIndex: 1, lastIndex: 3 });
   });
 
   test("keeps room for a trim that goes further, however often others are repeated", () => {

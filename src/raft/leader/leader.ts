@@ -52,10 +52,10 @@ const NOOP: Draft = {
 };
 
 /**
- * A trim may exceed uncommittedBytesMax by this factor, because the uncommitted entries may be
+ * A trim may exceed uncommittedBytesMax by this share, because the uncommitted entries may be
  * waiting for the disk space that the trim frees.
  */
-const TRIM_EXCESS = 1.125;
+const TRIM_EXCESS = 1 / 8;
 
 export class Leader {
   readonly kind = "leader";
@@ -197,8 +197,12 @@ export class Leader {
     const uncommitted = log.bytesBetween(from as LogIndex, log.lastIndex);
     // Clients repeat trims that wait. These must not use up the excess before the one that helps.
     const mayExceed = isTrim && draft.isRepeated !== true;
-    const bytesMax = options.uncommittedBytesMax * (mayExceed ? TRIM_EXCESS : 1);
-    // A single draft may exceed the limit; otherwise it could never be appended.
+    let bytesMax = options.uncommittedBytesMax;
+    // A single draft may exceed the limit; otherwise it could never be appended. A trim may follow it.
+    if (mayExceed && uncommitted > 0) {
+      const firstBytes = log.bytesBetween(from as LogIndex, (from + 1) as LogIndex);
+      bytesMax = Math.max(bytesMax, firstBytes) + bytesMax * TRIM_EXCESS;
+    }
     if (uncommitted > 0 && uncommitted + draft.bytes.length > bytesMax) {
       this.#refuse(proposalId, "overloaded");
     } else if (transfers.current !== null) {

@@ -20,8 +20,8 @@ type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
 
 /** A follower without readers may learn of a commit so many times later. */
 const UNREAD_PATIENCE = 25;
-/** A trim may exceed the limit of uncommitted bytes by this factor. */
-const TRIM_EXCESS = 1.125;
+/** A trim may exceed the limit of uncommitted bytes by this share. */
+const TRIM_EXCESS = 1 / 8;
 
 export class LeaderTiming {
   readonly #known: LeaderKnowledge;
@@ -177,8 +177,12 @@ export class LeaderTiming {
   /** The possible answers; null stands for acceptance. */
   #againstDraft(draft: Draft, raft: RaftStatus): (string | null)[] {
     const waiting = this.#known.bytesBetween(raft.commitIndex, raft.lastIndex);
-    const excess = makesRoom(draft) && draft.isRepeated !== true ? TRIM_EXCESS : 1;
-    const isOver = waiting + draft.bytes.length > this.#known.options.uncommittedBytesMax * excess;
+    let bytesMax = this.#known.options.uncommittedBytesMax;
+    if (makesRoom(draft) && draft.isRepeated !== true && waiting > 0) {
+      const first = this.#known.bytesBetween(raft.commitIndex, raft.commitIndex + 1);
+      bytesMax = Math.max(bytesMax, first) + bytesMax * TRIM_EXCESS;
+    }
+    const isOver = waiting + draft.bytes.length > bytesMax;
     const reasons = [
       ...(waiting > 0 && isOver ? ["overloaded"] : []),
       ...(raft.transferTo === null ? [] : ["transferring"]),
