@@ -538,7 +538,8 @@ export class LogService implements Clients {
     const admitted = this.#admission.batch(request, this.#clock.wall(), bounds);
     if (!("code" in admitted)) return admitted;
     const status = this.#node.status();
-    if (status === null || status.featureLevel < AGEING_LEVEL) return admitted;
+    // The cluster may have reached a level that this node has not heard of.
+    if (status === null || status.featureLevelMax < AGEING_LEVEL) return admitted;
     if (status.role !== "leader") return notLeaderOf(status);
     this.limits.refresh();
     const fresh = this.limits.of(settings);
@@ -560,7 +561,7 @@ export class LogService implements Clients {
         this.#node.append(caller, fault ?? admitted, {}, respond);
       const mayBeRaised =
         admitted.code === "record-too-large" &&
-        (this.#node.status()?.featureLevel ?? 0) >= AGEING_LEVEL;
+        (this.#node.status()?.featureLevelMax ?? 0) >= AGEING_LEVEL;
       if (mayBeRaised) void this.#node.confirmSettings(caller, place.name).then(refuse);
       else refuse(null);
       return;
