@@ -221,8 +221,12 @@ export class SnapshotsRun {
     this.#host.step({ kind: "write", write });
   }
 
-  #ended(id: MemberId, event: RaftEvent): void {
+  #reported(id: MemberId, event: RaftEvent): void {
     const attempt = this.#attempts.get(id);
+    if (event.kind === "snapshot-advanced") {
+      demand(attempt !== undefined, "only an open attempt advances");
+      return;
+    }
     demand(event.kind === "snapshot-ended" && attempt !== undefined, "an attempt ends once");
     this.#attempts.delete(id);
     const { base, position, heardAt, mayFail } = attempt;
@@ -282,7 +286,7 @@ export class SnapshotsRun {
           const bytes = state.subarray(position, position + length - Number(isShort));
           return { kind: "part", readId: 0, position, bytes: bytes as FrozenBytes };
         }),
-      consult: (_now, event) => this.#ended(id, event),
+      consult: (_now, event) => this.#reported(id, event),
       stepLog: (_now, event) => this.#host.step(event),
     };
     const links = { ...this.#wire.linksOf(id, (packet) => this.#sent(packet)), dropped: () => {} };
@@ -318,7 +322,7 @@ export class SnapshotsRun {
       attempt.heardAt = this.#now;
     }
     const event = this.#members.get(to)?.replied(this.#now, from, message) ?? null;
-    if (event !== null) this.#ended(to, event);
+    if (event !== null) this.#reported(to, event);
   }
 
   // ---- the receiver ----
