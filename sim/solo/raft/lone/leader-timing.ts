@@ -20,6 +20,8 @@ type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
 
 /** A follower without readers may learn of a commit so many times later. */
 const UNREAD_PATIENCE = 25;
+/** A leader may step down after this many election timeouts without a commit. */
+const STALL_TIMEOUTS = 8;
 /** A trim may exceed the limit of uncommitted bytes by this share. */
 const TRIM_EXCESS = 1 / 8;
 
@@ -38,8 +40,9 @@ export class LeaderTiming {
     const known = this.#known;
     if (event.kind === "received" && event.message.term > before.term) return;
     if (known.now >= known.lostAt(before.membership)) return;
+    if (known.now >= known.waitingSince + STALL_TIMEOUTS * known.options.electionTimeoutMin) return;
     const hasFailed = before.transferTo !== null && this.#isUnfit(before);
-    demand(hasFailed, "a leader steps down only without a majority, or if it is unfit");
+    demand(hasFailed, "a leader steps down only without a majority, or if it is stuck or unfit");
   }
 
   /** The server leads after the event. `deadline` is its next alarm. */
