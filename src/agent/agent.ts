@@ -8,6 +8,7 @@ import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { readReplicas } from "../adapters/kubernetes-api.ts";
 import { maybeUseNativeCrc32c } from "../adapters/native-crc32c.ts";
 import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
+import { SharedInterval } from "../adapters/shared-interval.ts";
 import type { NodeSources } from "../adapters/telemetry/node-metrics.ts";
 import { RecordingWriter } from "../adapters/telemetry/recording-writer.ts";
 import { RepeatedNotices } from "../adapters/telemetry/repeated-notices.ts";
@@ -31,6 +32,7 @@ import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { checkFirstStart, doubtsOf } from "./config/doubts.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
+import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./process-watch.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
@@ -78,10 +80,20 @@ export async function runAgent(
   log.logger.info({ version, nodejs: process.version, ...describeConfig(config) }, "starting");
   for (const { what, facts } of doubtsOf(config, security.serverTls?.cert))
     log.logger.warn(facts, what);
+  const memoryShare = () => memoryShareOf(config.memory.totalBytes);
+  const watch = new ProcessWatch(dataDir, { memoryShare, wallMs: Date.now });
   try {
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
-    let end = await new Agent(config, security, await openStoreOf(config), log, version).run();
+    await watch.started();
+    let end = await new Agent(
+      config,
+      security,
+      await openStoreOf(config),
+      log,
+      version,
+      watch,
+    ).run();
     while (isToRestart(end)) {
       if (end.kind === "superseded") {
         const folder = await setLogAside(config.dataDir, end.founding);
@@ -89,13 +101,14 @@ export async function runAgent(
       }
       const joins = end.kind === "loads-backup" ? end.founding : null;
       const [renewed, store] = [await AgentSecurity.open(config), await openStoreOf(config)];
-      end = await new Agent(config, renewed, store, log, version).run(joins);
+      end = await new Agent(config, renewed, store, log, version, watch).run(joins);
     }
     log.logger.info("stopped");
   } catch (error) {
     log.logger.error({ why: describeError(error) }, "stopped");
     throw error;
   } finally {
+    await watch.stopped();
     await lock.release();
     removeEmpty(missing);
   }
@@ -109,6 +122,7 @@ function isToRestart({ kind }: Stopped): boolean {
 class Agent {
   readonly #config: AgentConfig;
   readonly #version: string;
+  readonly #watching: SharedInterval;
   readonly #security: AgentSecurity;
   readonly #log: AgentLog;
   readonly #logger: AgentLog["logger"];
@@ -132,6 +146,7 @@ class Agent {
     store: OffloadStore | null,
     log: AgentLog,
     version: string,
+    watch: ProcessWatch,
   ) {
     this.#config = config;
     this.#version = version;
@@ -142,6 +157,8 @@ class Agent {
     this.#repeated = new RepeatedNotices(new PinoTelemetry(this.#logger));
     const telemetry = this.#metrics.counted(this.#repeated);
     this.#telemetry = telemetry;
+    watch.look(telemetry);
+    this.#watching = new SharedInterval(WATCH_EVERY_MS, () => watch.look(telemetry));
     const { backup } = config;
     this.#backups = backup === null ? null : new AgentBackups(config, backup, telemetry);
     const { serverTls, peerTls, authorizer } = security;
@@ -157,6 +174,7 @@ class Agent {
       watchers: this.#metrics.watchers,
       observers: this.#metrics.observers,
       measured: (disk) => this.#metrics.measured(disk),
+      conditions: () => watch.conditions,
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });
     if (store !== null) this.#metrics.watch(store);
@@ -333,6 +351,7 @@ class Agent {
     }
     const end = await this.#closeNode();
     this.#recording?.close();
+    this.#watching.stop();
     this.#repeated.close();
     isClosed = true;
     // Other code in this process, a trace exporter for instance, has the rest of the time to end.

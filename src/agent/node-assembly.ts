@@ -14,6 +14,7 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
+import type { Condition } from "../base/conditions.ts";
 import { Failure } from "../base/failure.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
@@ -56,6 +57,8 @@ export interface AssemblyParts {
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
   readonly observers?: Observers;
+  /** Those of the process, for the status. */
+  readonly conditions?: () => readonly Condition[];
   /** Wraps the disk to measure it, or returns it unchanged. */
   readonly measured: (disk: Disk) => Disk;
   /** Creates the recorder of every turn. Null for none. */
@@ -162,6 +165,7 @@ export class NodeAssembly {
       recorder: parts.recorder?.(options, seed) ?? null,
       machine,
       packing: REAL_PACKING,
+      conditions: parts.conditions,
       crashPoints: null,
       stopped: resolve,
     });

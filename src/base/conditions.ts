@@ -14,6 +14,9 @@ export const CONDITIONS = {
     "it cannot read the offloaded records: compare its offload settings and keys with those of the others",
   "commit-stalled":
     "entries wait, and its commit index stands still: check the disks, and the MTU between the members",
+  "memory-low": "it uses nearly all its memory: give it more, or lower its limits",
+  restarting:
+    "it has crashed or was killed three times within an hour: read the end of its previous log, and check whether it ran out of memory",
 } as const;
 
 export type Condition = keyof typeof CONDITIONS;

@@ -101,9 +101,11 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
     this.#status ??= this.#node.status(at);
     const { disk } = this.#status;
     const trouble = disk.damage ?? this.#ports.disk.trouble ?? null;
-    return trouble === disk.damage
-      ? { ...this.#status, at }
-      : { ...this.#status, at, disk: { ...disk, damage: trouble } };
+    const status = { ...this.#status, at };
+    if (trouble !== disk.damage) status.disk = { ...disk, damage: trouble };
+    const ofProcess = this.#ports.conditions?.();
+    if (ofProcess?.length) status.conditions = [...status.conditions, ...ofProcess];
+    return status;
   }
 
   raft(): RaftStatus | null {

@@ -1,6 +1,7 @@
 // The ports of a node, and what its service can call. Production (src/main.ts) and simulation
 // (sim/world.ts) share these types.
 
+import type { Condition } from "../base/conditions.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
@@ -40,6 +41,8 @@ export interface NodePorts {
   readonly crashPoints: CrashPoints | null;
   /** Absent: compressed records are not compacted. */
   readonly packing?: Packing;
+  /** Those of the process. The status shows them, and the node does not act on them. */
+  readonly conditions?: (() => readonly Condition[]) | undefined;
   /** A user's own state machine; null without one. */
   readonly machine: StateMachine | null;
   /** Called once, when the node has stopped, cleanly or not. */

@@ -3,6 +3,22 @@
 evaluation_interval: 15s
 
 tests:
+  - name: a member that keeps restarting is reported, also while it is down
+    interval: 15s
+    input_series:
+      - series: cairn_node_condition{job="cairn", instance="n1", condition="restarting"}
+        values: 0x8 1 1 stale
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CairnRestarting
+      - eval_time: 4m
+        alertname: CairnRestarting
+        exp_alerts:
+          - exp_labels: { severity: critical, job: cairn, instance: n1, condition: restarting }
+            exp_annotations:
+              summary: "n1 has crashed or was killed three times within an hour"
+              what_to_do: "Read the end of its previous log, and check whether it ran out of memory."
+
   - name: the first failure of a disk is told of, though its series did not exist before
     interval: 15s
     input_series:

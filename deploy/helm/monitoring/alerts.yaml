@@ -71,6 +71,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs but makes no progress: {{ $labels.condition }}"
           what_to_do: "Check its volume, and whether large packets pass between the members (MTU)."
+      - alert: CairnMemoryLow
+        expr: cairn_node_condition{job="cairn", condition="memory-low"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses nearly all its memory"
+          what_to_do: "Give it more memory, or lower its limits (docs/operate.md, Memory)."
+      - alert: CairnRestarting
+        # The range keeps the alert on while the member is down again.
+        expr: max_over_time(cairn_node_condition{job="cairn", condition="restarting"}[5m]) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has crashed or was killed three times within an hour"
+          what_to_do: "Read the end of its previous log, and check whether it ran out of memory."
       - alert: CairnMending
         expr: cairn_raft_mending{job="cairn"} == 1
         labels: { severity: critical }
