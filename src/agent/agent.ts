@@ -1,6 +1,7 @@
 // `cairn agent`: runs one node. Reads the settings, locks the data directory, starts the node with
 // its servers (node-assembly.ts), and stops it on a signal.
 
+import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { DataDirectoryInUse, lockDataDirectory } from "../adapters/disk/data-lock.ts";
@@ -27,12 +28,13 @@ import { AgentBackups } from "./agent-backups.ts";
 import type { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
 import { AgentMetrics } from "./agent-metrics.ts";
+import { Checkup } from "./checkup/checkup.ts";
+import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./checkup/process-watch.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { checkFirstStart, doubtsOf } from "./config/doubts.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
-import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./process-watch.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
@@ -82,18 +84,16 @@ export async function runAgent(
     log.logger.warn(facts, what);
   const memoryShare = () => memoryShareOf(config.memory.totalBytes);
   const watch = new ProcessWatch(dataDir, { memoryShare, wallMs: Date.now });
+  // A pipe can be read only once.
+  const isInFile =
+    config.configFile !== null && statSync(config.configFile, { throwIfNoEntry: false })?.isFile();
+  const nextConfig = () => (isInFile ? loadAgentConfig(flags, process.env) : config);
+  const shared = { log, version, watch, nextConfig };
   try {
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
     await watch.started();
-    let end = await new Agent(
-      config,
-      security,
-      await openStoreOf(config),
-      log,
-      version,
-      watch,
-    ).run();
+    let end = await new Agent(config, security, await openStoreOf(config), shared).run();
     while (isToRestart(end)) {
       if (end.kind === "superseded") {
         const folder = await setLogAside(config.dataDir, end.founding);
@@ -101,7 +101,7 @@ export async function runAgent(
       }
       const joins = end.kind === "loads-backup" ? end.founding : null;
       const [renewed, store] = [await AgentSecurity.open(config), await openStoreOf(config)];
-      end = await new Agent(config, renewed, store, log, version, watch).run(joins);
+      end = await new Agent(config, renewed, store, shared).run(joins);
     }
     log.logger.info("stopped");
   } catch (error) {
@@ -119,7 +119,17 @@ function isToRestart({ kind }: Stopped): boolean {
   return kind === "superseded" || kind === "loads-backup";
 }
 
+/** What outlives a node that starts again in this process. */
+interface ProcessParts {
+  readonly log: AgentLog;
+  readonly version: string;
+  readonly watch: ProcessWatch;
+  readonly nextConfig: () => AgentConfig;
+}
+
 class Agent {
+  /** Null only while the parts are built, which may log. */
+  readonly #checkup: Checkup | null = null;
   readonly #config: AgentConfig;
   readonly #version: string;
   readonly #watching: SharedInterval;
@@ -144,9 +154,7 @@ class Agent {
     config: AgentConfig,
     security: AgentSecurity,
     store: OffloadStore | null,
-    log: AgentLog,
-    version: string,
-    watch: ProcessWatch,
+    { log, version, watch, nextConfig }: ProcessParts,
   ) {
     this.#config = config;
     this.#version = version;
@@ -155,10 +163,18 @@ class Agent {
     this.#logger = log.logger;
     this.#metrics = new AgentMetrics(config, version, this.#logger);
     this.#repeated = new RepeatedNotices(new PinoTelemetry(this.#logger));
-    const telemetry = this.#metrics.counted(this.#repeated);
+    const telemetry = this.#metrics.counted({
+      notice: (notice) => {
+        this.#repeated.notice(notice);
+        this.#checkup?.noticed(notice);
+      },
+    });
     this.#telemetry = telemetry;
     watch.look(telemetry);
-    this.#watching = new SharedInterval(WATCH_EVERY_MS, () => watch.look(telemetry));
+    this.#watching = new SharedInterval(WATCH_EVERY_MS, () => {
+      watch.look(telemetry);
+      this.#checkup?.beat();
+    });
     const { backup } = config;
     this.#backups = backup === null ? null : new AgentBackups(config, backup, telemetry);
     const { serverTls, peerTls, authorizer } = security;
@@ -177,6 +193,22 @@ class Agent {
       conditions: () => watch.conditions,
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });
+    const { host, servers } = this.#node;
+    const sources = {
+      users: () => servers.users.ofFile,
+      backupMs: () => this.#backups?.newestMs() ?? 0,
+    };
+    const checkup = new Checkup({
+      config,
+      nextConfig,
+      version,
+      host,
+      security,
+      telemetry,
+      ...sources,
+    });
+    this.#checkup = checkup;
+    this.#node.attachCheckup(() => checkup.examine());
     if (store !== null) this.#metrics.watch(store);
     security.watch(telemetry, { server: this.#node.servers, peer: this.#node.links });
   }
@@ -215,6 +247,7 @@ class Agent {
       gossip: () => this.#discovery?.membership.status() ?? null,
       certificates: () => this.#security.expiries(),
       backups: this.#backups,
+      findings: () => this.#checkup?.findings ?? [],
       droppedLines: this.#log.dropped,
       indexKind: this.#node.indexKind,
     };
@@ -271,6 +304,7 @@ class Agent {
     const isServing = !this.#isEnding && (await this.#node.untilServing());
     if (isServing) {
       this.#reportServing();
+      this.#checkup?.beat();
       const { ownBackups: requests, host } = this.#node;
       const status = () => host.status();
       await this.#backups?.schedule({ version: this.#version, requests, status });

@@ -29,7 +29,7 @@ import type { Disk } from "../ports/disk.ts";
 import type { Network } from "../ports/network.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { LogService } from "../service/log-service.ts";
-import type { GossipControls } from "../service/requests/admin.ts";
+import type { Examination, GossipControls } from "../service/requests/admin.ts";
 import type { BackupRequests } from "../service/requests/backups.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
@@ -220,6 +220,11 @@ export class NodeAssembly {
   /** Makes the gossip commands of the admin service available. */
   attachGossip(gossip: GossipControls): void {
     this.#service.admin.attachGossip(gossip);
+  }
+
+  /** Adds the version and the findings to the status. */
+  attachCheckup(examine: () => Promise<Examination>): void {
+    this.#service.admin.examine = examine;
   }
 
   /** See `LogService.changeMembership`. */

@@ -18,7 +18,9 @@ import {
   addStatus,
   addTop,
   addUpgrade,
+  addDoctor,
 } from "./commands/members.ts";
+
 import { addAgent, addLocalClusters } from "./commands/nodes.ts";
 import { addBench, addConsume, addMirror, addProduce, addTail } from "./commands/records.ts";
 import { addAcl, addCerts, addUsers } from "./commands/security.ts";
@@ -62,6 +64,7 @@ export function createProgram(program: Program): PlainCommand {
   addSettings(root);
   addMembers(root);
   addStatus(root);
+  addDoctor(root);
   addTop(root);
   addConsole(root);
   addLeave(root);

@@ -2,22 +2,29 @@
 // answer.
 
 import { describeCondition } from "../base/conditions.ts";
+import { mergeFindings } from "../base/findings.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { EXIT } from "../terminal/exit.ts";
-import { grouped, Output, paint } from "../terminal/terminal.ts";
+import { grouped, Output, paint, printNote } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { drawOffload } from "./offload.ts";
 
 const ANSWER_MS = 2_000;
 
-interface Answer {
+export interface Answer {
   readonly address: string;
   readonly status: ServerStatus | CairnError;
 }
 
 export async function runStatus(flags: OutputFlags & { readonly limits?: boolean }): Promise<void> {
-  const target = findTarget(flags);
+  const seen = await askAll(findTarget(flags));
+  await print(seen, flags.json === true, flags.limits === true);
+  if (!seen.every(({ status }) => isServing(status))) process.exitCode = EXIT.failed;
+}
+
+/** Asks the target's addresses, and the members that they know. Throws if none answers. */
+export async function askAll(target: Target): Promise<Answer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   const known = new Set(target.addresses);
   const further = new Set(seen.flatMap(({ status }) => addressesIn(status)));
@@ -26,8 +33,7 @@ export async function runStatus(flags: OutputFlags & { readonly limits?: boolean
   const errors = seen.flatMap(({ status }) => (status instanceof CairnError ? [status] : []));
   const [first] = errors;
   if (first !== undefined && errors.length === seen.length) throw describeCairnError(first, target);
-  await print(seen, flags.json === true, flags.limits === true);
-  if (!seen.every(({ status }) => isServing(status))) process.exitCode = EXIT.failed;
+  return seen;
 }
 
 async function ask(target: Target, address: string): Promise<Answer> {
@@ -65,6 +71,7 @@ const COLUMNS = [
   "index",
   "scrub",
   "level",
+  "version",
 ] as const;
 
 /** The offsets of all partitions added up. COMPAT 0.1b: it reports only those of `default`. */
@@ -93,6 +100,7 @@ function cellsOf({ address, status }: Answer): string[] {
     index,
     scrubbed(status.disk),
     level,
+    status.version || "-",
   ];
 }
 
@@ -132,7 +140,7 @@ function damageOf({ address, status }: Answer): string[] {
 /**
  * Members with different cluster ids: an address is wrong, or a node has founded its own cluster.
  */
-function foundingsOf(seen: readonly Answer[]): string[] {
+export function foundingsOf(seen: readonly Answer[]): string[] {
   const members = new Map<string, string[]>();
   for (const { status } of seen) {
     if (status instanceof CairnError || status.founding === "") continue;
@@ -154,7 +162,9 @@ function storeProblemsOf(statuses: readonly ServerStatus[]): string[] {
     offload?.problem ? `${name}: ${offload.problem}` : [],
   );
   const addresses = statuses.map(({ offload }) => offload?.address || "none");
-  if (new Set(addresses).size < 2) return problems;
+  // COMPAT 0.2: later agents find this themselves.
+  if (new Set(addresses).size < 2 || statuses.every(({ version }) => version !== ""))
+    return problems;
   const each = statuses.map(({ name }, at) => `${name} has ${addresses[at]}`).join(", ");
   return [...problems, `offload-to must be the same store on all members: ${each}`];
 }
@@ -203,13 +213,21 @@ async function print(
   const statuses = seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
   for (const line of [...offloadOf(statuses), ...limitsOf(statuses, hasAllLimits)])
     await output.line(line);
+  const findings = mergeFindings(statuses.flatMap((status) => status.findings));
+  const faults = findings.filter(({ level }) => level === "fault");
   for (const problem of [
     ...foundingsOf(seen),
     ...seen.flatMap(damageOf),
     ...seen.flatMap(fillingOf),
     ...storeProblemsOf(statuses),
+    ...faults.map(({ what, remedy }) => `${what}; ${remedy}`),
   ]) {
     await output.line(paint("red", problem, process.stdout));
   }
   await output.flush();
+  const warnings = findings
+    .slice(faults.length)
+    .map(({ code }) => code)
+    .join(", ");
+  if (warnings !== "") printNote(`warnings: ${warnings} (cairn doctor explains them)`);
 }

@@ -22,6 +22,7 @@ function questionsOf(monitor: Monitor) {
   const { client } = monitor;
   return {
     members: async () => (await monitor.cluster()).members,
+    findings: async () => (await monitor.cluster()).findings,
     limits: async () => (await monitor.cluster()).limits,
     throughput: () => monitor.topics().then(() => monitor.throughput),
     async topics({ search }) {

@@ -3,6 +3,7 @@
 
 import { describeCondition } from "../base/conditions.ts";
 import { kindOfLag } from "../base/dead-letters.ts";
+import { type ClusterFinding, mergeFindings } from "../base/findings.ts";
 import { statusCall } from "../client/calls.ts";
 import {
   type CairnClient,
@@ -82,11 +83,13 @@ export class Monitor {
 
   async #cluster(): Promise<ClusterDetails> {
     const { members, limits } = await this.client.status();
-    const rows = members.map(({ name, address }) => this.#member(name, address));
-    return { members: await Promise.all(rows), limits };
+    const found = members.map((): ClusterFinding[] => []);
+    const rows = members.map(({ name, address }, at) => this.#member(name, address, found[at]));
+    return { members: await Promise.all(rows), limits, findings: mergeFindings(found.flat()) };
   }
 
-  async #member(name: string, address: string): Promise<MemberRow> {
+  /** Adds the member's findings to `found`. */
+  async #member(name: string, address: string, found: ClusterFinding[] = []): Promise<MemberRow> {
     const channel =
       this.#channels.get(address) ?? new Channel(address, this.#options.credentials ?? null);
     this.#channels.set(address, channel);
@@ -95,7 +98,8 @@ export class Monitor {
       .catch(() => null);
     if (status === null)
       return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
-    const { role, state, leader, disk } = status;
+    const { role, state, leader, disk, version } = status;
+    found.push(...status.findings);
     const troubles = [
       state !== "serving" && state,
       leader === "" && "knows no leader",
@@ -107,7 +111,7 @@ export class Monitor {
     const trouble = troubles.filter(Boolean).join("; ");
     // A member that does not measure its free space reports 0.
     const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
-    return { name, address, role, storeBytes, freeBytes, trouble };
+    return { name, address, role, storeBytes, freeBytes, trouble, version };
   }
 
   async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {

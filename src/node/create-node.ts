@@ -15,6 +15,7 @@ import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
+import type { Survey } from "./health/setups.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
@@ -136,6 +137,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
 
   offload(): OffloadStatus | null {
     return this.#node.offload();
+  }
+
+  survey(): Survey | null {
+    return this.#node.survey();
   }
 
   topicMetrics(): TopicMetrics {

@@ -32,6 +32,7 @@ import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Clocks } from "./duties/clocks.ts";
 import { Duties } from "./duties/duties.ts";
 import { limitsOf } from "./duties/limit-watch.ts";
+import type { Survey } from "./health/setups.ts";
 import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
@@ -143,6 +144,9 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
         return;
       case "addresses":
         serving?.links.setHints(now, event.members);
+        return;
+      case "setup":
+        serving?.setups.setOwn(now, event.setup);
         return;
       case "founders":
         serving?.bootstrap.setFounders(now, event.members);
@@ -392,6 +396,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   offload(): OffloadStatus | null {
     return this.#parts?.offloading.status() ?? null;
+  }
+
+  survey(): Survey | null {
+    return this.#parts?.setups.survey() ?? null;
   }
 
   topicMetrics(): TopicMetrics {

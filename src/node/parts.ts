@@ -19,6 +19,7 @@ import { ScrubSchedule } from "./duties/scrub.ts";
 import { TransactionDuty } from "./duties/transactions.ts";
 import { Handover } from "./health/handover.ts";
 import { Health } from "./health/health.ts";
+import { Setups } from "./health/setups.ts";
 import { Withholding } from "./health/withholding.ts";
 import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
@@ -61,6 +62,7 @@ export interface Parts {
   readonly comparison: LogComparison;
   readonly entryRepair: EntryRepair;
   readonly offloading: Offloading;
+  readonly setups: Setups;
   readonly pins: Duty;
   readonly duties: readonly Duty[];
 }
@@ -139,8 +141,8 @@ export function buildParts(
     new AdmissionWatch(options, replica, links, output),
     ...handover.duties,
   ];
-  const { pins } = transfer;
-  return { links, peers, requests, bootstrap, comparison, entryRepair, offloading, pins, duties };
+  const named = { links, peers, requests, bootstrap, comparison, entryRepair, offloading };
+  return { ...named, pins: transfer.pins, setups: handover.setups, duties };
 }
 
 interface HealthSources {
@@ -161,7 +163,12 @@ function buildHandover(context: NodeContext, links: Links, sources: HealthSource
     "wrong-store": sources.offloading.storeFault !== null,
   }));
   const handover = new Handover(context, health, diskGuard);
-  return { duties: [withholding, health, handover], isPending: () => handover.isPending };
+  const setups = new Setups(context, links);
+  return {
+    duties: [withholding, health, handover, setups],
+    setups,
+    isPending: () => handover.isPending,
+  };
 }
 
 interface RequestHelpers {

@@ -20,6 +20,7 @@ import type { RaftStatus } from "../raft/protocol.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
+import type { Survey } from "./health/setups.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { OffloadStatus } from "./offload/status.ts";
@@ -75,6 +76,8 @@ export interface NodeHost {
   raft(): RaftStatus | null;
   /** The status of the log; a new object each time. */
   log(): LogStatus;
+  /** For the findings of the agent. Null until the log is open. */
+  survey?(): Survey | null;
   /** Computed anew each time. */
   topicMetrics(): TopicMetrics;
   /** Null if this node has no object store and the cluster needs none. */

@@ -5,6 +5,7 @@ import type { DiskOperation, DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { LinkId, LogIndex, Micros, NodeId, OpId, WallMs } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
+import type { MemberSetup } from "../base/member-setup.ts";
 import type { Notice } from "../base/notice.ts";
 import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Founding } from "../entries/founding.ts";
@@ -147,7 +148,7 @@ export type NodeEvent =
    */
   | { readonly kind: "beat" };
 
-/** What discovery tells a node. */
+/** What discovery or the agent tells a node. */
 export type Finding =
   /**
    * The founders, for a node that has none in its options. Taken once, by an empty log only. See
@@ -158,6 +159,8 @@ export type Finding =
   | { readonly kind: "addresses"; readonly members: readonly MemberAddress[] }
   /** Gossip considers this member failed, which is only a hint. */
   | { readonly kind: "peer-failed"; readonly name: NodeId }
+  /** For the other members. A node that does not serve ignores it. */
+  | { readonly kind: "setup"; readonly setup: MemberSetup }
   | BackupFinding;
 
 /**

@@ -1,7 +1,7 @@
 // When an agent counts as restarting, and as low on memory.
 
 import { expect, test } from "vitest";
-import { memoryShareOf, ProcessWatch } from "../../src/agent/process-watch.ts";
+import { memoryShareOf, ProcessWatch } from "../../src/agent/checkup/process-watch.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

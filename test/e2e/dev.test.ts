@@ -66,7 +66,7 @@ describe("an operator", () => {
     expect(shown.code).toBe(0);
     const [head, ...rows] = shown.stdout.trim().split("\n");
     expect(head).toMatch(
-      /^member +state +role +term +log +committed +on disk +room +disk used +index +scrub +level$/,
+      /^member +state +role +term +log +committed +on disk +room +disk used +index +scrub +level +version$/,
     );
     expect(rows).toHaveLength(3);
     expect(rows.filter((row) => / serving +leader /.test(row))).toHaveLength(1);

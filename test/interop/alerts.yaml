@@ -3,6 +3,24 @@
 evaluation_interval: 15s
 
 tests:
+  - name: a lasting fault is reported once, and a passing one is not
+    interval: 1m
+    input_series:
+      - series: cairn_finding{job="cairn", instance="n1", finding="rules-differ", level="fault"}
+        values: 1x5 0x5 1x30
+      - series: cairn_finding{job="cairn", instance="n2", finding="rules-differ", level="fault"}
+        values: 1x5 0x5 1x30
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CairnDoctorFault
+      - eval_time: 30m
+        alertname: CairnDoctorFault
+        exp_alerts:
+          - exp_labels: { severity: warning, finding: rules-differ }
+            exp_annotations:
+              summary: "The cluster has the fault rules-differ"
+              what_to_do: "Run cairn doctor, which names the members and the remedy."
+
   - name: a member that keeps restarting is reported, also while it is down
     interval: 15s
     input_series:

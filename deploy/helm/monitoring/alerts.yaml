@@ -85,6 +85,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has crashed or was killed three times within an hour"
           what_to_do: "Read the end of its previous log, and check whether it ran out of memory."
+      - alert: CairnDoctorFault
+        # Members may differ for a while, as when a file is being copied to each.
+        expr: max by (cairn_cluster, finding) (cairn_finding{job="cairn", level="fault"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has the fault {{ $labels.finding }}"
+          what_to_do: "Run cairn doctor, which names the members and the remedy."
+      - alert: CairnDoctorWarning
+        expr: max by (cairn_cluster, finding) (cairn_finding{job="cairn", level="warning"}) == 1
+        for: 1d
+        labels: { severity: info }
+        annotations:
+          summary: "The cluster has had the warning {{ $labels.finding }} for a day"
+          what_to_do: "Run cairn doctor. Silence this finding if it is intended."
       - alert: CairnMending
         expr: cairn_raft_mending{job="cairn"} == 1
         labels: { severity: critical }

@@ -56,7 +56,7 @@ export class FileWatch {
  * Differs whenever the contents may differ. In nanoseconds, because two writes fit into one
  * millisecond.
  */
-async function traceOf(file: string): Promise<string> {
+export async function traceOf(file: string): Promise<string> {
   try {
     const { dev, ino, size, mtimeNs, ctimeNs } = await FILE_BULKHEADS.watches.run(() =>
       stat(file, { bigint: true }),

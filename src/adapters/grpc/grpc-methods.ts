@@ -349,16 +349,21 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
   const { admin, backups, offload, settings } = service;
   return {
     Status: async (caller) =>
-      convert(await admin.status(caller), ({ status, limits, gossip, indexKind }) => ({
-        ...status,
-        limits,
-        offload: offload.status,
-        founding: status.founding?.id ?? "",
-        gossip: gossip.map(({ addr: address, ...rest }) => ({ ...rest, address })),
-        leader: status.leader ?? "",
-        disk: diskOf(status.disk, indexKind),
-        members: status.members.map(({ id, ...rest }) => ({ name: id, ...rest })),
-      })),
+      convert(
+        await admin.examinedStatus(caller),
+        ({ status, version, findings, limits, gossip, indexKind }) => ({
+          ...status,
+          version,
+          findings,
+          limits,
+          offload: offload.status,
+          founding: status.founding?.id ?? "",
+          gossip: gossip.map(({ addr: address, ...rest }) => ({ ...rest, address })),
+          leader: status.leader ?? "",
+          disk: diskOf(status.disk, indexKind),
+          members: status.members.map(({ id, ...rest }) => ({ name: id, ...rest })),
+        }),
+      ),
     ChangeMembership: (caller, change) => admin.change(caller, change as MembershipChange),
     TransferLeadership: (caller, { to }) => admin.transfer(caller, to),
     Leave: (caller, { name }) => admin.leave(caller, name),

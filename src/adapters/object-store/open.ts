@@ -126,7 +126,7 @@ function secretOf(line: string, file: string, named: string): Uint8Array {
   throw new CommandError(`${named}: ${file}: ${EXPECTED_KEYS}; ${how}`, EXIT.usage);
 }
 
-function credentialsIn(directory: string): S3Credentials {
+export function credentialsIn(directory: string): S3Credentials {
   const read = (name: string) => readText(path.join(directory, name), "s3-credentials-dir").trim();
   const hasToken = existsSync(path.join(directory, "AWS_SESSION_TOKEN"));
   return {

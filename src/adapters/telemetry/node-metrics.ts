@@ -4,6 +4,7 @@
 import { Counter, Gauge, type Registry } from "prom-client";
 import { CONDITION_CODES } from "../../base/conditions.ts";
 import { kindOfLag } from "../../base/dead-letters.ts";
+import { type ClusterFinding, FINDINGS } from "../../base/findings.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
@@ -34,6 +35,7 @@ export interface NodeSources {
   readonly certificates: () => readonly { readonly to: string; readonly notAfterMs: number }[];
   /** The place of scheduled backups, and when the newest there began; 0 if none is known. */
   readonly backups?: { readonly to: string; readonly newestMs: () => number } | null;
+  readonly findings?: () => readonly ClusterFinding[];
   /** Lines of the agent's log that were dropped. */
   readonly droppedLines: () => number;
   /** How the index is read: mmap or file. */
@@ -95,6 +97,9 @@ export class NodeMetrics {
       this.#set("cairn_node_state", each === state ? 1 : 0, { state: each });
     for (const condition of CONDITION_CODES)
       this.#set("cairn_node_condition", Number(conditions.includes(condition)), { condition });
+    const found = new Set(this.#sources.findings?.().map(({ code }) => code));
+    for (const [finding, [level]] of Object.entries(FINDINGS))
+      this.#set("cairn_finding", Number(found.has(finding)), { finding, level });
     this.#set("cairn_node_knows_leader", leader === null ? 0 : 1);
     this.#set("cairn_log_start_offset", startOffset);
     this.#set("cairn_log_end_offset", endOffset);
@@ -241,6 +246,7 @@ type Described = readonly [help: string, labelNames?: string[]];
 const GAUGES = {
   cairn_node_state: ["1 for the node's state, 0 for the others.", ["state"]],
   cairn_node_condition: ["1 while the member has this condition", ["condition"]],
+  cairn_finding: ["1 while the member has this finding of cairn doctor", ["finding", "level"]],
   cairn_node_knows_leader: ["1 while the node knows a leader."],
   cairn_members: ["Members of the cluster, as this node knows them."],
   cairn_mailbox_events: ["Events that wait for the node's next turn, by class.", ["mail"]],

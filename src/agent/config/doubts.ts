@@ -41,7 +41,7 @@ export function doubtsOf(config: AgentConfig, cert: Buffer | undefined): Doubt[]
   return doubts;
 }
 
-function hostsMissingIn(cert: Buffer, { address, kafka }: AgentConfig): string[] {
+export function hostsMissingIn(cert: Buffer, { address, kafka }: AgentConfig): string[] {
   const certificate = new X509Certificate(cert);
   const listeners = kafka?.listeners.filter(({ hasTls }) => hasTls) ?? [];
   const addresses = [address, ...listeners.map(({ advertised }) => advertised)];

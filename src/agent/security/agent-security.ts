@@ -53,6 +53,10 @@ export class AgentSecurity {
     return new AgentSecurity(config, await openRules(config));
   }
 
+  get rules(): AccessRules {
+    return this.#rules;
+  }
+
   get serverTls(): TlsPems | null {
     return this.#pems.server;
   }

@@ -48,6 +48,10 @@ export class BackupKeys {
     return this.#keys[0] as BackupKey;
   }
 
+  get ids(): string[] {
+    return this.#keys.map(({ id }) => id);
+  }
+
   get(id: string): BackupKey | null {
     return this.#keys.find((key) => key.id === id) ?? null;
   }

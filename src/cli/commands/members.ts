@@ -37,6 +37,21 @@ Example:
     .action(async (flags) => (await import("../status.ts")).runStatus(flags));
 }
 
+export function addDoctor(root: Command): void {
+  withCluster(
+    root
+      .command("doctor")
+      .summary("find what will go wrong at the next failure")
+      .description("Find what will go wrong at the next failure or restart, and say what to do.")
+      .option("--json", "print one JSON object"),
+  )
+    .notes(`The exit code is 1 if there is a fault. Warnings leave it at 0.
+
+Example:
+  cairn doctor`)
+    .action(async (flags) => (await import("../doctor.ts")).runDoctor(flags));
+}
+
 export function addTop(root: Command): void {
   withCluster(
     root

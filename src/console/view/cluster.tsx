@@ -34,9 +34,13 @@ export function Cluster(): VNode {
             ...(members?.some(({ freeBytes }) => freeBytes !== null) && {
               Free: ({ freeBytes }) => <Size bytes={freeBytes} />,
             }),
+            ...(members?.some(({ version }) => version) && {
+              Version: ({ version = "" }) => version,
+            }),
             Address: ({ address }) => address,
           }}
         />
+        <Findings />
       </section>
       <Plot label="Offsets per second" series={throughput ?? []} />
       <WaitingLetters />
@@ -44,6 +48,23 @@ export function Cluster(): VNode {
       <Groups />
       <Transactions open={open} problem={openProblem} />
       <Limits />
+    </div>
+  );
+}
+
+/** Those of `cairn doctor`. Each opens to show its remedy. */
+function Findings(): VNode {
+  const [findings] = usePolled("findings", {});
+  return (
+    <div>
+      {findings?.map(({ level, what, remedy }) => (
+        <details key={what}>
+          <summary class={level === "fault" ? "bad" : "dim"}>
+            {level === "fault" ? "Fault" : "Warning"}: {what}
+          </summary>
+          <p>Remedy: {remedy}.</p>
+        </details>
+      ))}
     </div>
   );
 }

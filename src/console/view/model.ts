@@ -10,6 +10,7 @@ export interface Listing<Row> {
 }
 
 export interface MemberRow {
+  readonly version?: string;
   readonly name: string;
   readonly address: string;
   readonly role: string;
@@ -28,7 +29,14 @@ export interface LimitRow {
   readonly max: number;
 }
 
+export interface FindingRow {
+  readonly level: string;
+  readonly what: string;
+  readonly remedy: string;
+}
+
 export interface ClusterDetails {
+  readonly findings: readonly FindingRow[];
   readonly members: readonly MemberRow[];
   readonly limits: readonly LimitRow[];
 }
@@ -229,6 +237,7 @@ export interface Download {
 
 export interface Api {
   members(request: object): Promise<readonly MemberRow[]>;
+  findings(request: object): Promise<readonly FindingRow[]>;
   limits(request: object): Promise<readonly LimitRow[]>;
   throughput(request: object): Promise<Series>;
   topics(request: { search: string }): Promise<Listing<SizedTopicRow>>;

@@ -1,5 +1,5 @@
 // Collects this member's conditions (src/base/conditions.ts), logs when they begin and end, and
-// exchanges them with the voters. A healthy member sends nothing, so silence counts as health.
+// exchanges them with the voters. A healthy member need not report, so silence counts as health.
 
 import { CONDITION_CODES, CONDITIONS, type Condition } from "../../base/conditions.ts";
 import { after, type Instant, type LogIndex, type MemberId, NEVER } from "../../base/ids.ts";

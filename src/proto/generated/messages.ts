@@ -286,6 +286,27 @@ export const OffloadStatus = wire.message<OffloadStatus>("OffloadStatus", {
   problem: wire.text(12),
 });
 
+/** Something that will go wrong at the next failure or restart. */
+export interface Finding {
+  /** For example rules-differ. */
+  readonly code: string;
+  /** fault, or warning if it may be intended. */
+  readonly level: string;
+  /** The members that it concerns; empty for the whole cluster. */
+  readonly members: readonly string[];
+  /** What was found, for people. */
+  readonly what: string;
+  /** What to do. */
+  readonly remedy: string;
+}
+export const Finding = wire.message<Finding>("Finding", {
+  code: wire.text(1),
+  level: wire.text(2),
+  members: wire.repeated(wire.text(3)),
+  what: wire.text(4),
+  remedy: wire.text(5),
+});
+
 /** The current state of one member, as far as it knows. */
 export interface StatusResponse {
   /** The member's name. */
@@ -338,6 +359,10 @@ export interface StatusResponse {
   readonly offload: OffloadStatus | null;
   /** Codes of what is wrong with this member, such as disk-hung; empty if it is healthy. */
   readonly conditions: readonly string[];
+  /** The version of its agent. Empty before 0.3, and for a node that is embedded in a program. */
+  readonly version: string;
+  /** What this member finds wrong with the cluster's setup. */
+  readonly findings: readonly Finding[];
 }
 export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   name: wire.text(1),
@@ -362,6 +387,8 @@ export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   limits: wire.repeated(wire.nested(30, Limit)),
   offload: wire.optional(wire.nested(31, OffloadStatus)),
   conditions: wire.repeated(wire.text(32)),
+  version: wire.text(37),
+  findings: wire.repeated(wire.nested(38, Finding)),
 });
 
 /** What kind of cluster adopts. */

@@ -3,6 +3,7 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
+import type { ClusterFinding } from "../../base/findings.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../../base/ids.ts";
 import {
   type FeedMessage,
@@ -25,6 +26,12 @@ import {
   type NodeRequest,
   type NodeRequests,
 } from "../node-requests.ts";
+
+/** What an agent adds to the status. */
+export interface Examination {
+  readonly version: string;
+  readonly findings: readonly ClusterFinding[];
+}
 
 export interface StatusAnswer {
   readonly kind: "status";
@@ -62,6 +69,8 @@ const DONE: Done = { kind: "done" };
 const CHANGE_TIMEOUT: Micros = millis(3_600_000);
 
 export class AdminRequests {
+  /** An agent replaces it. */
+  examine: () => Promise<Examination> = async () => ({ version: "", findings: [] });
   readonly #node: Pick<NodeRequests, "ask" | "change" | "status" | "limits">;
   readonly #access: Pick<Access, "refusal">;
   readonly #indexKind: string;
@@ -92,6 +101,12 @@ export class AdminRequests {
       };
     }
     return { kind: "fault", fault: { code: "not-serving", state: "opening" } };
+  }
+
+  /** The same with what the agent finds. */
+  async examinedStatus(caller: Caller): Promise<(StatusAnswer & Examination) | Faulted> {
+    const answer = this.status(caller);
+    return answer.kind === "fault" ? answer : { ...answer, ...(await this.examine()) };
   }
 
   /** Resolves once the change is committed. */

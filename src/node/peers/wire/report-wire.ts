@@ -1,19 +1,26 @@
-// What a member reports about itself to the voters, as bytes (docs/formats.md). It has codes only,
-// never the text of an error.
+// What a member reports about itself to the others, as bytes (docs/formats.md). It has codes and
+// digests, never the text of an error.
 
 import { type Condition, isCondition } from "../../../base/conditions.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
+import { type MemberSetup, setupOf } from "../../../base/member-setup.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 export interface ReportMessage {
   readonly kind: "report";
   readonly conditions: readonly Condition[];
+  /** Only agents have one. It comes with the sender's clock. */
+  readonly setup?: MemberSetup;
+  readonly wallMs?: number;
 }
 
 export const REPORT = 24;
 
-export function encodeReport(route: RouteBytes, { conditions }: ReportMessage): Uint8Array[] {
-  const json = encodeUtf8(JSON.stringify({ conditions }));
+export function encodeReport(
+  route: RouteBytes,
+  { conditions, setup, wallMs }: ReportMessage,
+): Uint8Array[] {
+  const json = encodeUtf8(JSON.stringify({ conditions, setup, wallMs }));
   const { head, at } = beginHead(route, REPORT, json.length);
   head.set(json, at);
   return [sealHead(head)];
@@ -22,9 +29,17 @@ export function encodeReport(route: RouteBytes, { conditions }: ReportMessage): 
 /** Null if it is malformed. Fields and codes of later releases are ignored. */
 export function decodeReport(fields: Uint8Array): ReportMessage | null {
   try {
-    const { conditions } = JSON.parse(decodeUtf8(fields) ?? "") as { conditions: unknown };
+    const { conditions, setup, wallMs } = JSON.parse(decodeUtf8(fields) ?? "") as Record<
+      string,
+      unknown
+    >;
     if (!Array.isArray(conditions)) return null;
-    return { kind: "report", conditions: conditions.filter(isCondition) };
+    const hasSetup = typeof setup === "object" && setup !== null && typeof wallMs === "number";
+    return {
+      kind: "report",
+      conditions: conditions.filter(isCondition),
+      ...(hasSetup && { setup: setupOf(setup), wallMs }),
+    };
   } catch {
     return null;
   }

@@ -2,11 +2,12 @@
 // A node that is killed for its memory is back within seconds, and would otherwise look healthy.
 
 import { readFileSync } from "node:fs";
+// biome-ignore lint/style/noRestrictedImports: half a file only forgets a restart
 import { readFile, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { CONDITIONS, type Condition } from "../base/conditions.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import { CONDITIONS, type Condition } from "../../base/conditions.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
 
 export const WATCH_EVERY_MS = 5000;
 /** Memory is low from the first share of its limit on, until it falls below the second. */

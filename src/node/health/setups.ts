@@ -1,0 +1,102 @@
+// Exchanges the setups of agents between all members, in the report of health.ts. The node does not
+// act on them. Its agent repeats its own every few seconds, so this duty needs no timer.
+
+import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids.ts";
+import { EMPTY_SETUP, type MemberSetup, type ReportedSetup } from "../../base/member-setup.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import { withClusterDefaults } from "../../entries/cluster-settings.ts";
+import { CLUSTER_DEFAULT, TOPIC_SETTINGS } from "../../entries/topics.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duties/duties.ts";
+import type { Links } from "../peers/links.ts";
+import { encodeReport } from "../peers/wire/report-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+
+const KEPT = millis(30_000);
+/** COMPAT 0.2: it sends no report, and its hello shows that. */
+const OLDER = { ...EMPTY_SETUP, version: "0.2 or older", clockAheadMs: 0 };
+
+const NEW_TOPIC = {
+  settings: { ...TOPIC_SETTINGS, retentionMs: CLUSTER_DEFAULT, retentionBytes: CLUSTER_DEFAULT },
+};
+
+export interface Survey {
+  /** Of the other members that are up. */
+  readonly setups: readonly ReportedSetup[];
+  /** Whether any setting deletes, compacts or offloads records. */
+  readonly hasRetention: boolean;
+}
+
+export class Setups implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Links;
+  #own: MemberSetup | null = null;
+  /** The links that have carried it. */
+  readonly #sent = new Set<LinkId>();
+  readonly #reported = new Map<MemberId, { readonly setup: ReportedSetup; readonly at: Instant }>();
+
+  constructor(context: NodeContext, links: Links) {
+    this.#context = context;
+    this.#links = links;
+  }
+
+  setOwn(now: Instant, setup: MemberSetup): void {
+    this.#own = setup;
+    this.#sent.clear();
+    this.#forgetOld(now);
+  }
+
+  advance(now: Instant): void {
+    if (this.#own === null) return;
+    const { replica, clocks, duties } = this.#context;
+    for (const { id } of replica.state.membership.members) {
+      const to = this.#links.routeTo(id, "control");
+      if (to === null || this.#sent.has(to.link) || !this.#links.helloOf(id)?.knowsReports)
+        continue;
+      this.#sent.add(to.link);
+      const report = { conditions: duties.conditions, setup: this.#own, wallMs: clocks.own(now) };
+      this.#links.send(to.link, encodeReport(to.route, { kind: "report", ...report }));
+    }
+  }
+
+  onMessage(now: Instant, from: MemberId, { kind, message }: PeerPayload): void {
+    if (kind !== "report" || message.setup === undefined) return;
+    const clockAheadMs = (message.wallMs ?? 0) - this.#context.clocks.own(now);
+    this.#forgetOld(now);
+    this.#reported.set(from, {
+      setup: { ...message.setup, name: nameOf(from), clockAheadMs },
+      at: now,
+    });
+  }
+
+  survey(): Survey {
+    const setups = this.#context.replica.state.membership.members.flatMap(({ id }) => {
+      const hello = this.#links.helloOf(id);
+      if (hello === null) return [];
+      return hello.knowsReports
+        ? (this.#reported.get(id)?.setup ?? [])
+        : { ...OLDER, name: nameOf(id) };
+    });
+    return { setups, hasRetention: hasRetention(this.#context) };
+  }
+
+  #forgetOld(now: Instant): void {
+    for (const [id, { at }] of this.#reported) if (now - at > KEPT) this.#reported.delete(id);
+  }
+}
+
+function hasRetention({ options, replica: { state } }: NodeContext): boolean {
+  if ((options.retentionMs ?? options.retentionBytes) !== null) return true;
+  const cluster = state.settings.committed;
+  const offloads = cluster["topic-offload"] === 1;
+  const topics = state.topics.count === 0 ? [NEW_TOPIC] : state.topics.all;
+  return topics.some(({ settings }) => {
+    const { retentionMs, retentionBytes, cleanup, offload } = withClusterDefaults(
+      settings,
+      cluster,
+    );
+    return (
+      (retentionMs ?? retentionBytes) !== null || cleanup !== "delete" || (offload ?? offloads)
+    );
+  });
+}
