@@ -14,11 +14,11 @@ import {
 import {
   addAdmin,
   addConsole,
+  addDoctor,
   addMembers,
   addStatus,
   addTop,
   addUpgrade,
-  addDoctor,
 } from "./commands/members.ts";
 
 import { addAgent, addLocalClusters } from "./commands/nodes.ts";

@@ -2,10 +2,10 @@
 // A node that is killed for its memory is back within seconds, and would otherwise look healthy.
 
 import { readFileSync } from "node:fs";
-// biome-ignore lint/style/noRestrictedImports: half a file only forgets a restart
-import { readFile, rm, writeFile } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import path from "node:path";
 import { getHeapStatistics } from "node:v8";
+import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { CONDITIONS, type Condition } from "../../base/conditions.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
@@ -42,7 +42,11 @@ export class ProcessWatch {
       const earlier = text.match(/\d+/g)?.map(Number) ?? [];
       this.#restartsMs = [...earlier, this.#sources.wallMs()].slice(-CRASHES_MIN);
     }
-    await writeFile(this.#file, this.#restartsMs.join("\n"), { mode: 0o640 }).catch(ignore);
+    await replaceFiles({
+      file: this.#file,
+      content: this.#restartsMs.join("\n"),
+      mode: 0o640,
+    }).catch(ignore);
   }
 
   stopped(): Promise<void> {
