@@ -182,7 +182,7 @@ tests:
           - exp_labels: { severity: warning, job: cairn, group: stuck, topic: orders }
             exp_annotations:
               summary: "The lag of the running group stuck in orders does not fall"
-              what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing, and in cairn transactions for one that holds it back."
+              what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
 
   - name: a dead letter is reported until it is replayed
     interval: 1m

@@ -232,7 +232,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lag of the running group {{ $labels.group }} in {{ $labels.topic }} does not fall"
-          what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing, and in cairn transactions for one that holds it back."
+          what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
       - alert: CairnDeadLetters
         expr: max by (cairn_cluster, topic) (cairn_dead_letters_waiting{job="cairn"}) > 0
         for: 5m
