@@ -188,7 +188,7 @@ export const GENERATED_RPCS = ${block(methods.map(rpcText))} as const;\n`;
 function rpcText(method) {
   const { needs = "", route = "" } = tagsOf(method, ["needs", "route"]);
   const [, action, onTopic] =
-    /^(produce|consume|describe|admin)( on topic\/NAME)?$/.exec(needs) ??
+    /^(produce|consume|describe|admin|grant)( on topic\/NAME)?$/.exec(needs) ??
     fail(method, "say which right it needs, as in `// @needs admin`");
   if (!/^(leader|follower|any)$/.test(route)) {
     fail(method, "say where it is sent: `// @route leader`, `follower` or `any`");

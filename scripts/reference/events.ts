@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 
 /** Functions that log an event, beside those that are called with a level. */
-const LOGS = /^(notice|tell|report|warn|log|stopWith|logger\.(debug|info|warn|error))$/;
+const LOGS = /^(notice|audit|tell|report|warn|log|stopWith|logger\.(debug|info|warn|error))$/;
 /** Levels, and how the file of known members failed. */
 const OTHER_WORDS = new Set(["debug", "info", "warn", "error", "unreadable", "unwritten"]);
 

@@ -43,7 +43,7 @@ export class ClientServers implements CertificateUser {
     this.#service = service;
     this.#parts = parts;
     this.#telemetry = telemetry;
-    this.users = new AgentUsers(service.access);
+    this.users = new AgentUsers(service);
     const passwords = config.passwordLogin ? this.users.sasl : undefined;
     const { loghouse: forLoghouse } = config;
     this.#grpc = new GrpcServer(service, {

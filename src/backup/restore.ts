@@ -89,6 +89,8 @@ export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
   /** Those of them that cannot be read. */
   readonly damaged: readonly DamagedObject[];
   readonly newer: NewerRecords | null;
+  /** The users of the log, and the number of its rules. Absent unless they are enabled. */
+  readonly suspended?: { readonly users: readonly string[]; readonly rules: number };
 }
 
 const ALLOW_MISSING = "to restore without these records, add --allow-missing";
@@ -141,7 +143,20 @@ export function* restoreInto(
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
   const end = { term, address: address ?? manifest.address, record, checkpoint };
   const newer = yield* findNewer(state, lastIndex, options.objects);
-  return { ...whole, end, point, newer, ...losses, ...objects };
+  const { mode, credentials, rules } = state.access.latest.all();
+  const suspended = {
+    users: [...new Set(credentials.map(({ user }) => user))],
+    rules: rules.length,
+  };
+  return {
+    ...whole,
+    end,
+    point,
+    newer,
+    ...(mode !== "off" && { suspended }),
+    ...losses,
+    ...objects,
+  };
 }
 
 /** `whole` is the backup, if all its entries are restored. */

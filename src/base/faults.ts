@@ -81,7 +81,14 @@ export type Fault =
    */
   | {
       readonly code: "not-serving";
-      readonly state: "opening" | "stopping" | "stopped" | "mending" | "founded-twice";
+      readonly state:
+        | "opening"
+        | "stopping"
+        | "stopped"
+        | "mending"
+        | "founded-twice"
+        | "rights-unconfirmed"
+        | "rights-suspended";
     }
   /** A write failed, so the node does not acknowledge anything any more. */
   | { readonly code: "disk-failed"; readonly operation: string; readonly message: string }

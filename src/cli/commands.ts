@@ -23,7 +23,7 @@ import {
 
 import { addAgent, addLocalClusters } from "./commands/nodes.ts";
 import { addBench, addConsume, addMirror, addProduce, addTail } from "./commands/records.ts";
-import { addAcl, addCerts, addUsers } from "./commands/security.ts";
+import { addAccess, addAcl, addCerts, addUsers } from "./commands/security.ts";
 import type { Program } from "./commands/shared.ts";
 import { addBackup, addLog, addRecover, addRestore } from "./commands/storage.ts";
 import {
@@ -76,6 +76,7 @@ export function createProgram(program: Program): PlainCommand {
   addAdmin(root);
   addUpgrade(root);
   addCerts(root);
+  addAccess(root);
   addAcl(root);
   addUsers(root);
   addOffload(root);

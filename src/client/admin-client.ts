@@ -11,6 +11,14 @@ import type {
 } from "../proto/generated/messages.ts";
 import type { AdminChange as MembershipChange } from "../proto/rpc-messages.ts";
 import {
+  type AccessChanges,
+  type AccessList,
+  type AccessQuestion,
+  changeAccessCall,
+  explainAccessCall,
+  listAccessCall,
+} from "./access.ts";
+import {
   callOptions,
   flag,
   gossipMessage,
@@ -56,6 +64,26 @@ export class AdminClient {
 
   constructor(caller: Caller) {
     this.#caller = caller;
+  }
+
+  /** Changes the users and rules in the log, all or none. Requires the action `grant`. */
+  async changeAccess(changes: AccessChanges, options: CallOptions = {}): Promise<void> {
+    const { signal } = callOptions("changeAccess", options);
+    return this.#caller.call(changeAccessCall(changes, signal));
+  }
+
+  /** The users and rules in the log. Requires the action `admin` or `grant`. */
+  async listAccess(options: CallOptions = {}): Promise<AccessList> {
+    return this.#caller.call(listAccessCall(callOptions("listAccess", options).signal));
+  }
+
+  /** Whether the leader would allow a request, and why. Requires the action `admin` or `grant`. */
+  async explainAccess(
+    question: AccessQuestion,
+    options: CallOptions = {},
+  ): Promise<{ readonly isAllowed: boolean; readonly reason: string }> {
+    const { signal } = callOptions("explainAccess", options);
+    return this.#caller.call(explainAccessCall(question, signal));
   }
 
   /** All settings of the cluster. */

@@ -1,5 +1,6 @@
 // The types that the client library exports.
 
+export type { AccessRule } from "../entries/access.ts";
 export type { TopicSettings } from "../entries/topics.ts";
 export type {
   BackupHead,
@@ -15,6 +16,7 @@ export type {
   WatchEventsResponse as HeardTalk,
 } from "../proto/generated/messages.ts";
 export type { AdminChange as MembershipChange, TopicDescription } from "../proto/rpc-messages.ts";
+export type { AccessChanges, AccessList, AccessQuestion } from "./access.ts";
 export type { ServerInfo } from "./admin-client.ts";
 export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
 export type {

@@ -12,6 +12,7 @@
 //   transaction: see transactions.ts
 //   digest:  u8 version = 1, u64 firstIndex, u64 lastIndex, u32 digest
 //   settings: u8 version = 1, the changes as JSON in UTF-8 (cluster-settings.ts)
+//   access:  see access.ts
 //   expiry:  see expiry.ts
 //   offload: see offload.ts
 //   feature-level: u8 version = 1, u8 level
@@ -35,6 +36,7 @@ import {
   type PartitionId,
   type WallMs,
 } from "../base/ids.ts";
+import { decodeAccessChange, encodeAccessChange } from "./access.ts";
 import { decodeMembership, encodeMembership } from "./cluster-members.ts";
 import { decodeSettings, encodeSettings } from "./cluster-settings.ts";
 import { type Control, type Draft, type EntryKind, FRAME_HEADER_BYTES } from "./entry.ts";
@@ -81,6 +83,10 @@ export function decodeControl(kind: EntryKind, body: Uint8Array): Control | null
     case "settings": {
       const changes = body[0] === 1 ? decodeSettings(body.subarray(1)) : null;
       return changes === null ? "malformed" : { kind, changes };
+    }
+    case "access": {
+      const change = decodeAccessChange(body);
+      return change === null ? "malformed" : { kind, change };
     }
     case "expiry": {
       const expiry = decodeExpiry(body);
@@ -184,6 +190,8 @@ export function encodeControl(control: Control): FrozenBytes {
     }
     case "feature-level":
       return freeze(Uint8Array.of(1, control.level));
+    case "access":
+      return encodeAccessChange(control.change);
     case "expiry":
       return encodeExpiry(control);
     case "offload":
@@ -220,6 +228,7 @@ const IS_CLIENT_CONTROL: Readonly<Record<EntryKind, boolean>> = {
   group: true,
   transaction: true,
   settings: true,
+  access: true,
   "feature-level": true,
   noop: false,
   records: false,

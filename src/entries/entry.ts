@@ -12,6 +12,7 @@ import {
   type WallMs,
   type WriteId,
 } from "../base/ids.ts";
+import type { AccessChange } from "./access.ts";
 import type { Membership } from "./cluster-members.ts";
 import type { SettingChanges } from "./cluster-settings.ts";
 import type { Expiry } from "./expiry.ts";
@@ -50,6 +51,8 @@ export type EntryKind =
   | "transaction"
   /** Changes settings of the cluster. */
   | "settings"
+  /** A change of users and access rules. */
+  | "access"
   /** The aborted transactions among some records of a partition (abort-list.ts). */
   | "abort-list"
   /** Removes idle producers and groups. */
@@ -92,6 +95,7 @@ export type Control =
   | { readonly kind: "topic"; readonly change: TopicChange }
   | { readonly kind: "group"; readonly change: GroupChange }
   | { readonly kind: "transaction"; readonly change: TransactionChange }
+  | { readonly kind: "access"; readonly change: AccessChange }
   | { readonly kind: "settings"; readonly changes: SettingChanges }
   | ({ readonly kind: "expiry" } & Expiry)
   | { readonly kind: "offload"; readonly change: OffloadChange }

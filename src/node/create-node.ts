@@ -13,6 +13,7 @@ import type { DiskInbox } from "../ports/disk.ts";
 import type { NetworkInbox } from "../ports/network.ts";
 import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
+import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
@@ -119,6 +120,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
 
   partition(place: TopicPlace): FoundPartition | Fault {
     return this.#node.partition(place);
+  }
+
+  access(): AccessViews {
+    return this.#node.access();
   }
 
   largestLimit(): number {

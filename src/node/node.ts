@@ -24,6 +24,7 @@ import type { CrashPoints } from "../ports/crash-points.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { RaftOutput, RaftStatus } from "../raft/protocol.ts";
 import type { Raft } from "../raft/raft.ts";
+import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
@@ -384,6 +385,10 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   partition(place: TopicPlace): FoundPartition | Fault {
     const found = this.#replica.state.topics.committedPartition(place);
     return "fault" in found ? found.fault : found;
+  }
+
+  access(): AccessViews {
+    return this.#replica.state.access;
   }
 
   largestLimit(): number {

@@ -17,6 +17,7 @@ import type { ObjectStorePort } from "../ports/object-store.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
+import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
@@ -72,6 +73,8 @@ export interface NodeHost {
   partition(place: TopicPlace): FoundPartition | Fault;
   /** The highest limit on a message that a topic has of its own. It looks at every topic. */
   largestLimit?(): number;
+  /** The users and rules in the log. A snapshot replaces the object. */
+  access?(): AccessViews;
   /** Null until the log is open. The same object until it changes. */
   raft(): RaftStatus | null;
   /** The status of the log; a new object each time. */

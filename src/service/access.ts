@@ -1,25 +1,43 @@
 // Decides whether a client may make a request, before any work is done for it. One table says which
-// action each gRPC method and REST route needs; whether a client has the right to it is up to the
-// authorizer. Denials and administrative calls are written to the audit log.
+// action each gRPC method and REST route needs; the policy file or a rule in the log may allow it,
+// and a denial in the log beats both. Denials and administrative calls are written to the audit log.
 //
-// Each of the actions produce, consume and admin implies describe, because such a client must be
+// Every action implies describe, because such a client must be
 // able to find the servers. A subject without any right learns nothing, not even the members'
 // addresses.
 
 import type { Fault } from "../base/faults.ts";
+import {
+  type AccessRule,
+  CLUSTER_NAME,
+  describeRule,
+  type Operation,
+  type ResourceType,
+} from "../entries/access.ts";
 import { DEFAULT_TOPIC, faultOfTopicName } from "../entries/topics.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
+import type { AccessView } from "../state/access.ts";
 import type { Caller } from "./caller.ts";
+import { statusOf } from "./fault-status.ts";
+import type { RightsLease } from "./rights/lease.ts";
+import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
+import { faultOfChoice } from "./rights/validation.ts";
 
-export const ACTIONS = ["produce", "consume", "describe", "admin"] as const;
+export const ACTIONS = ["produce", "consume", "describe", "admin", "grant"] as const;
 export type Action = (typeof ACTIONS)[number];
 
-/** The right that a request needs. */
+/** The right that a request needs: an action of the policy, or a use that a rule in the log allows. */
 export interface Need {
   readonly object: string;
   readonly action: Action;
+  /** The actions of which any one is enough, if not those that imply `action`. */
+  readonly anyOf?: readonly Action[];
+  /** "anything": any rule that allows is enough. Absent: the log has no say. */
+  readonly use?: Use | "anything";
+  /** The log can deny the use, but not allow it. */
+  readonly needsPolicy?: true;
   /** For a denial: a smaller right that may be enough. */
   readonly hint?: string;
 }
@@ -30,15 +48,70 @@ export interface Need {
  */
 export const WHOLE_LOG = "*";
 
-export const PRODUCE: Need = { object: WHOLE_LOG, action: "produce" };
-export const CONSUME: Need = { object: WHOLE_LOG, action: "consume" };
-export const DESCRIBE: Need = { object: WHOLE_LOG, action: "describe" };
+/** The operations that requests need, each with the action of the policy that includes it. */
+const ACTION_FOR = {
+  topic: {
+    read: "consume",
+    write: "produce",
+    create: "admin",
+    delete: "admin",
+    alter: "admin",
+    describe: "describe",
+    "describe-configs": "describe",
+    "alter-configs": "admin",
+  },
+  group: { read: "consume", delete: "consume", describe: "consume" },
+  transaction: { write: "produce", describe: "produce" },
+  cluster: {
+    create: "admin",
+    alter: "admin",
+    describe: "describe",
+    "cluster-action": "admin",
+    "describe-configs": "describe",
+    "alter-configs": "admin",
+    "idempotent-write": "describe",
+  },
+  token: {},
+  user: {},
+} as const satisfies Record<ResourceType, Partial<Record<Operation, Action>>>;
 
-export const ADMIN: Need = { object: WHOLE_LOG, action: "admin" };
+export type OperationOn<Type extends ResourceType> = keyof (typeof ACTION_FOR)[Type] & Operation;
 
-/** The right for an action on a topic. For the default topic it is the right for the whole log. */
-export function topicNeed(name: string, action: Action): Need {
-  return { object: name === DEFAULT_TOPIC ? WHOLE_LOG : `${TOPICS}${name}`, action };
+export function operationsOn<Type extends ResourceType>(type: Type): OperationOn<Type>[] {
+  return Object.keys(ACTION_FOR[type]) as OperationOn<Type>[];
+}
+
+const USES_OF_TOPIC: readonly Action[] = ["consume", "produce", "admin"];
+const ANY_IS_ENOUGH = "to see the topic, produce or admin is enough, too";
+
+export const PRODUCE: Need = topicNeed(DEFAULT_TOPIC, "write");
+export const CONSUME: Need = topicNeed(DEFAULT_TOPIC, "read");
+/** The right to find the members. */
+export const DESCRIBE: Need = { object: WHOLE_LOG, action: "describe", use: "anything" };
+/** Backups and members. No ACL of Kafka gives that much. */
+export const ADMIN: Need = { ...clusterNeed("alter"), needsPolicy: true };
+/** The right to change users and rules, and so to get any other. */
+export const GRANT: Need = { object: WHOLE_LOG, action: "grant" };
+/** Most clients have the policy's `describe`, and need not learn the names of the others. */
+export const LIST_RIGHTS: Need = {
+  ...clusterNeed("describe"),
+  action: "admin",
+  anyOf: ["admin", "grant"],
+};
+
+/** In the policy, the default topic is the whole log, and any right to another topic describes it. */
+export function topicNeed(name: string, operation: OperationOn<"topic">): Need {
+  const action = ACTION_FOR.topic[operation];
+  const use: Use = { type: "topic", name, operation };
+  if (name === DEFAULT_TOPIC) return { object: WHOLE_LOG, action, use };
+  const object = `${TOPICS}${name}`;
+  if (action !== "describe") return { object, action, use };
+  return { object, action: "consume", use, anyOf: USES_OF_TOPIC, hint: ANY_IS_ENOUGH };
+}
+
+export function clusterNeed(operation: OperationOn<"cluster">): Need {
+  const use: Use = { type: "cluster", name: CLUSTER_NAME, operation };
+  return { object: WHOLE_LOG, action: ACTION_FOR.cluster[operation], use };
 }
 
 /** For health checks: every authenticated client, whatever its rights. */
@@ -49,9 +122,19 @@ export type AccessTable = Readonly<Record<string, Need | typeof AUTHENTICATED>>;
 
 /** The .proto files say which action each of them needs. */
 const RPCS = Object.values(RPC);
+const OF_WHOLE_LOG: Readonly<Record<Action, Need>> = {
+  produce: PRODUCE,
+  consume: CONSUME,
+  describe: DESCRIBE,
+  admin: ADMIN,
+  grant: GRANT,
+};
 
 export const ACCESS: AccessTable = {
-  ...Object.fromEntries(RPCS.map(({ path, action }) => [path, { object: WHOLE_LOG, action }])),
+  ...Object.fromEntries(RPCS.map(({ path, action }) => [path, OF_WHOLE_LOG[action]])),
+  [RPC.Trim.path]: topicNeed(DEFAULT_TOPIC, "delete"),
+  [RPC.ChangeSettings.path]: clusterNeed("alter-configs"),
+  [RPC.AbortTransaction.path]: clusterNeed("alter"),
   [GET_SERVER_PATH]: DESCRIBE,
   "/grpc.health.v1.Health/Check": AUTHENTICATED,
   "/grpc.health.v1.Health/Watch": AUTHENTICATED,
@@ -80,15 +163,19 @@ const OF_TOPICS: ReadonlySet<string> = new Set([
 ]);
 
 /** The right for an action on the topic of a request, or on the log if it names none. */
-export function needFor(topic: { readonly name: string } | undefined, action: Action): Need {
-  return topic === undefined ? { object: WHOLE_LOG, action } : topicNeed(topic.name, action);
+export function needFor(
+  topic: { readonly name: string } | undefined,
+  operation: OperationOn<"topic">,
+): Need {
+  return topicNeed(topic?.name ?? DEFAULT_TOPIC, operation);
 }
 
 const IMPLIED_BY: Readonly<Record<Action, readonly Action[]>> = {
   produce: ["produce"],
   consume: ["consume"],
-  describe: ["describe", "produce", "consume", "admin"],
+  describe: ["describe", "produce", "consume", "admin", "grant"],
   admin: ["admin"],
+  grant: ["grant"],
 };
 
 /** The actions of which any one is enough for `action`. */
@@ -109,8 +196,12 @@ const GROUPS = "group/";
 const TRANSACTIONS = "transaction/";
 
 /** The right to use a transactional id, and so to fence its other producers. */
-export function transactionNeed(id: string): Need {
-  return { object: `${TRANSACTIONS}${id}`, action: "produce" };
+export function transactionNeed(id: string, operation: OperationOn<"transaction"> = "write"): Need {
+  return {
+    object: `${TRANSACTIONS}${id}`,
+    action: "produce",
+    use: { type: "transaction", name: id, operation },
+  };
 }
 
 export function cursorNeed(name: string): Need {
@@ -118,8 +209,27 @@ export function cursorNeed(name: string): Need {
 }
 
 /** The right to be a member of a consumer group, and to change its offsets. */
-export function groupNeed(name: string): Need {
-  return { object: `${GROUPS}${name}`, action: "consume" };
+export function groupNeed(name: string, operation: OperationOn<"group"> = "read"): Need {
+  return { object: `${GROUPS}${name}`, action: "consume", use: { type: "group", name, operation } };
+}
+
+/** The right for an operation on an object such as `topic/NAME`, or what is wrong with them. */
+export function needOf(operation: string, object: string): Need | string {
+  const [, type = object, name] = /^(topic|group|transaction|cursor)\/(.+)$/.exec(object) ?? [];
+  if (name === undefined && type !== "cluster")
+    return "an object is topic/NAME, group/NAME, transaction/ID, cursor/NAME or cluster";
+  const known = type === "cursor" ? ["read"] : operationsOn(type as ResourceType);
+  const fault = faultOfChoice(
+    "operation",
+    operation,
+    name === undefined ? [...known, "admin", "grant"] : known,
+  );
+  if (fault !== null) return fault;
+  if (operation === "admin" || operation === "grant") return OF_WHOLE_LOG[operation];
+  if (name === undefined) return clusterNeed(operation as never);
+  const need =
+    { topic: topicNeed, group: groupNeed, transaction: transactionNeed }[type] ?? cursorNeed;
+  return need(name, operation as never);
 }
 
 /**
@@ -133,6 +243,7 @@ export function faultOfRule(object: string | null, action: string): string | nul
     return `the action "${action}" does not exist; the actions are ${ACTIONS.join(", ")}`;
   }
   if (object === null) return null;
+  if (action === "grant" && object !== WHOLE_LOG) return `grant applies only to ${WHOLE_LOG}`;
   const [begin = ""] = object.split("*", 1);
   if (begin === "") return null;
   const isPartOf = (kind: string) => {
@@ -168,16 +279,32 @@ function whyUnused(object: string, action: string): string | null {
 }
 
 const DESCRIBE_IS_ENOUGH = "with rules for named topics and groups, describe on * is enough";
-const ANY_IS_ENOUGH = "to see the topic, produce or admin is enough, too";
+const UNCONFIRMED: Fault = { code: "not-serving", state: "rights-unconfirmed" };
+const SUSPENDED: Fault = { code: "not-serving", state: "rights-suspended" };
+const REVOKED: Fault = {
+  code: "unauthenticated",
+  what: "the user was removed or has a new password",
+};
+const CREATE_ANY: Use = { type: "cluster", name: CLUSTER_NAME, operation: "create" };
+
+/** What decides a request: an action of the policy, or a rule of the log. Null: nothing allows it. */
+type Ground = Action | AccessRule | null;
+
+function isAllowing(ground: Ground): boolean {
+  return typeof ground === "string" || ground?.permission === "allow";
+}
 
 /** What the audit log records of a request. */
-type Asked = Omit<Need, "action"> & { readonly action: string };
+type Asked = { readonly object: string; readonly action: string; readonly hint?: string };
 
 export class Access {
   readonly #authorizer: Authorizer;
   readonly #telemetry: Telemetry;
   readonly #anonymous: string | null;
   readonly #table: AccessTable;
+  readonly #lease: RightsLease | null;
+  /** The users in this member's file. They hide those of the log. */
+  fileUsers: ReadonlyMap<string, unknown> = new Map();
 
   /** `anonymous` is the subject of connections without TLS; null refuses them. */
   constructor(
@@ -185,7 +312,9 @@ export class Access {
     telemetry: Telemetry,
     anonymous: string | null,
     table: AccessTable = ACCESS,
+    lease: RightsLease | null = null,
   ) {
+    this.#lease = lease;
     this.#authorizer = authorizer;
     this.#telemetry = telemetry;
     this.#anonymous = anonymous;
@@ -200,7 +329,8 @@ export class Access {
       return this.#unauthenticated(caller, { object: method, action: "call" });
     }
     if (need !== undefined) {
-      if (OF_TOPICS.has(method) && this.allows(caller, DESCRIBE)) return null;
+      if (OF_TOPICS.has(method) && this.#verdict(caller, DESCRIBE) !== false)
+        return this.refusal(caller, DESCRIBE);
       // A client with rules for its topics lacks only the right to describe, not that to everything.
       const hasHint =
         OF_TOPICS.has(method) && this.#authorizer.hasRules?.(this.#subjectOf(caller) ?? "");
@@ -216,7 +346,18 @@ export class Access {
   refusal(caller: Caller, need: Need): Fault | null {
     const fault = this.#unauthenticated(caller, need);
     if (fault !== null) return fault;
-    return this.allows(caller, need) ? null : this.#denied(caller, need);
+    const verdict = this.#verdict(caller, need);
+    if (verdict === true) return null;
+    if (verdict === false && this.#lease?.isSure !== false)
+      return this.#denied(caller, this.#withHint(caller, need));
+    caller.doubt = verdict || UNCONFIRMED;
+    return caller.doubt;
+  }
+
+  /** Null if the client has shown no password, or one that still counts. */
+  refusalOfLogin({ login }: Caller): Fault | null {
+    if (login?.isRevoked()) return REVOKED;
+    return login?.isFromLog ? this.#refusalOfLog() : null;
   }
 
   /** The same for an administrative act on a part of the log, which the audit log records. */
@@ -231,10 +372,10 @@ export class Access {
    * records no denial of a client that may use the topic.
    */
   refusalOfCreatingAgain(caller: Caller, topic: string): Fault | null {
-    const need = topicNeed(topic, "admin");
-    if (this.allows(caller, need) || !this.maySee(caller, topic))
+    const need = topicNeed(topic, "create");
+    if (this.allows(caller, need) || !this.maySee(caller, topic) || caller.doubt !== null)
       return this.refusalOfAct(caller, need);
-    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...need };
+    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...shown(need) };
   }
 
   /**
@@ -242,10 +383,7 @@ export class Access {
    * the cluster is not enough.
    */
   refusalOfTopic(caller: Caller, topic: string): Fault | null {
-    if (topic === DEFAULT_TOPIC) return this.refusal(caller, DESCRIBE);
-    return this.maySee(caller, topic)
-      ? null
-      : this.refusal(caller, { ...topicNeed(topic, "consume"), hint: ANY_IS_ENOUGH });
+    return this.refusal(caller, topicNeed(topic, "describe"));
   }
 
   /**
@@ -253,25 +391,129 @@ export class Access {
    * names the topic only if the client may see it; the audit log always does.
    */
   refusalOfUnnamed(caller: Caller, topic: string): Fault | null {
-    const fault = this.refusal(caller, topicNeed(topic, "consume"));
+    const fault = this.refusal(caller, topicNeed(topic, "read"));
     if (fault?.code !== "permission-denied" || this.maySee(caller, topic)) return fault;
     return { ...fault, object: `${TOPICS}(hidden)` };
   }
 
   /** The same without a fault, and without a record in the audit log. */
   maySee(caller: Caller, topic: string): boolean {
-    if (topic === DEFAULT_TOPIC) return this.allows(caller, DESCRIBE);
-    const uses = ["consume", "produce", "admin"] as const;
-    return uses.some((action) => this.allows(caller, topicNeed(topic, action)));
+    return this.allows(caller, topicNeed(topic, "describe"));
   }
 
-  /** Whether the client has the right. The audit log does not record the question. */
-  allows(caller: Caller, { object, action }: Need): boolean {
+  /**
+   * Whether the client has the right. The audit log does not record the question. A list that is
+   * filtered by it is complete only if `caller.doubt` is null afterwards.
+   */
+  allows(caller: Caller, need: Need): boolean {
+    const verdict = this.#verdict(caller, need);
+    if (typeof verdict !== "boolean") caller.doubt = verdict;
+    return verdict === true;
+  }
+
+  /** A fault if this member cannot tell, or the login has ended. */
+  #verdict(caller: Caller, need: Need): boolean | Fault {
+    const fault = this.refusalOfLogin(caller);
+    if (fault !== null) return fault;
+    const views = this.#lease?.views ?? null;
+    const ground = this.#groundOf(caller, need, views?.committed);
+    const isAllowed = isAllowing(ground);
+    if (views === null) return isAllowed;
+    // Later entries may be committed without this member's knowledge, as after each restart.
+    const hasChanges = views.latest.summary() !== views.committed.summary();
+    if (hasChanges && isAllowing(this.#groundOf(caller, need, views.latest)) !== isAllowed)
+      return UNCONFIRMED;
+    return isAllowed && (typeof ground === "string" || (this.#refusalOfLog() ?? true));
+  }
+
+  #refusalOfLog(): Fault | null {
+    if (this.#lease?.isValid) return null;
+    return this.#lease?.views?.latest.summary().mode === "suspended" ? SUSPENDED : UNCONFIRMED;
+  }
+
+  #groundOf(caller: Caller, need: Need, view: AccessView | undefined): Ground {
     const subject = this.#subjectOf(caller);
-    if (subject === null) return false;
-    for (const sufficient of IMPLIED_BY[action])
-      if (this.#authorizer.allows(subject, object, sufficient)) return true;
-    return false;
+    if (subject === null) return null;
+    const action = this.#actionFor(caller, subject, need);
+    const { use } = need;
+    if (view === undefined || use === undefined) return action;
+    const who: Requester = {
+      subject,
+      host: () => canonicalHost(caller.origin.peer?.replace(/:\d+$/, "") ?? ""),
+    };
+    if (use === "anything") return action ?? anyRuleFor(view, who);
+    const rule =
+      ruleFor(view, who, use) ??
+      (use.operation === "create" ? ruleFor(view, who, CREATE_ANY) : null);
+    // No rule can lock out those who could remove it.
+    if (rule?.permission === "deny")
+      return this.#actionFor(caller, subject, GRANT) === null
+        ? rule
+        : (action ?? this.#despiteDenials(view, caller, need));
+    return action ?? (need.needsPolicy ? null : rule);
+  }
+
+  #despiteDenials(view: AccessView, caller: Caller, need: Need): Ground {
+    const rulesOf = (subject: string): AccessRule[] =>
+      view.rulesOf(subject).filter(({ permission }) => permission === "allow");
+    return this.#groundOf(caller, need, { ...view, rulesOf });
+  }
+
+  /** The action by which the policy allows the request. */
+  #actionFor(caller: Caller, subject: string, need: Need): Action | null {
+    for (const action of need.anyOf ?? IMPLIED_BY[need.action]) {
+      if (action === "grant" && this.#obstacleToGrant(caller) !== null) continue;
+      if (this.#authorizer.allows(subject, need.object, action)) return action;
+    }
+    return null;
+  }
+
+  #obstacleToGrant({ origin, login }: Caller): string | null {
+    if (!this.#authorizer.isPolicy) return "allow-everyone and embedded nodes never give grant";
+    if (!origin.isSecure) return "grant needs TLS";
+    return login?.isFromLog ? "grant needs a certificate, or a password from the users file" : null;
+  }
+
+  /** The decision by what this member has committed, for operators. */
+  explain(caller: Caller, need: Need): { isAllowed: boolean; reason: string } {
+    const verdict = this.#verdict(caller, need);
+    const answer = (reason: string) => ({ isAllowed: verdict === true, reason });
+    if (typeof verdict !== "boolean") return answer(statusOf(verdict).message);
+    const ground = this.#groundOf(caller, need, this.#lease?.views?.committed);
+    if (ground === null) {
+      const obstacle = need === GRANT ? this.#obstacleToGrant(caller) : null;
+      const log =
+        need.use === undefined || need.needsPolicy
+          ? "the log cannot allow it"
+          : "no rule in the log allows it";
+      return answer(obstacle ?? `${log}, and the policy gives no ${need.action} on ${need.object}`);
+    }
+    if (typeof ground !== "string") return answer(`the log has the rule: ${describeRule(ground)}`);
+    if (!this.#authorizer.isPolicy) return answer("this member allows everyone");
+    return answer(
+      this.#authorizer.ruleFor?.(caller.subject ?? "", need.object, ground) ??
+        `the policy gives ${ground}`,
+    );
+  }
+
+  #withHint(caller: Caller, need: Need): Need {
+    const { use, needsPolicy, action } = need;
+    if (action === "grant") {
+      const line = `once the cluster is at feature level 4, add this line to the policy of every member: p, ${caller.subject}, *, grant`;
+      return { ...need, hint: this.#obstacleToGrant(caller) ?? line };
+    }
+    const view = this.#lease?.views?.committed;
+    if (view === undefined || typeof use !== "object") return need;
+    if (this.#groundOf(caller, need, view) !== null)
+      return { ...need, hint: `a rule in the log denies the operation ${use.operation}` };
+    return needsPolicy
+      ? need
+      : { ...need, hint: `no rule in the log allows the operation ${use.operation}` };
+  }
+
+  /** Whether the log has a password for this name, as far as this member knows. */
+  hasUser(name: string): boolean {
+    return (this.#lease?.views?.committed.credentialsOf(name).length ?? 0) > 0;
   }
 
   /** A client with the name of a role would have its rights, although no rule gives them to it. */
@@ -290,7 +532,7 @@ export class Access {
 
   #denied(caller: Caller, need: Asked): Fault {
     this.#notice(caller, "denied", need);
-    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...need };
+    return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...shown(need) };
   }
 
   /**
@@ -300,10 +542,21 @@ export class Access {
     return subject ?? (origin.isSecure ? null : this.#anonymous);
   }
 
-  #notice(caller: Caller, what: "denied" | "admin-act", need: Asked) {
+  #notice(caller: Caller, what: "denied" | "admin-act", need: Asked): void {
+    this.audit(caller, what, shown(need));
+  }
+
+  audit(
+    caller: Caller,
+    what: "denied" | "admin-act" | "access-changed",
+    about: Readonly<Record<string, string>>,
+  ): void {
     const { method, peer, requestId } = caller.origin;
-    const subject = this.#subjectOf(caller);
-    const facts = { subject, method, ...need, peer, requestId };
+    const facts = { subject: this.#subjectOf(caller), method, ...about, peer, requestId };
     this.#telemetry.notice({ level: what === "denied" ? "warn" : "info", what, facts });
   }
+}
+
+function shown({ object, action, hint }: Asked): Asked {
+  return hint === undefined ? { object, action } : { object, action, hint };
 }

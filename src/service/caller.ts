@@ -1,6 +1,7 @@
 // A call as the service knows it: the client's subject, where the call came from, how long the
 // client waits, and whether it has gone away. The gRPC and REST servers create one for each call.
 
+import type { Fault } from "../base/faults.ts";
 import type { Micros } from "../base/ids.ts";
 import type { Responses } from "./memory/responses.ts";
 
@@ -27,6 +28,8 @@ export interface CallSpan {
 /** A user who has shown a password. */
 export interface Login {
   readonly user: string;
+  /** Whether the password is in the log, and not in the users file. */
+  readonly isFromLog?: boolean;
   /** Whether the user was removed since, or has another password. */
   isRevoked(): boolean;
 }
@@ -50,6 +53,8 @@ export class Caller {
   responses: Responses | null = null;
   /** Null unless the subject comes from a password. */
   login: Login | null = null;
+  /** Set when this member could not tell whether the client has a right. The call must be repeated. */
+  doubt: Fault | null = null;
   #gone = false;
   #onDisconnect: (() => void) | null = null;
 

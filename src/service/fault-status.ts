@@ -48,6 +48,15 @@ type Table = { readonly [Code in FaultCode]: (fault: Extract<Fault, { code: Code
 
 const ELECTION_RETRY_MS = 100;
 const OPENING_RETRY_MS = 250;
+
+const NOT_SERVING: Readonly<Record<string, string>> = {
+  "founded-twice":
+    "the node bootstrapped a cluster of its own and is a member of another one: ask another node",
+  "rights-unconfirmed":
+    "the node cannot confirm that its users and rules are current: ask another one, or try again",
+  "rights-suspended":
+    "users and rules are suspended since a restore: check `cairn access list`, then run `cairn access resume`",
+};
 const STORE_RETRY_MS = 500;
 const DISK_FULL_RETRY_MS = 5_000;
 
@@ -198,10 +207,7 @@ const table: Table = {
   unauthenticated: ({ what }) => ({ code: GRPC.unauthenticated, message: what }),
   "not-serving": ({ state }) => ({
     code: GRPC.unavailable,
-    message:
-      state === "founded-twice"
-        ? "the node bootstrapped a cluster of its own and is a member of another one: ask another node"
-        : `node is ${state}: ask another one, or try again`,
+    message: NOT_SERVING[state] ?? `node is ${state}: ask another one, or try again`,
     retryAfterMs: OPENING_RETRY_MS,
   }),
   "disk-failed": ({ operation, message }) => ({

@@ -19,7 +19,15 @@ import type { Clock } from "../ports/clock.ts";
 import type { Packing } from "../ports/packing.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { AppendRequest, ReadRequest, TopicTarget } from "../proto/rpc-messages.ts";
-import { Access, DESCRIBE, type Need, needFor, PRODUCE, transactionNeed } from "./access.ts";
+import {
+  ACCESS,
+  Access,
+  DESCRIBE,
+  type Need,
+  needFor,
+  PRODUCE,
+  transactionNeed,
+} from "./access.ts";
 import { type AdmittedBatch, BatchAdmission } from "./appends/batch-admission.ts";
 import { type BeforeTurn, GatheredRecords } from "./appends/gathered-records.ts";
 import { MessageLimits, type NodeBounds } from "./appends/message-limits.ts";
@@ -45,9 +53,11 @@ import { BackupRequests } from "./requests/backups.ts";
 import { CursorRequests } from "./requests/cursors.ts";
 import { GroupRequests } from "./requests/groups.ts";
 import { type DirectStore, OffloadRequests } from "./requests/offload.ts";
+import { RightRequests } from "./requests/rights.ts";
 import { SettingRequests } from "./requests/settings.ts";
 import { TopicRequests } from "./requests/topics.ts";
 import { TransactionRequests } from "./requests/transactions.ts";
+import { RightsLease } from "./rights/lease.ts";
 import { AppendPlaces, placeOf } from "./topic-places.ts";
 
 export interface LogServiceOptions extends NodeBounds {
@@ -139,6 +149,7 @@ export class LogService implements Clients {
   readonly cursors: CursorRequests;
   readonly topics: TopicRequests;
   readonly settings: SettingRequests;
+  readonly rights: RightRequests;
   readonly groups: GroupRequests;
   readonly transactions: TransactionRequests;
   readonly admin: AdminRequests;
@@ -162,7 +173,10 @@ export class LogService implements Clients {
     this.telemetry = telemetry;
     this.#packing = packing;
     this.#admission = new BatchAdmission(packing);
-    this.#access = new Access(authorizer, telemetry, options.anonymousSubject);
+    const status = () => this.#node.status();
+    const catchUp = () => this.catchUp();
+    const lease = new RightsLease({ clock, status, catchUp, views: () => this.#node.access() });
+    this.#access = new Access(authorizer, telemetry, options.anonymousSubject, ACCESS, lease);
     this.#clock = clock;
     const { requestTimeout, indexKind } = options;
     const node = new NodeRequests(options, clock, this.#access, requestTimeout);
@@ -185,14 +199,14 @@ export class LogService implements Clients {
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access, this.limits);
     this.settings = new SettingRequests(node, this.#access);
+    this.rights = new RightRequests(node, this.#access, lease);
     this.groups = new GroupRequests(node, this.#access);
     this.transactions = new TransactionRequests(node, this.#access, this.groups);
     this.admin = new AdminRequests(node, this.#access, indexKind);
     this.offload = new OffloadRequests(node, this.#access, store ?? null);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
     this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
-    const status = () => node.status();
-    this.#readiness = new Readiness({ status, catchUp: () => this.catchUp() });
+    this.#readiness = new Readiness({ status, catchUp });
   }
 
   /** Sets the node. It is created after the service, because it needs the service's `answer`. */
@@ -259,6 +273,7 @@ export class LogService implements Clients {
     this.#unpackedBefore = this.#admission.unpackedBytes;
     this.#node.inFlight.expire(now);
     this.#node.reads.expire(now);
+    this.rights.lease.renew();
   }
 
   /** Refuses new requests and ends the consume streams; appends in flight continue. */
@@ -374,7 +389,7 @@ export class LogService implements Clients {
 
   /** Reads batches as they are in the log. */
   read(caller: Caller, request: ReadRequest): Promise<Batches | Faulted> {
-    return this.#ifAllowed(caller, needFor(request.topic, "consume"), () => {
+    return this.#ifAllowed(caller, needFor(request.topic, "read"), () => {
       return this.#batchReads.read(caller, request);
     });
   }
@@ -384,7 +399,7 @@ export class LogService implements Clients {
    * fault that ended the stream.
    */
   readStream(caller: Caller, request: ReadRequest, sink: BatchSink): Promise<Fault | null> {
-    const refused = this.#access.refusal(caller, needFor(request.topic, "consume"));
+    const refused = this.#access.refusal(caller, needFor(request.topic, "read"));
     if (refused !== null) return Promise.resolve(refused);
     return this.#batchReads.stream(caller, request, sink);
   }
@@ -426,7 +441,7 @@ export class LogService implements Clients {
 
   /** The partition to read, or why the client may not read it. */
   #placeToConsume(caller: Caller, topic: TopicTarget | undefined): TopicPlace | Fault {
-    return this.#access.refusal(caller, needFor(topic, "consume")) ?? placeOf(topic);
+    return this.#access.refusal(caller, needFor(topic, "read")) ?? placeOf(topic);
   }
 
   /**
@@ -515,7 +530,7 @@ export class LogService implements Clients {
   }
 
   #refusalOfAppend(caller: Caller, { topic, transactionId }: AppendRequest): Fault | null {
-    const fault = this.#access.refusal(caller, needFor(topic, "produce"));
+    const fault = this.#access.refusal(caller, needFor(topic, "write"));
     if (fault !== null || transactionId === undefined) return fault;
     return this.#access.refusal(caller, transactionNeed(transactionId));
   }

@@ -22,6 +22,7 @@ import type {
 import { DEFAULT_PLACE } from "../ports/client-requests.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Consistency } from "../proto/generated/messages.ts";
+import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";
@@ -119,6 +120,10 @@ export class NodeRequests {
 
   offload(): OffloadStatus | null {
     return this.#host?.offload() ?? null;
+  }
+
+  access(): AccessViews | null {
+    return this.#host?.access?.() ?? null;
   }
 
   limits(): readonly LimitUsage[] {
@@ -266,7 +271,7 @@ export class NodeRequests {
     const result = await this.read(caller, part, timeout ?? usual);
     if ("code" in result) return { kind: "fault", fault: result };
     // The policy may have changed since the request was made.
-    const fault = this.#access.refusal(caller, needFor(request.topic, "consume"));
+    const fault = this.#access.refusal(caller, needFor(request.topic, "read"));
     return fault === null ? { kind: "fetched", ...result } : { kind: "fault", fault };
   }
 

@@ -27,6 +27,7 @@ import {
 } from "../entries/cluster-settings.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import { DEFAULT_TOPIC, TOPIC_SETTINGS } from "../entries/topics.ts";
+import { type AccessCheckpoint, decodeAccess, encodeAccess } from "./access.ts";
 import type { Cursor } from "./cursors.ts";
 import { decodeGroups, encodeGroups, type GroupWithOffsets } from "./groups.ts";
 import { decodeGaps, encodeGaps, type Gap } from "./idle-clock.ts";
@@ -85,6 +86,8 @@ export interface CheckpointState {
   readonly gaps?: readonly Gap[] | undefined;
   /** Absent if nothing was ever offloaded. */
   readonly offload?: OffloadCheckpoint | undefined;
+  /** Absent until users and rules in the log are enabled. */
+  readonly access?: AccessCheckpoint | undefined;
   /** The state of the user's state machine; empty if there is none. */
   readonly machine: FrozenBytes;
 }
@@ -100,6 +103,7 @@ export function* encodeInSteps(state: CheckpointState): Steps<FrozenBytes> {
     listEnds: encodeListEnds(state.transactions),
     gaps: state.gaps && encodeGaps(state.gaps),
     offload: state.offload && (yield* encodeOffload(state.offload)),
+    access: state.access && (yield* encodeAccess(state.access)),
   };
   return joinSections(state.featureLevel, sections, yield* encodeCore(state));
 }
@@ -112,9 +116,10 @@ export function decodeCheckpoint(bytes: FrozenBytes): CheckpointState | null {
   const settings = sections.settings && decodeSettings(sections.settings);
   const gaps = sections.gaps && decodeGaps(sections.gaps);
   const offload = sections.offload && decodeOffload(sections.offload);
+  const access = sections.access && decodeAccess(sections.access);
   if (state === null || transactions === null || settings === null) return null;
-  if (gaps === null || offload === null) return null;
-  return { ...state, featureLevel, transactions, settings, gaps, offload };
+  if (gaps === null || offload === null || access === null) return null;
+  return { ...state, featureLevel, transactions, settings, gaps, offload, access };
 }
 
 /** What a checkpoint has at every feature level. */

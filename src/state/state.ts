@@ -30,6 +30,7 @@ import {
 } from "../entries/entry.ts";
 import type { TopicPlace } from "../entries/topics.ts";
 import type { ProducerChange, TransactionCondition } from "../entries/transactions.ts";
+import { AccessTable } from "./access.ts";
 import {
   type CheckpointState,
   decodeCheckpoint,
@@ -105,6 +106,7 @@ interface Limits extends GroupLimits {
 
 export class State {
   readonly settings: SettingTable;
+  readonly access: AccessTable;
   readonly topics: TopicState;
   readonly groups: GroupTable;
   readonly transactions: TransactionTable;
@@ -141,6 +143,7 @@ export class State {
     const history = new History(at.index);
     this.#history = history;
     this.settings = new SettingTable(history, from.settings ?? {});
+    this.access = new AccessTable(history, from.access);
     this.#level = new Versioned(history, from.featureLevel);
     this.idleClock = new IdleClock(history, this.settings, from.gaps);
     this.groups = new GroupTable(history, limits, from.groups, {
@@ -352,6 +355,7 @@ export class State {
       return this.topics.checkTopic(control.change, this.#level.latest);
     const now = Math.max(this.#end.timestamp, timestamp) as WallMs;
     let fault: Fault | null = null;
+    if (control?.kind === "access") fault = this.access.check(control.change);
     if (control?.kind === "cursor") fault = this.#cursors.check(control, expectedCursor, now);
     if (control?.kind === "group") fault = this.groups.check(control.change, now);
     if (control?.kind === "group" && isForward)
@@ -414,8 +418,10 @@ export class State {
       this.topics.append(span, head.index);
       if (head.transaction !== undefined) this.transactions.append(head, span);
     } else if (head.kind === "abort-list") this.topics.listAborted(head);
-    else if (head.kind === "recovered") this.transactions.restart(head);
-    else if (head.kind === "clock") {
+    else if (head.kind === "recovered") {
+      this.transactions.restart(head);
+      this.access.suspend();
+    } else if (head.kind === "clock") {
       for (const table of [...this.#producers, this.#cursors, this.groups, this.transactions])
         table.setBack(head.timestamp);
     }
@@ -452,6 +458,9 @@ export class State {
       case "settings":
         this.settings.accept(control.changes);
         this.topics.defaultsChanged(index);
+        break;
+      case "access":
+        this.access.accept(control.change);
         break;
       case "expiry":
         for (const pair of control.producers) this.#producersOf(pair.partition).expire(pair);
@@ -534,6 +543,7 @@ export class State {
     const settings = this.settings.changesAt(index);
     return {
       settings: Object.keys(settings).length === 0 ? undefined : settings,
+      access: this.access.checkpointed(index),
       gaps: this.idleClock.checkpointed(index),
       offload: this.topics.offload.checkpointed(index),
       at: this.#pointAt(index),

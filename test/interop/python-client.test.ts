@@ -126,6 +126,7 @@ describe.skipIf(isExcused)("a Python client", () => {
     expect(await run("reflected")).toEqual({
       services: [
         ...[
+          "cairn.v1.Access",
           "cairn.v1.Admin",
           "cairn.v1.Groups",
           "cairn.v1.Log",

@@ -3,6 +3,7 @@
 
 import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { usualVersionOf } from "../../sim/programs/kafka/usual-version.ts";
+import { scramKeys } from "../../src/adapters/kafka/users.ts";
 import { type Instant, millis, type WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { type Call, Disconnect } from "../../src/kafka/broker/handler.ts";
@@ -21,9 +22,9 @@ import {
 } from "../../src/kafka/protocol/messages.ts";
 import type { Api, GivenOf } from "../../src/kafka/protocol/schema.ts";
 import { Reader } from "../../src/kafka/protocol/wire.ts";
-import { Caller } from "../../src/service/caller.ts";
 import { Responses } from "../../src/service/memory/responses.ts";
 import type { loneService } from "../service/lone-service.ts";
+import { overTls } from "../service/rules.ts";
 
 type Lone = ReturnType<typeof loneService>;
 
@@ -42,6 +43,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     createsTopics: true,
     dataDir: "/data",
     users: () => new Map([["ann", { "SCRAM-SHA-512": { iterations: 8192 } }]]),
+    scramKeys,
     sessionMs: 45_000,
     clock: { now: () => now as Instant, wall: () => Date.UTC(2030, 0) as WallMs },
     after(ms: number, task: () => void) {
@@ -67,7 +69,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     const call: Partial<Call> = {
       ...header,
       ...context,
-      caller: new Caller(subject),
+      caller: overTls(subject),
       clientHost: "127.0.0.1",
       checks: new BatchChecks(context, () => undefined),
       reads,

@@ -65,6 +65,7 @@ const kinds = fc.constantFrom(
         "feature-level",
         "transaction",
         "settings",
+        "access",
         "abort-list",
         "expiry",
         "offload",

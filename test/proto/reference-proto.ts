@@ -13,6 +13,7 @@ const roots: Readonly<Record<string, protobuf.Root>> = {
     "cairn/v1/topics.proto",
     "cairn/v1/groups.proto",
     "cairn/v1/transactions.proto",
+    "cairn/v1/access.proto",
   ),
 };
 

@@ -115,7 +115,7 @@ describe("access", () => {
   });
 
   test("to describe is implied by every other action, and no other one is implied", () => {
-    expect(sufficientFor("describe")).toEqual(["describe", "produce", "consume", "admin"]);
+    expect(sufficientFor("describe")).toEqual(["describe", "produce", "consume", "admin", "grant"]);
     for (const action of ["produce", "consume", "admin", "constructor"]) {
       expect(sufficientFor(action)).toEqual([action]);
     }

@@ -126,6 +126,12 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Admin/WatchEvents": [{}, TO_DESCRIBE],
   "/cairn.v1.Admin/Trim": [{ before: 0 }, TO_ADMINISTRATE],
   "/cairn.v1.Admin/ListSettings": [{}, TO_DESCRIBE],
+  "/cairn.v1.Access/ChangeAccess": [{}, { ...TO_ADMINISTRATE, admin: "denied" }],
+  "/cairn.v1.Access/ListAccess": [{}, TO_ADMINISTRATE],
+  "/cairn.v1.Access/ExplainAccess": [
+    { subject: "ann", operation: "read", object: "topic/a" },
+    TO_ADMINISTRATE,
+  ],
   "/cairn.v1.Admin/FinishUpgrade": [{}, TO_ADMINISTRATE],
   "/cairn.v1.Admin/ChangeSettings": [{}, TO_ADMINISTRATE],
   "/cairn.v1.Admin/AdoptObjects": [{}, TO_ADMINISTRATE],

@@ -32,7 +32,7 @@ export function loneService(
   const service = new LogService(
     { ...SERVICE_OPTIONS, recordBytesMax: 1000, batchBytesMax: 10_000 },
     {
-      authorizer: { allows },
+      authorizer: { allows, isPolicy: true },
       clock,
       packing: SIM_PACKING,
       telemetry: { notice: (each) => notices.push(each) },

@@ -255,6 +255,7 @@ describe("health", () => {
       "",
       "log.v1.Log",
       "cairn.v1.Log",
+      "cairn.v1.Access",
       "cairn.v1.Admin",
       "cairn.v1.Topics",
       "cairn.v1.Transactions",

@@ -46,11 +46,13 @@ m = g(r.sub, p.sub) && starMatch(r.obj, p.obj) && r.act == p.act
 export const DEFAULT_POLICY = `# Access rules: p, SUBJECT, OBJECT, ACTION.
 # SUBJECT: the common name of a client's certificate, a user's name, or a role from below.
 # OBJECT:  topic/NAME, group/NAME, cursor/NAME or transaction/ID. A * matches any text; alone, everything.
-# ACTION:  produce, consume, admin or describe. Each of the first three includes describe.
+# ACTION:  produce, consume, admin, grant or describe. Each includes describe.
 
 p, root, *, produce
 p, root, *, consume
 p, root, *, admin
+# For cairn access. Cairn 0.2 refuses this line, so leave it out until an upgrade is finished.
+p, root, *, grant
 
 # A service that reads one topic in a group. The first rule lets it find the members.
 # p, billing, *, describe

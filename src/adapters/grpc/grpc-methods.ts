@@ -3,6 +3,7 @@
 
 import type { KnownBackup } from "../../backup-format/files.ts";
 import type { Fault } from "../../base/faults.ts";
+import type { AccessChange } from "../../entries/access.ts";
 import type { FeedMessage, QueryMessage } from "../../gossip-host/gossip-feed.ts";
 import type {
   CursorInfo,
@@ -86,6 +87,7 @@ export function grpcMethods(
     ...groupMethods(service),
     ...transactionMethods(service),
     ...adminMethods(service),
+    ...accessMethods(service),
   };
   const served = (name: Name): ServedMethod => {
     const method = methods[name];
@@ -345,6 +347,15 @@ function transactionMethods({ transactions }: LogService): Methods<Of<"cairn.v1.
   };
 }
 
+function accessMethods({ rights }: LogService): Methods<Of<"cairn.v1.Access">> {
+  return {
+    ChangeAccess: (caller, request) =>
+      rights.change(caller, { ...request, act: request.act || "change" } as Partial<AccessChange>),
+    ListAccess: (caller) => rights.list(caller),
+    ExplainAccess: (caller, request) => rights.explain(caller, request),
+  };
+}
+
 function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
   const { admin, backups, offload, settings } = service;
   return {
@@ -357,6 +368,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
           findings,
           limits,
           offload: offload.status,
+          ...service.rights.status,
           founding: status.founding?.id ?? "",
           gossip: gossip.map(({ addr: address, ...rest }) => ({ ...rest, address })),
           leader: status.leader ?? "",

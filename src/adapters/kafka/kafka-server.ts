@@ -25,7 +25,7 @@ import { CheckThreadPool } from "./check-threads.ts";
 import { type Observers, watcherOf } from "./request-watcher.ts";
 import { SocketTransport } from "./socket-transport.ts";
 import { TimeIndexer } from "./time-indexer.ts";
-import type { Users } from "./users.ts";
+import { scramKeys, type Users } from "./users.ts";
 
 const EXPIRE_EVERY_MS = 1000;
 const KEEPALIVE_MS = 30_000;
@@ -84,6 +84,7 @@ export class KafkaServer {
       threads: this.#threads,
       dataDir: path.resolve(options.dataDir),
       users,
+      scramKeys,
       after,
       random: () => randomInt(2 ** 32),
       times: new TimeIndex(),

@@ -4,9 +4,12 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Passwords, SaslExchange, SaslStep } from "../../kafka/broker/passwords.ts";
+import type { RightsLease } from "../../service/rights/lease.ts";
 import { HashQueue } from "./hash-queue.ts";
 import {
   type Credential,
+  type Credentials,
+  credentialsIn,
   deriveCredential,
   ITERATIONS,
   SALT_BYTES,
@@ -31,6 +34,7 @@ export class Sasl implements Passwords {
   readonly mechanisms: readonly string[] = ["PLAIN", ...SCRAM_MECHANISMS];
   readonly #users: () => Users;
   readonly #isRole: (name: string) => boolean;
+  readonly #lease: RightsLease | undefined;
   readonly #secret = randomBytes(32);
   readonly #hashesSecret = randomBytes(32);
   /** The last right password of each user, as a key of `#hashes`. Wrong ones never displace it. */
@@ -41,30 +45,34 @@ export class Sasl implements Passwords {
    */
   readonly #hashes = new Map<string, Promise<Credential>>();
 
-  constructor(users: () => Users, isRole: (name: string) => boolean) {
+  /** `users` are those of the file. They hide the users of the log, which `lease` has. */
+  constructor(users: () => Users, isRole: (name: string) => boolean, lease?: RightsLease) {
+    this.#lease = lease;
     this.#isRole = isRole;
     this.#users = users;
   }
 
   begin(mechanism: string, host: string): SaslExchange {
     let steps: Generator<SaslStep, SaslStep, string> | undefined;
+    const version = this.#version;
     return async (token) => {
       const message = Buffer.from(token).toString();
       if (mechanism === "PLAIN") return this.#plain(message, host);
       steps ??= this.#scram(mechanism as ScramMechanism, message);
-      return delayRefusal(steps.next(message).value);
+      return this.#confirmed(steps.next(message).value, version);
     };
   }
 
   /** Checks a password from the address `host`. One that was accepted before needs no promise. */
   verify(user: string, password: string, host: string): SaslStep | Promise<SaslStep> {
-    const known = this.#users().get(user);
+    const [known, version] = [this.#find(user), this.#version];
     const mechanism = SCRAM_MECHANISMS.find((each) => known?.[each]) ?? "SCRAM-SHA-256";
     const { salt, iterations } = this.#credentialOf(user, mechanism);
     const input = `${mechanism} ${salt.toString("hex")} ${iterations} ${password}`;
     const key = createHmac("sha256", this.#hashesSecret).update(input).digest("base64");
     const last = this.#accepted.get(user);
-    if (last?.key === key) return delayRefusal(this.#verdict(user, mechanism, last.proven, ""));
+    if (last?.key === key)
+      return this.#confirmed(this.#verdict(user, mechanism, last.proven, ""), version);
     const derived =
       this.#hashes.get(key) ??
       hashing.add(host, () => deriveCredential(mechanism, password, salt, iterations));
@@ -74,8 +82,27 @@ export class Sasl implements Passwords {
       const step = this.#verdict(user, mechanism, proven, "");
       if (step.kind === "accepted")
         remember(this.#accepted, user, { key, proven }, LOGINS_KEPT_MAX);
-      return delayRefusal(step);
+      return this.#confirmed(step, version);
     });
+  }
+
+  /** It changes with the users of the log. */
+  get #version(): unknown {
+    return this.#lease?.views?.committed.summary();
+  }
+
+  /** Clients take a refusal as final, so it must not come from users that were out of date. */
+  #confirmed(step: SaslStep, version: unknown): SaslStep | Promise<SaslStep> {
+    if (step.kind !== "refused" || this.#lease === undefined) return delayRefusal(step);
+    return Promise.all([this.#lease.knowsAllUsers(), delayRefusal(step)]).then(([isCurrent]) =>
+      isCurrent && version === this.#version ? step : { kind: "busy", isBehind: true },
+    );
+  }
+
+  #find(user: string): Credentials | undefined {
+    return (
+      this.#users().get(user) ?? credentialsIn(this.#lease?.views?.committed.credentialsOf(user))
+    );
   }
 
   #plain(message: string, host: string): SaslStep | Promise<SaslStep> {
@@ -108,18 +135,21 @@ export class Sasl implements Passwords {
   }
 
   #verdict(user: string, mechanism: ScramMechanism, proven: Buffer, token: string): SaslStep {
+    const isFromLog = !this.#users().has(user);
     const isRevoked = (): boolean =>
-      !timingSafeEqual(proven, this.#credentialOf(user, mechanism).storedKey) || this.#isRole(user);
+      isFromLog === this.#users().has(user) ||
+      !timingSafeEqual(proven, this.#credentialOf(user, mechanism).storedKey) ||
+      this.#isRole(user);
     if (!isRevoked())
-      return { kind: "accepted", token: Buffer.from(token), login: { user, isRevoked } };
+      return { kind: "accepted", token: Buffer.from(token), login: { user, isFromLog, isRevoked } };
     // An unknown name is not logged: it may be a password in the wrong field.
-    if (!this.#users().has(user)) return { kind: "refused", user: null, why: "unknown user" };
+    if (this.#find(user) === undefined) return { kind: "refused", user: null, why: "unknown user" };
     const why = this.#isRole(user) ? "the user has the name of a role" : "wrong password";
     return { kind: "refused", user, why };
   }
 
   #credentialOf(user: string, mechanism: ScramMechanism): Credential {
-    const known = this.#users().get(user)?.[mechanism];
+    const known = this.#find(user)?.[mechanism];
     if (known !== undefined) return known;
     const { hash, keyBytes } = SCRAM[mechanism];
     const salt = createHmac(hash, this.#secret).update(user).digest().subarray(0, SALT_BYTES);

@@ -3,19 +3,17 @@
 
 import { createHash, createHmac, pbkdf2, randomBytes } from "node:crypto";
 import { promisify } from "node:util";
+import {
+  ITERATIONS,
+  SALT_BYTES,
+  SCRAM,
+  type StoredCredential,
+  USER_NAME,
+} from "../../entries/access.ts";
 
-export const SCRAM = {
-  "SCRAM-SHA-256": { hash: "sha256", keyBytes: 32 },
-  "SCRAM-SHA-512": { hash: "sha512", keyBytes: 64 },
-} as const;
+export { ITERATIONS, SALT_BYTES, SCRAM, USER_NAME };
 export type ScramMechanism = keyof typeof SCRAM;
 export const SCRAM_MECHANISMS = Object.keys(SCRAM) as ScramMechanism[];
-
-/** Clients compute these for each connection, and some refuse more than 16,384. */
-export const ITERATIONS = 8192;
-export const SALT_BYTES = 16;
-
-export const USER_NAME: RegExp = /^[\w@.:/+=-]{1,255}$/;
 
 export interface Credential {
   readonly iterations: number;
@@ -36,9 +34,34 @@ export async function deriveCredential(
 ): Promise<Credential> {
   const { hash, keyBytes } = SCRAM[mechanism];
   const salted = await promisify(pbkdf2)(password, salt, iterations, keyBytes, hash);
+  return { iterations, salt, ...scramKeys(mechanism, salted) };
+}
+
+/** The keys that verify a salted password. They are not enough to log in. */
+export function scramKeys(
+  mechanism: ScramMechanism,
+  salted: Uint8Array,
+): Pick<Credential, "storedKey" | "serverKey"> {
+  const { hash } = SCRAM[mechanism];
   const keyOf = (name: string): Buffer => createHmac(hash, salted).update(name).digest();
   const storedKey = createHash(hash).update(keyOf("Client Key")).digest();
-  return { iterations, salt, storedKey, serverKey: keyOf("Server Key") };
+  return { storedKey, serverKey: keyOf("Server Key") };
+}
+
+const decoded = new WeakMap<readonly StoredCredential[], Credentials>();
+
+/** Those of one user of the log. The result is the same object until they change. */
+export function credentialsIn(stored: readonly StoredCredential[] = []): Credentials | undefined {
+  if (stored.length > 0 && !decoded.has(stored)) {
+    const pairs = stored.map(({ mechanism, iterations, ...hex }) => {
+      const [salt, storedKey, serverKey] = [hex.salt, hex.storedKey, hex.serverKey].map((text) =>
+        Buffer.from(text, "hex"),
+      );
+      return [mechanism, { iterations, salt, storedKey, serverKey }];
+    });
+    decoded.set(stored, Object.fromEntries(pairs));
+  }
+  return decoded.get(stored);
 }
 
 export async function credentialsOf(password: string): Promise<Credentials> {

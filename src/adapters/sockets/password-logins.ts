@@ -98,6 +98,8 @@ export class PasswordLogins {
   #outcome(connection: Connection, step: SaslStep): Login | Fault {
     if (step.kind === "refused")
       return this.#refuse(connection, step.user, step.why, WRONG_PASSWORD);
+    if (step.kind === "busy" && step.isBehind)
+      return { code: "not-serving", state: "rights-unconfirmed" };
     if (step.kind !== "accepted") return BUSY;
     connection.loggedIn?.();
     connection.loggedIn = null;

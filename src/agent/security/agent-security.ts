@@ -70,6 +70,11 @@ export class AgentSecurity {
     if (this.#config.allowEveryone) return { allows: () => true };
     return {
       allows: (subject, object, action) => this.#rules.casbin.allows(subject, object, action),
+      isPolicy: true,
+      ruleFor: (subject, object, action) => {
+        const { by } = this.#rules.casbin.explain(subject, object, action);
+        return by && `${this.#rules.policy.file}:${by.line}: ${by.text}`;
+      },
       hasRules: (subject) => this.#rules.casbin.hasRules(subject),
       isRole: (name) => this.#rules.casbin.isRole(name),
     };

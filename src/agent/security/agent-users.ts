@@ -4,18 +4,22 @@ import { Sasl } from "../../adapters/kafka/sasl.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Access } from "../../service/access.ts";
+import type { LogService } from "../../service/log-service.ts";
 import { Reloader } from "./reload.ts";
 import { readUsers } from "./users-file.ts";
 
 export class AgentUsers {
   readonly sasl: Sasl;
   ofFile: Users = new Map();
+  readonly #access: Access;
   #reloader: Reloader | null = null;
 
-  constructor(access: Access) {
+  constructor({ access, rights }: LogService) {
+    this.#access = access;
     this.sasl = new Sasl(
       () => this.ofFile,
       (name) => access.isRole(name),
+      rights.lease,
     );
   }
 
@@ -23,6 +27,7 @@ export class AgentUsers {
   watch(file: string, telemetry: Telemetry): void {
     const load = (): string => {
       this.ofFile = readUsers(file, "kafka-users-file");
+      this.#access.fileUsers = this.ofFile;
       return `${this.ofFile.size} users`;
     };
     load();

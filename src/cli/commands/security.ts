@@ -1,7 +1,7 @@
 // The commands for certificates, access rules and passwords.
 
 import type { Command } from "../../terminal/help.ts";
-import { summaryOf } from "./shared.ts";
+import { adderTo, rare, summaryOf } from "./shared.ts";
 
 export function addCerts(root: Command): void {
   const certs = root
@@ -89,6 +89,85 @@ function addNodeCerts(certs: Command, common: (command: Command) => Command): vo
   }).action(async (name, flags) =>
     (await import("../security/certs.ts")).runCertsPeer(name, flags),
   );
+}
+
+const loadAccess = () => import("../security/access.ts");
+
+export function addAccess(root: Command): void {
+  const access = root
+    .command("access")
+    .summary("manage the users and rules in the log")
+    .description("Manage the users and access rules in the log. Changes need the action `grant`.")
+    .notes("Example:\n  cairn access allow shop --producer --topic orders");
+  const add = adderTo(access);
+  add("enable", "Keep users and rules in the log. The files stay in force.", "enable").action(
+    async (flags) => (await loadAccess()).runAct("enable", flags),
+  );
+  add(
+    "add-user <NAME>",
+    "Add a user, or change the password. It is read from standard input.",
+    "add-user shop",
+  ).action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
+  add(
+    "remove-user <NAME>",
+    "Remove a user and its rights. Its denials stay.",
+    "remove-user shop",
+  ).action(async (name, flags) => (await loadAccess()).runRemoveUser(name, flags));
+  addRuleCommands(access);
+  add("list [NAME]", "List the users and rules.", "list").action(async (name, flags) =>
+    (await loadAccess()).runList(name, flags),
+  );
+  add(
+    "explain <NAME> <OP> <OBJECT>",
+    "Show the rule that decides. The exit code is 1 if the operation is denied.",
+    "explain shop write topic/orders",
+  )
+    .option("--host <IP>", "the address of the client")
+    .action(async (name, operation, object, flags) =>
+      (await loadAccess()).runExplain([name, operation, object], flags),
+    );
+  add("resume", "Accept restored users and rules. Check the list first.", "resume").action(
+    async (flags) => (await loadAccess()).runAct("resume", flags),
+  );
+}
+
+function addRuleCommands(access: Command): void {
+  const repeated = (value: string, before: string[] = []): string[] => [...before, value];
+  const add = (usage: string, what: string, example: string): Command =>
+    adderTo(access)(usage, what, example, "one JSON object per rule")
+      .option("--operation <LIST>", "such as read,write,describe or all")
+      .option("--topic <NAME>", "a topic, or PREFIX*; may be repeated", repeated)
+      .option("--group <NAME>", "the same for consumer groups", repeated)
+      .addOption(rare("--transaction <ID>", "the same for transactional ids").argParser(repeated))
+      .addOption(rare("--whole-cluster", "the cluster itself, without its topics"))
+      .addOption(rare("--host <IP>", "only for clients with this address"));
+  const withPrograms = (command: Command): Command =>
+    command
+      .option("--producer", "all that a producer of --topic needs")
+      .option("--worker", "all that a consumer of --topic in --group needs")
+      .addOption(rare("--dead-letter <TOPIC>", "with --worker: its dead letters"))
+      .addOption(rare("--retries", "with --worker: the topics of retryDelaysMs"));
+  withPrograms(
+    add(
+      "allow <NAME>",
+      "Give rights to a subject. The name * means everyone.",
+      "allow billing --worker --topic orders --group billing",
+    ),
+  ).action(async (name, flags) => (await loadAccess()).runAddRules(name, "allow", flags));
+  add(
+    "deny <NAME>",
+    "Forbid operations. This beats all that allows them.",
+    "deny billing --operation all --topic 'secret-*'",
+  ).action(async (name, flags) => (await loadAccess()).runAddRules(name, "deny", flags));
+  withPrograms(
+    add(
+      "revoke <NAME>",
+      "Remove rules. Give the flags that added them.",
+      "revoke shop --producer --topic orders",
+    ),
+  )
+    .option("--denial", "remove rules of deny, not those of allow")
+    .action(async (name, flags) => (await loadAccess()).runRevoke(name, flags));
 }
 
 export function addAcl(root: Command): void {

@@ -23,16 +23,7 @@ export async function runUsersAdd(name: string, { file }: UsersFlags): Promise<v
       `${name} is the name of a role; choose another, and give it the role in the policy`,
       EXIT.usage,
     );
-  const password = process.stdin.isTTY
-    ? await askPassword()
-    : (await text(process.stdin)).replace(/\r?\n$/, "");
-  if (!/^[^\0\r\n]{1,1024}$/.test(password)) {
-    throw new CommandError(
-      "expected a password on standard input: one line of 1 to 1024 characters",
-      EXIT.usage,
-    );
-  }
-  const credentials = await credentialsOf(password);
+  const credentials = await credentialsOf(await readNewPassword());
   const users = new Map(existsSync(file) ? readUsers(file, "--file") : []);
   const what = users.has(name) ? "changed the password of" : "added";
   await writeUsers(file, users.set(name, credentials));
@@ -59,6 +50,19 @@ async function writeUsers(file: string, users: Users): Promise<void> {
   await replaceFiles({ file, content: formatUsers(users), mode }).catch((error: unknown) => {
     throw new CommandError(`--file: cannot write ${file}: ${describeError(error)}`);
   });
+}
+
+export async function readNewPassword(): Promise<string> {
+  const password = process.stdin.isTTY
+    ? await askPassword()
+    : (await text(process.stdin)).replace(/\r?\n$/, "");
+  if (!/^[^\0\r\n]{1,1024}$/.test(password)) {
+    throw new CommandError(
+      "expected a password on standard input: one line of 1 to 1024 characters",
+      EXIT.usage,
+    );
+  }
+  return password;
 }
 
 async function askPassword(): Promise<string> {

@@ -3,6 +3,7 @@
 import { REAL_PACKING } from "../../adapters/packing.ts";
 import type { PartitionId, Position } from "../../base/ids.ts";
 import { listedSpanOf } from "../../entries/abort-list.ts";
+import { describeAccessChange } from "../../entries/access.ts";
 import { type EntryHead, isMarker, spanOf } from "../../entries/entry.ts";
 import { recordsOfBody } from "../../entries/entry-records.ts";
 import { headersJsonOf, textOrBase64 } from "../../notation/record-json.ts";
@@ -109,7 +110,11 @@ function factsOf(head: EntryHead, position: Position | null): Record<string, unk
   const { index, term, kind, offset, count, timestamp, bodyLength, codec } = head;
   const { producerId, epoch, sequence, control } = head;
   const producer = producerId === 0 ? {} : { producerId, epoch, sequence };
-  const controlField = control === undefined ? {} : { control };
+  const shown =
+    control?.kind === "access"
+      ? { kind, by: control.change.by, changes: describeAccessChange(control.change) }
+      : control;
+  const controlField = shown === undefined ? {} : { control: shown };
   const time = new Date(timestamp).toISOString();
   return {
     index,

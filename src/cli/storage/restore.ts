@@ -264,6 +264,13 @@ async function printRestored(
     printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
   }
   if (losses.newer !== null) printNote(describeNewer(losses.newer, flags).join("\n"));
+  if (losses.suspended !== undefined) {
+    const { users, rules } = losses.suspended;
+    printNote(
+      `warning: the log's users (${users.join(", ") || "none"}) and its ${rules} rules are suspended, because the backup lacks later revocations\n` +
+        "start the cluster, check `cairn access list`, and run `cairn access resume`",
+    );
+  }
   const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
   if (isWhole && endsBefore({ manifest, check }, untilOf(flags.until) ?? 0)) {

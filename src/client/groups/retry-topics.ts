@@ -156,7 +156,11 @@ export class RetryTopics {
 
 export function retryTopicName(group: string, delayMs: number, source: string): string {
   const [unit, ms] = Object.entries(UNITS_MS).find(([, each]) => delayMs % each === 0) ?? ["ms", 1];
-  return `${prefixOf(group)}.retry-${delayMs / ms}${unit}.${source}`;
+  return `${retryTopicPrefix(group)}${delayMs / ms}${unit}.${source}`;
+}
+
+export function retryTopicPrefix(group: string): string {
+  return `${prefixOf(group)}.retry-`;
 }
 
 /** A group may have any name, and two topics cannot differ only by case. A hash keeps such groups apart. */

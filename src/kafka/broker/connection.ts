@@ -4,6 +4,7 @@
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { type Instant, millis } from "../../base/ids.ts";
 import { Caller } from "../../service/caller.ts";
+import { statusOf } from "../../service/fault-status.ts";
 import { Responses } from "../../service/memory/responses.ts";
 import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
@@ -321,14 +322,9 @@ export class Connection {
         return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
       }
       const request = readRequest(reader, api, version);
-      const { host, port } = this.#client;
-      const caller = new Caller(subject, {
-        method: `kafka/${api.name}`,
-        peer: `${host}:${port}`,
-        requestId: String(correlationId),
-        isSecure: true,
-        span: null,
-      });
+      const caller = this.#callerOf(api.name, correlationId);
+      const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
+      if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
       running.caller = caller;
       ended = this.#shared.watcher?.(caller);
       reply = await handler.handle(request, {
@@ -336,7 +332,7 @@ export class Connection {
         clientId,
         software: this.#session.software,
         history: this.#shared.history,
-        clientHost: host,
+        clientHost: this.#client.host,
         listener: this.#listener,
         responses: this.#responses,
         unstored: this.#unstored,
@@ -346,6 +342,8 @@ export class Connection {
         caller,
         ...this.#shared.context,
       });
+      // Clients take a denial as final, and not every response has a code that they retry.
+      if (caller.doubt !== null) return this.#refuse(statusOf(caller.doubt).message);
       if (reply instanceof Disconnect) return reply;
       return reply === null ? [] : encodeResponse(api, header, reply);
     } catch (error) {
@@ -354,6 +352,19 @@ export class Connection {
     } finally {
       ended?.(reply);
     }
+  }
+
+  #callerOf(api: string, correlationId: number): Caller {
+    const { host, port } = this.#client;
+    const caller = new Caller(this.#session.subject, {
+      method: `kafka/${api}`,
+      peer: `${host}:${port}`,
+      requestId: String(correlationId),
+      isSecure: this.#listener.hasTls === true,
+      span: null,
+    });
+    caller.login = this.#session.login;
+    return caller;
   }
 
   /** No request may overtake one that is refused. */

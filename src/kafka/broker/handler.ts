@@ -1,6 +1,7 @@
 // What the handler of an API gets and returns. It has no socket, timer or clock of its own, so it
 // runs in the simulator as it does in production.
 
+import type { Mechanism } from "../../entries/access.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Caller } from "../../service/caller.ts";
@@ -31,8 +32,13 @@ export interface BrokerContext {
   readonly dataDir?: string;
   /** The node's listeners, by the names of Kafka's configuration, which tools show. */
   readonly listenerConfig?: Readonly<Record<string, string>>;
-  /** Those with passwords, each with its credentials by mechanism. */
+  /** Those of the users file, each with its credentials by mechanism. */
   readonly users?: () => ReadonlyMap<string, Readonly<Record<string, { iterations: number }>>>;
+  /** Derives the keys that verify a salted password. Absent: no password can be set. */
+  readonly scramKeys?: (
+    mechanism: Mechanism,
+    salted: Uint8Array,
+  ) => Record<"storedKey" | "serverKey", Uint8Array>;
   /** Runs `task` after a delay, unless the returned function is called first. */
   after(delayMs: number, task: () => void): () => void;
   /** 32 random bits. */

@@ -9,6 +9,7 @@ import { UPDATE_FEATURES } from "./admin/features.ts";
 import { PLACEMENT_HANDLERS } from "./admin/placement.ts";
 import { QUORUM_HANDLERS } from "./admin/quorum.ts";
 import { TOPIC_HANDLERS } from "./admin/topics.ts";
+import { USER_HANDLERS } from "./admin/users.ts";
 import { GROUP_ADMIN_HANDLERS } from "./groups/administration.ts";
 import { CONSUMER_PROTOCOL_HANDLERS } from "./groups/consumer-protocol.ts";
 import { FIND_COORDINATOR } from "./groups/coordinator.ts";
@@ -37,6 +38,7 @@ export const HANDLERS: readonly Handler[] = [
   ...TOPIC_HANDLERS,
   ...CONFIG_HANDLERS,
   ...ACL_HANDLERS,
+  ...USER_HANDLERS,
   ...PLACEMENT_HANDLERS,
   ...QUORUM_HANDLERS,
   ...CLIENT_HANDLERS,

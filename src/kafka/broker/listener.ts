@@ -10,6 +10,7 @@ export interface Listener {
   readonly isFirst: boolean;
   /** Whether its clients may log in with a password. */
   readonly hasSasl: boolean;
+  readonly hasTls?: boolean;
 }
 
 export const SOLE_LISTENER: Listener = { name: "", isFirst: true, hasSasl: true };

@@ -7,7 +7,7 @@ import {
   NEW_TOPIC_SETTINGS,
   type TopicInfo,
 } from "../../entries/topics.ts";
-import { type Action, ADMIN, DESCRIBE, topicNeed } from "../../service/access.ts";
+import { clusterNeed, topicNeed } from "../../service/access.ts";
 import { inSlices } from "../../service/requests/topics.ts";
 import { DescribeCluster, DescribeTopicPartitions, Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
@@ -35,7 +35,7 @@ import {
   topicsById,
 } from "./cluster.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "./handler.ts";
-import { denialOfTopic, forAnyone, forTopicsFound } from "./rights.ts";
+import { authorizedOperations, denialOfTopic, forAnyone, forTopicsFound } from "./rights.ts";
 
 type TopicMetadata = Item<ResponseOf<typeof Metadata>["topics"]>;
 
@@ -50,11 +50,6 @@ const CREATIONS_MAX = 100;
 /** In one response of DescribeTopicPartitions, as in Kafka. */
 const PAGE_PARTITIONS_MAX = 2000;
 const [BROKERS, CONTROLLERS] = [1, 2];
-
-/** Kafka's operations, as bits. */
-const [READ, WRITE, CREATE, DELETE, ALTER] = [1 << 3, 1 << 4, 1 << 5, 1 << 6, 1 << 7];
-const CLUSTER_ACTION = 1 << 9;
-const [SEE, SEE_CONFIGS, ALTER_CONFIGS, WRITE_IDEMPOTENTLY] = [1 << 8, 1 << 10, 1 << 11, 1 << 12];
 
 export const METADATA_HANDLERS: readonly Handler[] = [
   serve(Metadata, forTopicsFound(), metadata),
@@ -152,7 +147,7 @@ async function createMissing(
   const missing: string[] = [];
   await inTurns(call, names, (name) => {
     if (topics.has(name) || isReserved(name) || faultOfTopicName(name) !== null) return;
-    if (denialOfTopic(call, name, "admin") === null) missing.push(name);
+    if (denialOfTopic(call, name, "create") === null) missing.push(name);
   });
   await Promise.all(
     missing.slice(0, CREATIONS_MAX).map((name) =>
@@ -190,7 +185,7 @@ async function describePage(
   await inTurns(call, names, (name) => {
     if (nextCursor !== null || name < (cursor?.topicName ?? "")) return;
     if (asked.length === 0 && !call.service.access.maySee(call.caller, name)) return;
-    const topic = denialOfTopic(call, name, "see") ??
+    const topic = denialOfTopic(call, name, "describe") ??
       known.get(name) ?? {
         errorCode:
           faultOfTopicName(name) === null ? ERROR.unknownTopicOrPartition : ERROR.invalidTopic,
@@ -250,19 +245,12 @@ function topicMetadata(cluster: Cluster, topic: TopicInfo, isForKafkajs = false)
   };
 }
 
-function topicOperations(name: string, { service, caller }: Call): number {
-  const bitsOf = (action: Action, bits: number): number =>
-    service.access.allows(caller, topicNeed(name, action)) ? bits : 0;
-  const changes = bitsOf("admin", CREATE | DELETE | ALTER | ALTER_CONFIGS);
-  return SEE | SEE_CONFIGS | bitsOf("consume", READ) | bitsOf("produce", WRITE) | changes;
+function topicOperations(name: string, call: Call): number {
+  return authorizedOperations(call, "topic", (operation) => topicNeed(name, operation));
 }
 
-function clusterOperations({ service: { access }, caller }: Call): number {
-  if (!access.allows(caller, DESCRIBE)) return 0;
-  const changes = access.allows(caller, ADMIN)
-    ? CREATE | ALTER | ALTER_CONFIGS | CLUSTER_ACTION
-    : 0;
-  return SEE | SEE_CONFIGS | WRITE_IDEMPOTENTLY | changes;
+function clusterOperations(call: Call): number {
+  return authorizedOperations(call, "cluster", clusterNeed);
 }
 
 async function describeCluster(

@@ -14,7 +14,7 @@ export type SaslExchange = (token: Uint8Array) => Promise<SaslStep>;
 export type SaslStep =
   | { readonly kind: "challenge"; readonly token: Uint8Array }
   | { readonly kind: "accepted"; readonly token: Uint8Array; readonly login: Login }
-  /** The password was not checked. */
-  | { readonly kind: "busy" }
+  /** The password was not checked; or with `isBehind`, only against users that may be out of date. */
+  | { readonly kind: "busy"; readonly isBehind?: true }
   /** `why` is for the operator, not for the client. */
   | { readonly kind: "refused"; readonly user: string | null; readonly why: string };

@@ -2,12 +2,14 @@
 // its request, so the handler never sees it.
 
 import type { Fault } from "../../base/faults.ts";
+import { OPERATIONS } from "../../entries/access.ts";
 import { faultOfGroupName } from "../../entries/groups.ts";
 import {
-  type Action,
-  ADMIN,
-  DESCRIBE,
+  clusterNeed,
   groupNeed,
+  type Need,
+  type OperationOn,
+  operationsOn,
   topicNeed,
   transactionNeed,
 } from "../../service/access.ts";
@@ -24,43 +26,64 @@ function denial(errorCode: number, fault: Fault | null): Denial {
   return fault && refused(errorCode, statusOf(fault).message);
 }
 
-/** Any right to a topic is enough to "see" it. */
 export function denialOfTopic(
   { service: { access }, caller }: Call,
   name: string,
-  action: Exclude<Action, "describe"> | "see",
+  operation: OperationOn<"topic">,
 ): Denial {
-  const fault =
-    action === "see"
-      ? access.refusalOfTopic(caller, name)
-      : access.refusal(caller, topicNeed(name, action));
+  const fault = access.refusal(caller, topicNeed(name, operation));
   return denial(ERROR.topicAuthorizationFailed, fault);
 }
 
 /** The first of these topics that the client may not consume. */
 export function denialOfSubscription(call: Call, names: Iterable<string>): Denial {
   for (const name of names) {
-    const denied = denialOfTopic(call, name, "consume");
+    const denied = denialOfTopic(call, name, "read");
     if (denied !== null) return denied;
   }
   return null;
 }
 
 /** No client may use a name that a group cannot have. */
-export function denialOfGroup({ service, caller }: Call, name: string): Denial {
+export function denialOfGroup(
+  { service, caller }: Call,
+  name: string,
+  operation?: OperationOn<"group">,
+): Denial {
   const what = faultOfGroupName(name);
   if (what !== null) return refused(ERROR.invalidGroupId, what);
-  return denial(ERROR.groupAuthorizationFailed, service.access.refusal(caller, groupNeed(name)));
+  return denial(
+    ERROR.groupAuthorizationFailed,
+    service.access.refusal(caller, groupNeed(name, operation)),
+  );
 }
 
-export function denialOfTransaction({ service, caller }: Call, id: string): Denial {
-  const fault = service.access.refusal(caller, transactionNeed(id));
+export function denialOfTransaction(
+  { service, caller }: Call,
+  id: string,
+  operation?: OperationOn<"transaction">,
+): Denial {
+  const fault = service.access.refusal(caller, transactionNeed(id, operation));
   return denial(ERROR.transactionalIdAuthorizationFailed, fault);
 }
 
-export function denialOfCluster({ service, caller }: Call, action: "describe" | "admin"): Denial {
-  const fault = service.access.refusal(caller, action === "admin" ? ADMIN : DESCRIBE);
+export function denialOfCluster(
+  { service, caller }: Call,
+  need: OperationOn<"cluster"> | Need,
+): Denial {
+  const fault = service.access.refusal(caller, typeof need === "string" ? clusterNeed(need) : need);
   return denial(ERROR.clusterAuthorizationFailed, fault);
+}
+
+/** The operations that the client may do, as the bits of Kafka's codes. */
+export function authorizedOperations<Type extends "topic" | "group" | "cluster">(
+  { service, caller }: Call,
+  type: Type,
+  needOf: (operation: OperationOn<Type>) => Need,
+): number {
+  return operationsOn(type)
+    .filter((operation) => service.access.allows(caller, needOf(operation)))
+    .reduce((bits, operation) => bits | (1 << (2 + OPERATIONS.indexOf(operation))), 0);
 }
 
 /** The denial of a request that names one group. */
@@ -91,10 +114,10 @@ export function forRequest<Request, Response>(
 }
 
 export function forCluster<Request, Response>(
-  action: "describe" | "admin",
+  operation: OperationOn<"cluster">,
   refuse: (request: NoInfer<Request>, denied: Result) => NoInfer<Response>,
 ): Right<Request, Response> {
-  return forRequest((_, call) => denialOfCluster(call, action), refuse);
+  return forRequest((_, call) => denialOfCluster(call, operation), refuse);
 }
 
 /** The refusal of a request whose response has one error code. */

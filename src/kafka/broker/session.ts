@@ -63,6 +63,10 @@ export class Session {
     this.#handlers = handlers;
   }
 
+  get login(): Login | null {
+    return this.#login;
+  }
+
   get isRevoked(): boolean {
     return this.#login?.isRevoked() === true;
   }
@@ -94,7 +98,12 @@ export class Session {
     }
     const step = await this.#exchange(token);
     // Clients take every error of SASL as final, but they connect again.
-    if (step.kind === "busy") return new Disconnect("too many passwords wait for their check");
+    if (step.kind === "busy")
+      return new Disconnect(
+        step.isBehind
+          ? "this member cannot confirm that its users are current"
+          : "too many passwords wait for their check",
+      );
     if (step.kind === "refused") {
       this.failure = step;
       const errorMessage = "Authentication failed: wrong user name or password";

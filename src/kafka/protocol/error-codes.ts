@@ -69,6 +69,8 @@ export const ERROR = {
   unstableOffsetCommit: 88,
   producerFenced: 90,
   resourceNotFound: 91,
+  duplicateResource: 92,
+  unacceptableCredential: 93,
   invalidUpdateVersion: 95,
   unknownTopicId: 100,
   transactionalIdNotFound: 105,

@@ -87,6 +87,7 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   "abort-list": 20,
   expiry: 21,
   offload: 22,
+  access: 23,
   marker: 127,
 };
 

@@ -1,8 +1,8 @@
-// Passes changes of topics and settings from a follower to the leader. Cairn's clients go to the leader
+// Passes changes of topics, settings and rights from a follower to the leader. Cairn's clients go to the leader
 // themselves, but Kafka's ask any broker. The follower has checked the client's rights. A change is
 // sent once, and its outcome is unknown if no answer comes.
 
-import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
+import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import {
   after,
   earliest,
@@ -23,6 +23,7 @@ import type { AppendRequest } from "./appends.ts";
 
 const TIMEOUT = millis(5000);
 const SENT_MAX = 1024;
+const LEVELS = { topic: KAFKA_LEVEL, settings: AGEING_LEVEL, access: ACCESS_LEVEL };
 
 type Append = (now: Instant, request: AppendRequest) => void;
 
@@ -56,8 +57,9 @@ export class Forwarding implements Duty {
     { requestId, draft: { control }, mayForward }: AppendRequest,
   ): boolean {
     if (mayForward !== true || this.#sent.size >= SENT_MAX) return false;
-    if (control?.kind !== "topic" && control?.kind !== "settings") return false;
-    const level = control.kind === "topic" ? KAFKA_LEVEL : AGEING_LEVEL;
+    if (control?.kind !== "topic" && control?.kind !== "settings" && control?.kind !== "access")
+      return false;
+    const level = LEVELS[control.kind];
     const { replica, start, duties } = this.#context;
     const leader = replica.raft?.leader ?? null;
     if (leader === null || leader === replica.self || replica.state.featureLevel < level)
@@ -85,7 +87,7 @@ export class Forwarding implements Duty {
     const wall = clocks.own(now) ?? replica.state.end.timestamp;
     const { change } = message;
     const draft = controlDraft(
-      change.kind === "settings" ? change : { kind: "topic", change },
+      change.kind === "settings" || change.kind === "access" ? change : { kind: "topic", change },
       wall,
     );
     this.#append(now, { kind: "append", requestId, draft, expectedEndOffset: null });

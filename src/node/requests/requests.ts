@@ -2,7 +2,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
-import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
+import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import {
   after,
   type Instant,
@@ -245,6 +245,7 @@ export class Requests implements Duty {
       return (
         standing.featureFault(AGEING_LEVEL) ?? faultOfSwitchingOff(control.changes, replica.state)
       );
+    if (control?.kind === "access") return standing.featureFault(ACCESS_LEVEL);
     if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);
     if (control?.kind !== "topic" && control?.kind !== "group") return null;
     // COMPAT 0.1a: it refuses a log with topics. So the first topic is refused until every member

@@ -217,9 +217,9 @@ export class PartCopy {
     const { checkpoint } = this.#source.opened;
     const isLater = checkpoint !== null && checkpoint.at.index >= at.index;
     const later = isLater ? stateOf(checkpoint).stateAt(checkpoint.at.index) : state;
-    const { membership, fence, cursors } = later;
+    const { membership, fence, cursors, access } = later;
     const startOffset = Math.max(state.startOffset, at.endOffset) as Offset;
-    const stateHere = { ...state, at, membership, fence, cursors, startOffset };
+    const stateHere = { ...state, at, membership, fence, cursors, access, startOffset };
     return { at, state: encodeStateAt(stateHere, EMPTY_BYTES) };
   }
 }

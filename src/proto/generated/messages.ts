@@ -2,6 +2,130 @@
 
 import * as wire from "../message.ts";
 
+/** A binding of Kafka's ACLs. */
+export interface Rule {
+  /** User:NAME, or User:* for every subject. */
+  readonly principal: string;
+  /** One of topic, group, cluster, transaction, token and user. */
+  readonly resourceType: string;
+  /** The name of the resource or its prefix. The literal name * stands for all. The cluster is kafka-cluster. */
+  readonly name: string;
+  /** Either literal or prefixed. */
+  readonly patternType: string;
+  /** Such as read, write, describe-configs or all. */
+  readonly operation: string;
+  /** Either allow or deny. */
+  readonly permission: string;
+  /** The IP address of the client, or *. */
+  readonly host: string;
+}
+export const Rule = wire.message<Rule>("Rule", {
+  principal: wire.text(1),
+  resourceType: wire.text(2),
+  name: wire.text(3),
+  patternType: wire.text(4),
+  operation: wire.text(5),
+  permission: wire.text(6),
+  host: wire.text(7),
+});
+
+/** What verifies a password, as in RFC 5802. */
+export interface ScramCredential {
+  /** The name of the user. */
+  readonly user: string;
+  /** Either SCRAM-SHA-256 or SCRAM-SHA-512. */
+  readonly mechanism: string;
+  /** From 4096 to 16384. */
+  readonly iterations: number;
+  /** The salt, in lower-case hex. */
+  readonly salt: string;
+  /** StoredKey, in lower-case hex. */
+  readonly storedKey: string;
+  /** ServerKey, in lower-case hex. */
+  readonly serverKey: string;
+}
+export const ScramCredential = wire.message<ScramCredential>("ScramCredential", {
+  user: wire.text(1),
+  mechanism: wire.text(2),
+  iterations: wire.uint(3),
+  salt: wire.text(4),
+  storedKey: wire.text(5),
+  serverKey: wire.text(6),
+});
+
+/** What to change. The fields apply in this order. */
+export interface ChangeAccessRequest {
+  /** Empty; or enable, to begin using the log; or resume, to accept the users and rules after a restore. */
+  readonly act: string;
+  /** They lose their passwords and the rules that allow them something. */
+  readonly removeUsers: readonly string[];
+  /** Each replaces the user's credential for its mechanism. */
+  readonly setCredentials: readonly ScramCredential[];
+  /** A rule that does not exist is ignored. */
+  readonly removeRules: readonly Rule[];
+  /** A rule that exists is ignored. */
+  readonly addRules: readonly Rule[];
+}
+export const ChangeAccessRequest = wire.message<ChangeAccessRequest>("ChangeAccessRequest", {
+  act: wire.text(1),
+  removeUsers: wire.repeated(wire.text(2), 1000),
+  setCredentials: wire.repeated(wire.nested(3, ScramCredential), 1000),
+  removeRules: wire.repeated(wire.nested(4, Rule), 1000),
+  addRules: wire.repeated(wire.nested(5, Rule), 1000),
+});
+
+/** Has no fields. */
+export interface ListAccessRequest {}
+export const ListAccessRequest = wire.message<ListAccessRequest>("ListAccessRequest", {});
+
+/** The users and rules. */
+export interface ListAccessResponse {
+  /** One of off, on and suspended. After a restore they are suspended, and only denials count. */
+  readonly mode: string;
+  /** The users with a password in the log, sorted. */
+  readonly users: readonly string[];
+  /** The users in the file of the asked member. */
+  readonly fileUsers: readonly string[];
+  /** Sorted by subject. */
+  readonly rules: readonly Rule[];
+}
+export const ListAccessResponse = wire.message<ListAccessResponse>("ListAccessResponse", {
+  mode: wire.text(1),
+  users: wire.repeated(wire.text(2)),
+  fileUsers: wire.repeated(wire.text(3)),
+  rules: wire.repeated(wire.nested(4, Rule)),
+});
+
+/** The request to explain. */
+export interface ExplainAccessRequest {
+  /** The name of a user, or the subject of a certificate. */
+  readonly subject: string;
+  /** Such as read or write. */
+  readonly operation: string;
+  /** One of topic/NAME, group/NAME, transaction/ID, cursor/NAME and cluster. */
+  readonly object: string;
+  /** The IP address of the client. Empty: one that no rule names. */
+  readonly host: string;
+}
+export const ExplainAccessRequest = wire.message<ExplainAccessRequest>("ExplainAccessRequest", {
+  subject: wire.text(1),
+  operation: wire.text(2),
+  object: wire.text(3),
+  host: wire.text(4),
+});
+
+/** The decision. */
+export interface ExplainAccessResponse {
+  /** Whether the request is allowed. */
+  readonly isAllowed: boolean;
+  /** The rule that decides, or what is missing. */
+  readonly reason: string;
+}
+export const ExplainAccessResponse = wire.message<ExplainAccessResponse>("ExplainAccessResponse", {
+  isAllowed: wire.bool(1),
+  reason: wire.text(2),
+});
+
 /** What the caller has from an earlier backup of the same cluster, and does not need again. */
 export interface BackupRequest {
   /**
@@ -359,6 +483,14 @@ export interface StatusResponse {
   readonly offload: OffloadStatus | null;
   /** Codes of what is wrong with this member, such as disk-hung; empty if it is healthy. */
   readonly conditions: readonly string[];
+  /** Whether users and rules in the log are enabled. */
+  readonly accessEnabled: boolean;
+  /** The number of users in the log. */
+  readonly accessUsers: number;
+  /** The number of rules in the log. */
+  readonly accessRules: number;
+  /** Whether they wait for `cairn access resume` after a restore. */
+  readonly accessSuspended: boolean;
   /** The version of its agent. Empty before 0.3, and for a node that is embedded in a program. */
   readonly version: string;
   /** What this member finds wrong with the cluster's setup. */
@@ -387,6 +519,10 @@ export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   limits: wire.repeated(wire.nested(30, Limit)),
   offload: wire.optional(wire.nested(31, OffloadStatus)),
   conditions: wire.repeated(wire.text(32)),
+  accessEnabled: wire.bool(33),
+  accessUsers: wire.uint(34),
+  accessRules: wire.uint(35),
+  accessSuspended: wire.bool(36),
   version: wire.text(37),
   findings: wire.repeated(wire.nested(38, Finding)),
 });
@@ -1500,6 +1636,10 @@ export const GetServersResponse = wire.message<GetServersResponse>("GetServersRe
 
 /** The most items of each list that has a limit. */
 export const COUNT_MAX = {
+  "ChangeAccessRequest.removeUsers": 1000,
+  "ChangeAccessRequest.setCredentials": 1000,
+  "ChangeAccessRequest.removeRules": 1000,
+  "ChangeAccessRequest.addRules": 1000,
   "SetMembers.voters": 1000,
   "SetMembers.learners": 1000,
   "QueryRequest.nodes": 256,

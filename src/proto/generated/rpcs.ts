@@ -4,6 +4,9 @@ import { NO_RESULT } from "../message.ts";
 import * as messages from "./messages.ts";
 
 export const GENERATED_RPCS = {
+  ChangeAccess: { path: "/cairn.v1.Access/ChangeAccess", action: "grant", isOfTopic: false, route: "leader", isStream: false, request: messages.ChangeAccessRequest, response: NO_RESULT },
+  ListAccess: { path: "/cairn.v1.Access/ListAccess", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.ListAccessRequest, response: messages.ListAccessResponse },
+  ExplainAccess: { path: "/cairn.v1.Access/ExplainAccess", action: "describe", isOfTopic: false, route: "leader", isStream: false, request: messages.ExplainAccessRequest, response: messages.ExplainAccessResponse },
   Status: { path: "/cairn.v1.Admin/Status", action: "describe", isOfTopic: false, route: "any", isStream: false, request: messages.StatusRequest, response: messages.StatusResponse },
   ChangeMembership: { path: "/cairn.v1.Admin/ChangeMembership", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.ChangeMembershipRequest, response: NO_RESULT },
   TransferLeadership: { path: "/cairn.v1.Admin/TransferLeadership", action: "admin", isOfTopic: false, route: "leader", isStream: false, request: messages.TransferLeadershipRequest, response: NO_RESULT },

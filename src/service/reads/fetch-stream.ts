@@ -153,7 +153,7 @@ export class FetchStream {
   }
 
   #refusalOf({ topic }: Subscription): Fault | null {
-    return this.#shared.access.refusal(this.#caller, topicNeed(topic || DEFAULT_TOPIC, "consume"));
+    return this.#shared.access.refusal(this.#caller, topicNeed(topic || DEFAULT_TOPIC, "read"));
   }
 
   #activate(subscribed: Subscribed): void {

@@ -5,6 +5,7 @@ import type { Fault } from "../../base/faults.ts";
 import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import type { ClusterFinding } from "../../base/findings.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../../base/ids.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import {
   type FeedMessage,
   type MessageControls,
@@ -17,7 +18,7 @@ import type { Member } from "../../gossip-host/membership-api.ts";
 import type { QueryOptions } from "../../gossip-host/membership-messages.ts";
 import type { MembershipChange, NodeStatus } from "../../ports/client-requests.ts";
 import type { LimitUsage } from "../../state/limits.ts";
-import { type Access, ADMIN, DESCRIBE, type Need } from "../access.ts";
+import { type Access, ADMIN, DESCRIBE, type Need, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import {
   type Done,
@@ -247,7 +248,7 @@ export class AdminRequests {
 
   /** Once it resolves, no reader gets records before `before`. */
   async trim(caller: Caller, before: number): Promise<Trimmed | Faulted> {
-    const refused = this.#access.refusal(caller, ADMIN);
+    const refused = this.#access.refusal(caller, topicNeed(DEFAULT_TOPIC, "delete"));
     if (refused !== null) return { kind: "fault", fault: refused };
     const control = { kind: "trim", startOffset: before as Offset } as const;
     const trimmed = await this.#node.change(caller, control);

@@ -73,6 +73,7 @@ export class CursorRequests {
     if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
     const begins = answer.cursors.filter(({ name }) => name.startsWith(prefix));
     const cursors = begins.filter(({ name }) => this.#access.allows(caller, cursorNeed(name)));
+    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
     return { kind: "cursors", cursors };
   }
 
@@ -81,7 +82,7 @@ export class CursorRequests {
     { token, expectedToken }: Pick<FenceRequest, "token" | "expectedToken">,
     topic?: TopicTarget,
   ): Promise<Done | Faulted> {
-    const refused = this.#access.refusal(caller, needFor(topic, "produce"));
+    const refused = this.#access.refusal(caller, needFor(topic, "write"));
     if (refused !== null) return { kind: "fault", fault: refused };
     if (utf8Length(token) > CURSOR_NAME_BYTES_MAX) {
       const what = `token: above ${CURSOR_NAME_BYTES_MAX} bytes`;

@@ -20,7 +20,7 @@ import type {
   LeaveGroupRequest,
   ListGroupsRequest,
 } from "../../proto/generated/messages.ts";
-import { type Access, groupNeed, topicNeed } from "../access.ts";
+import { type Access, groupNeed, type OperationOn, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
 
@@ -62,7 +62,7 @@ export class GroupRequests {
     for (const topic of topics) {
       const what = faultOfTopicName(topic);
       if (what !== null) return { kind: "fault", fault: { code: "invalid-topic", topic, what } };
-      const fault = this.#access.refusal(caller, topicNeed(topic, "consume"));
+      const fault = this.#access.refusal(caller, topicNeed(topic, "read"));
       if (fault !== null) return { kind: "fault", fault };
     }
     return this.#member(caller, { ...request, kind: "join", instance: instance || null });
@@ -135,7 +135,7 @@ export class GroupRequests {
     for (const { partition: place } of request.offsets) {
       if (place === null) return { code: "malformed", what: "partition: missing" };
       const { id, topic: name, partition } = place;
-      const refused = name === "" ? null : this.#access.refusal(caller, topicNeed(name, "consume"));
+      const refused = name === "" ? null : this.#access.refusal(caller, topicNeed(name, "read"));
       if (refused !== null) return refused;
       named.push(name === "" ? (id as PartitionId) : { name, partition });
     }
@@ -192,7 +192,7 @@ export class GroupRequests {
 
   /** Deleting offsets needs the same rights as setting them. */
   async delete(caller: Caller, group: string): Promise<Done | Faulted> {
-    const refused = this.#refusal(caller, group) ?? (await this.confirmLeader(caller));
+    const refused = this.#refusal(caller, group, "delete") ?? (await this.confirmLeader(caller));
     if (refused !== null) return { kind: "fault", fault: refused };
     const answer = await this.#node.ask(caller, { kind: "read-groups", names: [group] });
     const fault =
@@ -210,7 +210,7 @@ export class GroupRequests {
 
   async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
     const { name, consistency, from } = request;
-    const refused = name === "" ? null : this.#refusal(caller, name);
+    const refused = name === "" ? null : this.#refusal(caller, name, "describe");
     const fault = refused ?? (await this.#node.freshen(caller, consistency));
     if (fault !== null) return { kind: "fault", fault };
     const names = name === "" ? null : [name];
@@ -226,6 +226,7 @@ export class GroupRequests {
       groups.push(...answer.groups.flatMap((group) => this.#visiblePart(caller, group) ?? []));
       next = answer.next;
     } while (next !== undefined && (from === null || groups.length === 0));
+    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
     if (name !== "" && groups.length === 0) {
       return { kind: "fault", fault: { code: "group-not-found", group: name } };
     }
@@ -234,7 +235,7 @@ export class GroupRequests {
   }
 
   #visiblePart(caller: Caller, group: GroupInfo): GroupInfo | null {
-    if (!this.#access.allows(caller, groupNeed(group.name))) return null;
+    if (!this.#access.allows(caller, groupNeed(group.name, "describe"))) return null;
     const known = new Map<string, boolean>();
     const maySee = (topic: string) => {
       if (!known.has(topic)) known.set(topic, this.#access.maySee(caller, topic));
@@ -258,9 +259,9 @@ export class GroupRequests {
     return null;
   }
 
-  #refusal(caller: Caller, group: string): Fault | null {
+  #refusal(caller: Caller, group: string, operation?: OperationOn<"group">): Fault | null {
     const what = faultOfGroupName(group);
     if (what !== null) return { code: "malformed", what: `group: ${what}` };
-    return this.#access.refusal(caller, groupNeed(group));
+    return this.#access.refusal(caller, groupNeed(group, operation));
   }
 }

@@ -7,7 +7,7 @@ import {
   type SettingChanges,
 } from "../../entries/cluster-settings.ts";
 import type { Setting } from "../../proto/generated/messages.ts";
-import { type Access, ADMIN, DESCRIBE } from "../access.ts";
+import { type Access, clusterNeed, DESCRIBE } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
 
@@ -43,7 +43,7 @@ export class SettingRequests {
     given: Readonly<Record<string, unknown>>,
     conditions: AppendConditions = {},
   ): Promise<Done | Faulted> {
-    const fault = this.#access.refusal(caller, ADMIN);
+    const fault = this.#access.refusal(caller, clusterNeed("alter-configs"));
     if (fault !== null) return { kind: "fault", fault };
     const changes = parseSettings(given);
     if (typeof changes === "string")

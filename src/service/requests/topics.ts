@@ -137,7 +137,7 @@ export class TopicRequests {
     caller: Caller,
     { topic, partition, before }: TrimPartitionRequest,
   ): Promise<Trimmed | Faulted> {
-    const fault = this.#access.refusalOfAct(caller, topicNeed(topic, "admin"));
+    const fault = this.#access.refusalOfAct(caller, topicNeed(topic, "delete"));
     if (fault !== null) return { kind: "fault", fault };
     const place = { name: topic, partition };
     const control = { kind: "trim", startOffset: before as Offset } as const;
@@ -167,6 +167,7 @@ export class TopicRequests {
     const visible = await inSlices(all, pause, (slice) =>
       slice.filter((topic) => this.#access.maySee(caller, topic.name)),
     );
+    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
     const topics = ([] as TopicInfo[])
       .concat(...visible)
       .map((topic) => (topic.id === 0 ? { ...topic, createdAt } : topic));
@@ -228,7 +229,7 @@ export class TopicRequests {
     const refused =
       kind === "create" && !("code" in this.#node.partition({ name, partition: 0 }))
         ? this.#access.refusalOfCreatingAgain(caller, name)
-        : this.#access.refusalOfAct(caller, topicNeed(name, "admin"));
+        : this.#refusalOf(caller, change);
     const fault = refused ?? faultOfChange(change);
     if (fault !== null) return { kind: "fault", fault };
     const result = await this.#node.change(caller, { kind: "topic", change }, conditions);
@@ -236,6 +237,17 @@ export class TopicRequests {
     // The other topic may differ by case, and so have other rules.
     if (this.#access.maySee(caller, result.fault.existing)) return result;
     return { kind: "fault", fault: { ...result.fault, existing: change.name } };
+  }
+
+  #refusalOf(caller: Caller, change: TopicChange): Fault | null {
+    const { kind, name } = change;
+    const access = this.#access;
+    if (kind !== "configure") return access.refusalOfAct(caller, topicNeed(name, kind));
+    const ofSettings = topicNeed(name, "alter-configs");
+    if (change.partitions === null) return access.refusalOfAct(caller, ofSettings);
+    const refused =
+      Object.keys(change.settings).length > 0 ? access.refusal(caller, ofSettings) : null;
+    return refused ?? access.refusalOfAct(caller, topicNeed(name, "alter"));
   }
 }
 

@@ -11,7 +11,14 @@ import type {
   OpenTransaction,
   SessionResponse,
 } from "../../proto/generated/messages.ts";
-import { type Access, ADMIN, transactionNeed } from "../access.ts";
+import {
+  type Access,
+  clusterNeed,
+  type Need,
+  topicNeed,
+  transactionNeed,
+  WHOLE_LOG,
+} from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
 import type { GroupRequests } from "./groups.ts";
@@ -53,22 +60,27 @@ export class TransactionRequests {
     const open = await this.#readOpen(caller, null);
     if ("code" in open) return refused(open);
     const access = this.#access;
-    const isAdmin = access.allows(caller, ADMIN);
+    // In the policy, an administrator of the cluster sees all of them.
+    const maySee = (need: Need): boolean =>
+      access.allows(caller, need) ||
+      access.allows(caller, { ...need, object: WHOLE_LOG, anyOf: ["admin"] });
     const transactions = open
-      .filter(({ id }) => isAdmin || access.allows(caller, transactionNeed(id)))
+      .filter(({ id }) => maySee(transactionNeed(id, "describe")))
       .map(({ id, timestamp: startedMs, timeoutMs, partitions }) => {
         const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
-          firstOffset !== null && (isAdmin || access.maySee(caller, topic))
+          firstOffset !== null && maySee(topicNeed(topic, "describe"))
             ? [{ topic, partition, firstOffset }]
             : [],
         );
         return { id, startedMs, timeoutMs, partitions: held };
       });
+    if (caller.doubt !== null) return refused(caller.doubt);
     return { transactions: transactions.sort((a, b) => a.startedMs - b.startedMs) };
   }
 
   async abort(caller: Caller, id: string): Changed {
-    const found = this.#access.refusal(caller, ADMIN) ?? (await this.#readOpen(caller, [id]));
+    const found =
+      this.#access.refusal(caller, clusterNeed("alter")) ?? (await this.#readOpen(caller, [id]));
     if ("code" in found) return refused(found);
     const [open] = found;
     if (open !== undefined) return this.#change(caller, endOf(id, open, "abort"));

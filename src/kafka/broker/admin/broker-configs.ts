@@ -8,7 +8,7 @@ import {
   parseSetting,
 } from "../../../entries/cluster-settings.ts";
 import { UNLIMITED } from "../../../entries/topics.ts";
-import { ADMIN } from "../../../service/access.ts";
+import { clusterNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { brokerIdsOf, type Cluster } from "../cluster.ts";
 import { OK, type Result, refused, resultOf } from "../errors.ts";
@@ -123,7 +123,7 @@ export async function alterBroker(
     changes[own] = value;
   }
   if (validateOnly) return OK;
-  const denied = call.service.access.refusalOfAct(call.caller, ADMIN);
+  const denied = call.service.access.refusalOfAct(call.caller, clusterNeed("alter-configs"));
   if (denied !== null) return resultOf("admin", denied);
   const answer = await call.service.settings.change(call.caller, changes, { mayForward: true });
   return answer.kind === "fault" ? resultOf("admin", answer.fault) : OK;

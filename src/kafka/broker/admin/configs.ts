@@ -76,14 +76,14 @@ export const CONFIG_HANDLERS: readonly Handler[] = [
 
 function denialOfReading({ resourceType, resourceName }: Resource, call: Call): Denial {
   return resourceType === TOPIC
-    ? denialOfTopic(call, resourceName, "see")
-    : denialOfCluster(call, "describe");
+    ? denialOfTopic(call, resourceName, "describe-configs")
+    : denialOfCluster(call, "describe-configs");
 }
 
 function denialOfChange({ resourceType, resourceName }: Resource, call: Call): Denial {
   return resourceType === TOPIC
-    ? denialOfTopic(call, resourceName, "admin")
-    : denialOfCluster(call, "admin");
+    ? denialOfTopic(call, resourceName, "alter-configs")
+    : denialOfCluster(call, "alter-configs");
 }
 
 function refusalOf({ resourceType, resourceName }: Resource, denied: Result): Resource & Result {

@@ -30,7 +30,7 @@ export const FEATURES = {
 
 export const UPDATE_FEATURES: Handler = serve(
   UpdateFeatures,
-  forCluster("admin", asIs),
+  forCluster("alter", asIs),
   ({ featureUpdates }) => {
     const changed = featureUpdates.find(
       ({ feature, maxVersionLevel }) => maxVersionLevel !== (LEVELS.get(feature) ?? 0),

@@ -39,7 +39,7 @@ export const PLACEMENT_HANDLERS: readonly Handler[] = [
   ),
   serveWithTopics(
     AlterReplicaLogDirs,
-    forCluster("admin", (request, { errorCode }) => moves(request, () => errorCode)),
+    forCluster("alter", (request, { errorCode }) => moves(request, () => errorCode)),
     ({ dirs }) => dirs.flatMap(({ topics }) => topics.map(({ name }) => name)),
     (request, known, call) =>
       moves(request, (path, name, index) => {
@@ -49,7 +49,7 @@ export const PLACEMENT_HANDLERS: readonly Handler[] = [
   ),
   serveWithTopics(
     ElectLeaders,
-    forCluster("admin", (request, denied) => ({ ...denied, ...elections(request, () => denied) })),
+    forCluster("alter", (request, denied) => ({ ...denied, ...elections(request, () => denied) })),
     ({ topicPartitions }) => topicPartitions?.map(({ topic }) => topic) ?? [],
     (request, known) =>
       elections(request, (name, index) => {
@@ -59,7 +59,7 @@ export const PLACEMENT_HANDLERS: readonly Handler[] = [
   ),
   serveWithTopics(
     AlterPartitionReassignments,
-    forCluster("admin", asIs),
+    forCluster("alter", asIs),
     ({ topics }) => topics.map(({ name }) => name),
     ({ topics }, known) => ({
       ...OK,

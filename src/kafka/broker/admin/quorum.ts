@@ -25,9 +25,9 @@ const BY_COMMAND = refused(
 
 export const QUORUM_HANDLERS: readonly Handler[] = [
   serve(DescribeQuorum, forCluster("describe", asIs), describeQuorum),
-  serve(AddRaftVoter, forCluster("admin", asIs), () => BY_COMMAND),
-  serve(RemoveRaftVoter, forCluster("admin", asIs), () => BY_COMMAND),
-  serve(UnregisterBroker, forCluster("admin", asIs), () => BY_COMMAND),
+  serve(AddRaftVoter, forCluster("alter", asIs), () => BY_COMMAND),
+  serve(RemoveRaftVoter, forCluster("alter", asIs), () => BY_COMMAND),
+  serve(UnregisterBroker, forCluster("alter", asIs), () => BY_COMMAND),
 ];
 
 async function describeQuorum(

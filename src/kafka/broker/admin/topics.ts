@@ -15,7 +15,7 @@ import { CreatePartitions, CreateTopics, DeleteTopics } from "../../protocol/top
 import { type Catalogue, type Cluster, currentTopics, topicIdOf, topicsById } from "../cluster.ts";
 import { type Result, refused } from "../errors.ts";
 import { type Call, Disconnect, type Handler, type Reply } from "../handler.ts";
-import { type Denial, denialOfTopic, forEach, forTopicsFound } from "../rights.ts";
+import { denialOfTopic, forEach, forTopicsFound } from "../rights.ts";
 import { defaultsOf } from "./broker-configs.ts";
 import {
   changeTopic,
@@ -45,22 +45,26 @@ const WRONG_ASSIGNMENT = refused(
 export const TOPIC_HANDLERS: readonly Handler[] = [
   serveWithTopics(
     CreateTopics,
-    forEach(["topics", "topics"], denialOf, refusalOf),
+    forEach(
+      ["topics", "topics"],
+      ({ name }, call) => denialOfTopic(call, name, "create"),
+      refusalOf,
+    ),
     namesIn,
     createTopics,
   ),
   serveWithTopics(
     CreatePartitions,
-    forEach(["topics", "results"], denialOf, refusalOf),
+    forEach(
+      ["topics", "results"],
+      ({ name }, call) => denialOfTopic(call, name, "alter"),
+      refusalOf,
+    ),
     namesIn,
     createPartitions,
   ),
   serveWithTopics(DeleteTopics, forTopicsFound(), namesToDelete, deleteTopics),
 ];
-
-function denialOf({ name }: { readonly name: string }, call: Call): Denial {
-  return denialOfTopic(call, name, "admin");
-}
 
 function refusalOf({ name }: { readonly name: string }, denied: Result): { name: string } & Result {
   return { name, ...denied };
@@ -197,7 +201,7 @@ async function deleteTopics(
         return refused(ERROR.invalidRequest, "expected either a name or an id");
       const name = given ?? byId.get(topicId)?.name;
       if (name === undefined) return UNKNOWN_ID;
-      const topic = denialOf({ name }, call) ?? topicToChange(name, known);
+      const topic = denialOfTopic(call, name, "delete") ?? topicToChange(name, known);
       // The message would reveal the name that belongs to an id.
       if ("errorCode" in topic) return given === null ? { ...topic, errorMessage: null } : topic;
       const only = given === null && { id: topic.id };

@@ -11,14 +11,14 @@ import { DeleteGroups, DescribeGroups, ListGroups } from "../../protocol/group-a
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Result, resultOf } from "../errors.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
-import { type Denial, forEach, forListed } from "../rights.ts";
+import { authorizedOperations, type Denial, denialOfGroup, forEach, forListed } from "../rights.ts";
 import {
   codeOf,
   type GroupPage,
   groupIdOf,
   inTurn,
   listAtLeader,
-  ofAnyGroup,
+  ofDescribed,
   readGroups,
   refusalHere,
   storedNameOf,
@@ -29,13 +29,17 @@ export const GROUP_ADMIN_HANDLERS: readonly Handler[] = [
   serve(
     ListGroups,
     forListed("groups", ({ groupId = "" }, { service, caller }) =>
-      service.access.allows(caller, groupNeed(storedNameOf(groupId))),
+      service.access.allows(caller, groupNeed(storedNameOf(groupId), "describe")),
     ),
     (request, call) => listAtLeader(call, () => list(request, call)),
   ),
   serve(
     DeleteGroups,
-    forEach(["groupsNames", "results"], denialOfNamed, refusalOfNamed),
+    forEach(
+      ["groupsNames", "results"],
+      (groupId, call) => denialOfGroup(call, storedNameOf(groupId), "delete"),
+      refusalOfNamed,
+    ),
     deleteGroups,
   ),
 ];
@@ -46,11 +50,15 @@ const STATES = { stable: "Stable", moving: "PreparingRebalance", assigning: "Com
 /** Before this version, an unknown group is described as a dead one without an error. */
 const NOT_FOUND_SINCE = 6;
 const SERVER_ASSIGNED = { type: CONSUMER_TYPE, name: "cairn" };
-/** Read, Delete and Describe, as bits. One right allows all three. */
-export const GROUP_OPERATIONS: number = (1 << 3) | (1 << 6) | (1 << 8);
+
+export function groupOperations(groupId: string, call: Call): number {
+  return authorizedOperations(call, "group", (operation) =>
+    groupNeed(storedNameOf(groupId), operation),
+  );
+}
 
 export function denialOfNamed(groupId: string, call: Call): Denial {
-  return ofAnyGroup({ groupId }, call);
+  return ofDescribed({ groupId }, call);
 }
 
 export function refusalOfNamed(groupId: string, denied: Result): { groupId: string } & Result {
@@ -62,7 +70,6 @@ async function describe(
   call: Call,
 ): Promise<Reply<typeof DescribeGroups>> {
   const elsewhere = await refusalHere(call);
-  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined;
   const groups = await inTurn(new Set(request.groups), async (groupId): Promise<Described> => {
     const page = elsewhere || (await readGroups(call, storedNameOf(groupId)));
     if (typeof page === "number") return { groupId, errorCode: page };
@@ -74,7 +81,9 @@ async function describe(
       };
     return {
       groupId,
-      authorizedOperations,
+      authorizedOperations: request.includeAuthorizedOperations
+        ? groupOperations(groupId, call)
+        : undefined,
       ...descriptionOf(page.groups[0], page.live?.get(groupId), call),
     };
   });

@@ -31,7 +31,7 @@ import {
   forRequest,
   ofGroup,
 } from "../rights.ts";
-import { denialOfNamed, GROUP_OPERATIONS, refusalOfNamed, standingOf } from "./administration.ts";
+import { denialOfNamed, groupOperations, refusalOfNamed, standingOf } from "./administration.ts";
 import { inTurn, readGroups, refusalHere } from "./coordinator.ts";
 import { drawMemberId, printable } from "./membership.ts";
 import { PATTERN_COST_MAX, Patterns } from "./patterns.ts";
@@ -229,7 +229,6 @@ async function describe(
   call: Call,
 ): Promise<ResponseOf<typeof ConsumerGroupDescribe>> {
   const elsewhere = await refusalHere(call);
-  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : undefined;
   const groups = await inTurn(new Set(request.groupIds), async (groupId): Promise<Described> => {
     const page = elsewhere || (await readGroups(call, groupId));
     if (typeof page === "number") return { groupId, errorCode: page };
@@ -241,7 +240,13 @@ async function describe(
         errorCode: ERROR.groupIdNotFound,
         errorMessage: "no member uses the consumer protocol",
       };
-    return { groupId, authorizedOperations, ...(await descriptionOf(page.groups[0], live, call)) };
+    return {
+      groupId,
+      authorizedOperations: request.includeAuthorizedOperations
+        ? groupOperations(groupId, call)
+        : undefined,
+      ...(await descriptionOf(page.groups[0], live, call)),
+    };
   });
   return { groups };
 }

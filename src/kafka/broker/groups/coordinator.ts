@@ -39,6 +39,11 @@ export function ofAnyGroup({ groupId }: { readonly groupId: string }, call: Call
   return denialOfGroup(call, storedNameOf(groupId));
 }
 
+/** The same for a request that only describes the group. */
+export function ofDescribed({ groupId }: { readonly groupId: string }, call: Call): Denial {
+  return denialOfGroup(call, storedNameOf(groupId), "describe");
+}
+
 export function codeOf(fault: Fault | null): number {
   return fault === null ? ERROR.none : errorOf("coordinator", fault);
 }
@@ -106,10 +111,10 @@ const [GROUP, TRANSACTION] = [0, 1];
 const NOBODY = { nodeId: -1, host: "", port: -1 };
 
 function denialOfKey(call: Call, keyType: number, key: string): Denial {
-  if (keyType === TRANSACTION) return denialOfTransaction(call, key);
+  if (keyType === TRANSACTION) return denialOfTransaction(call, key, "describe");
   if (keyType !== GROUP) return refused(ERROR.invalidRequest, "the key type is unknown");
   // The next request of the client learns of an invalid name.
-  const denied = denialOfGroup(call, storedNameOf(key));
+  const denied = denialOfGroup(call, storedNameOf(key), "describe");
   return denied?.errorCode === ERROR.invalidGroupId ? null : denied;
 }
 

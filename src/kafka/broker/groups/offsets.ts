@@ -23,18 +23,19 @@ import {
   both,
   byVersion,
   type Denial,
+  denialOfGroup,
   denialOfTopic,
   failedTopic,
   failedTopics,
   forEach,
   forRequest,
-  ofGroup,
 } from "../rights.ts";
 import {
   codeOf,
   inTurn,
   isRetried,
   ofAnyGroup,
+  ofDescribed,
   readGroups,
   readTransactions,
   refusalHere,
@@ -55,17 +56,20 @@ export const GROUP_OFFSET_HANDLERS: readonly Handler[] = [
   serve(
     OffsetFetch,
     byVersion(
-      forRequest(ofAnyGroup, ({ groupId, topics }, { errorCode }, call) =>
+      forRequest(ofDescribed, ({ groupId, topics }, { errorCode }, call) =>
         notFetched(groupId, topics, errorCode, call),
       ),
       8,
-      forEach(["groups", "groups"], ofAnyGroup, ({ groupId }, denied) => ({ groupId, ...denied })),
+      forEach(["groups", "groups"], ofDescribed, ({ groupId }, denied) => ({ groupId, ...denied })),
     ),
     fetchOffsets,
   ),
   serve(
     OffsetDelete,
-    both(forRequest(ofGroup, asIs), forEach(["topics", "topics"], denialOfOffsets, failedTopic)),
+    both(
+      forRequest(({ groupId }, call) => denialOfGroup(call, groupId, "delete"), asIs),
+      forEach(["topics", "topics"], denialOfOffsets, failedTopic),
+    ),
     deleteOffsets,
   ),
 ];
@@ -85,7 +89,7 @@ interface Outcome {
 }
 
 export function denialOfOffsets({ name }: { readonly name: string }, call: Call): Denial {
-  return denialOfTopic(call, name, "consume");
+  return denialOfTopic(call, name, "read");
 }
 
 /** Looks up the partitions of a request. If `refused` is an error, all of them get it. */

@@ -94,5 +94,5 @@ export class Patterns {
 function isConsumable({ service, caller }: Call, name: string): boolean {
   const found = service.node.partition({ name, partition: 0 });
   const isDeleted = "code" in found && found.code === "unknown-topic";
-  return !isDeleted && service.access.allows(caller, topicNeed(name, "consume"));
+  return !isDeleted && service.access.allows(caller, topicNeed(name, "read"));
 }

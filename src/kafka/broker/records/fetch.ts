@@ -195,7 +195,7 @@ class LongPoll {
   #checkRights(): void {
     for (const reading of this.#readings) {
       const denied =
-        reading.records.length > 0 && denialOfTopic(this.#call, reading.topic.name, "consume");
+        reading.records.length > 0 && denialOfTopic(this.#call, reading.topic.name, "read");
       if (denied) this.#fail(reading, denied.errorCode);
     }
   }
@@ -474,7 +474,7 @@ export const FETCH_HANDLERS: readonly Handler[] = [
         ({ topic }, call) =>
           topic === "" && call.version >= BY_ID_SINCE
             ? UNKNOWN_ID
-            : denialOfTopic(call, topic, "consume"),
+            : denialOfTopic(call, topic, "read"),
         ({ topic, topicId, partitions }, { errorCode }) => ({
           topic,
           topicId,

@@ -186,7 +186,7 @@ export const OFFSET_HANDLERS: readonly Handler[] = [
     ListOffsets,
     forEach(
       ["topics", "topics"],
-      ({ name }, call) => denialOfTopic(call, name, "see"),
+      ({ name }, call) => denialOfTopic(call, name, "describe"),
       failedTopic,
     ),
     listOffsets,
@@ -195,7 +195,7 @@ export const OFFSET_HANDLERS: readonly Handler[] = [
     OffsetForLeaderEpoch,
     forEach(
       ["topics", "topics"],
-      ({ topic }, call) => denialOfTopic(call, topic, "see"),
+      ({ topic }, call) => denialOfTopic(call, topic, "describe"),
       ({ topic, partitions }, denied) => ({
         topic,
         partitions: partitions.map(({ partition }) => ({ partition, ...denied })),
@@ -207,7 +207,7 @@ export const OFFSET_HANDLERS: readonly Handler[] = [
     DeleteRecords,
     forEach(
       ["topics", "topics"],
-      ({ name }, call) => denialOfTopic(call, name, "admin"),
+      ({ name }, call) => denialOfTopic(call, name, "delete"),
       ({ name, partitions }, denied) => ({
         name,
         partitions: partitions.map(({ partitionIndex }) => ({

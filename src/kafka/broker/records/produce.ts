@@ -296,7 +296,7 @@ export const PRODUCE_HANDLERS: readonly Handler[] = [
       ),
       forEach(
         ["topicData", "responses"],
-        ({ name }, call) => denialOfTopic(call, name, "produce"),
+        ({ name }, call) => denialOfTopic(call, name, "write"),
         refusalOfTopic,
         { isPipelined: true },
       ),

@@ -2,7 +2,7 @@
 // once, so no transaction is ever in one of Kafka's states between open and complete.
 
 import type { PartitionId } from "../../../base/ids.ts";
-import { ADMIN, transactionNeed } from "../../../service/access.ts";
+import { clusterNeed, transactionNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import {
@@ -27,7 +27,7 @@ export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
   serve(
     ListTransactions,
     forListed("transactionStates", ({ transactionalId = "" }, { service, caller }) =>
-      service.access.allows(caller, transactionNeed(transactionalId)),
+      service.access.allows(caller, transactionNeed(transactionalId, "describe")),
     ),
     (request, call) => listAtLeader(call, () => listTransactions(request, call)),
   ),
@@ -35,7 +35,7 @@ export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
     DescribeTransactions,
     forEach(
       ["transactionalIds", "transactionStates"],
-      (id, call) => denialOfTransaction(call, id),
+      (id, call) => denialOfTransaction(call, id, "describe"),
       (transactionalId, denied) => ({ transactionalId, ...denied }),
     ),
     describeTransactions,
@@ -44,7 +44,7 @@ export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
     DescribeProducers,
     forEach(
       ["topics", "topics"],
-      ({ name }, call) => denialOfTopic(call, name, "consume"),
+      ({ name }, call) => denialOfTopic(call, name, "read"),
       ({ name, partitionIndexes }, denied) => ({
         name,
         partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...denied })),
@@ -54,7 +54,7 @@ export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
   ),
   serve(
     WriteTxnMarkers,
-    forCluster("admin", ({ markers }, { errorCode }) => ({
+    forCluster("alter", ({ markers }, { errorCode }) => ({
       markers: markers.map((marker) => resultOfMarker(marker, () => errorCode)),
     })),
     async ({ markers }, call) => ({
@@ -216,7 +216,8 @@ async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
       commits: [],
     } as const;
     const result =
-      service.access.refusalOfAct(caller, ADMIN) ?? (await service.node.transact(caller, change));
+      service.access.refusalOfAct(caller, clusterNeed("alter")) ??
+      (await service.node.transact(caller, change));
     // After this code alone the tool asks again.
     if ("code" in result)
       errorCode = isRetried(codeOf(result)) ? ERROR.notLeaderOrFollower : codeOf(result);

@@ -122,7 +122,7 @@ function refusalOf(_request: unknown, { errorCode }: Result): ReturnType<typeof 
 
 function denialOfAdding(request: Adding, call: Call): Denial {
   let denied = denialOfTransaction(call, request.transactionalId);
-  for (const { name } of request.topics) denied ??= denialOfTopic(call, name, "produce");
+  for (const { name } of request.topics) denied ??= denialOfTopic(call, name, "write");
   return denied;
 }
 
@@ -131,7 +131,7 @@ function refusalOfAdding(request: Adding, { errorCode }: Result, { service, call
   const topicResults = request.topics.map(({ name, partitions }) => {
     const isInnocent =
       errorCode === ERROR.topicAuthorizationFailed &&
-      service.access.allows(caller, topicNeed(name, "produce"));
+      service.access.allows(caller, topicNeed(name, "write"));
     const partitionErrorCode = isInnocent ? ERROR.operationNotAttempted : errorCode;
     return {
       name,

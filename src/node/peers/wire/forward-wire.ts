@@ -2,13 +2,14 @@
 // They are rare, so their fields are JSON, as the change is in the log.
 
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
+import { decodeAccessChange, encodeAccessChange } from "../../../entries/access.ts";
 import { settingChangesOf } from "../../../entries/cluster-settings.ts";
 import type { Control } from "../../../entries/entry.ts";
 import { type TopicChange, topicChangeOf } from "../../../entries/topics.ts";
 import type { Answer } from "../../../ports/client-requests.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
-type Change = TopicChange | Extract<Control, { kind: "settings" }>;
+type Change = TopicChange | Extract<Control, { kind: "settings" | "access" }>;
 
 export type ForwardMessage =
   | { readonly kind: "forward-request"; readonly id: string; readonly change: Change }
@@ -29,6 +30,11 @@ export function decodeForward(fields: Uint8Array): ForwardMessage | null {
   try {
     const { kind, id, change: json, answer } = JSON.parse(decodeUtf8(fields) ?? "");
     if (typeof id !== "string" || id.length > ID_LENGTH_MAX) return null;
+    if (kind === "forward-request" && json?.kind === "access") {
+      // The leader applies exactly what the other members will decode.
+      const change = decodeAccessChange(encodeAccessChange(json.change));
+      return change && { kind, id, change: { kind: "access", change } };
+    }
     const changes = json?.kind === "settings" ? settingChangesOf(json.changes) : null;
     const change: Change | null = changes ? { kind: "settings", changes } : topicChangeOf(json);
     if (kind === "forward-request") return change && { kind, id, change };
