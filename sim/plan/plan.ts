@@ -23,6 +23,7 @@ const options = z
      * sooner.
      */
     lostLeaderDivisor: z.int().min(1).default(1),
+    hasQuickStart: z.boolean().optional(),
     uncommittedBytesMax: z.int().min(1).default(4_194_304),
     readsWaitingMax: z.int().min(1).default(256),
     recentEntriesMax: z.int().min(1).optional(),

@@ -32,6 +32,7 @@ export const WEIGHTS = {
   "rolling-upgrade":            [    5,   10,   0,    0,      0,        0,        0,       0,   0],
   "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0],
+  "quick-start":                [    0,    0,   0,   50,     50,        0,       50,      50,   0],
   "scrubbing":                  [   10,   20,  25,   25,      0,       25,        0,       0,   0],
   "unordered-network":          [   60,   70,   0,   70,    100,       70,       70,      70,  70],
   "lossy-network":              [   25,   35,   0,   50,    100,       50,       70,      70,  50],

@@ -21,7 +21,8 @@ export interface MemberAddress {
   readonly address: string;
 }
 
-export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | "prng" | "seal"> {
+export interface NodeOptions
+  extends Omit<RaftOptions, "self" | "isNew" | "startOffset" | "prng" | "seal"> {
   readonly name: NodeId;
   /**
    * 32 lower-case hex digits: the name of a new cluster in messages and tags. Not its identity,
@@ -97,6 +98,8 @@ export interface NodeOptions extends Omit<RaftOptions, "self" | "startOffset" | 
    * lists it, before it founds one; absent: not at all.
    */
   readonly foundingPatience?: Micros;
+  /** A new cluster elects its founder at once; absent: only after an election timeout. */
+  readonly hasQuickStart?: boolean | undefined;
   /** Absent: GROUP_OPTIONS. */
   readonly groups?: GroupOptions;
   /** A leap of the clocks by more than a day is accepted after this time; absent: an hour. */

@@ -503,7 +503,9 @@ export class Replica implements Storage {
     const self = this.#self;
     assert(self !== null, "this node has its member id");
     this.#writeIdBase = this.#lastWriteId;
-    this.#raft = new Raft(this.#raftOptions(self), restored, this.#now);
+    // The founding term has no leader, and only the founder knows in it that it is a voter.
+    const isNew = this.#options.hasQuickStart === true && restored.hardState.term <= FOUNDING_TERM;
+    this.#raft = new Raft({ ...this.#raftOptions(self), isNew }, restored, this.#now);
   }
 
   #raftOptions(self: MemberId): RaftOptions {

@@ -424,6 +424,11 @@ export interface RaftOptions {
    */
   readonly lostLeaderDivisor?: number;
   /**
+   * The host knows that this server has never had a leader. It then votes at once, and stands for
+   * election at once if it is a voter. Default: it waits, as after a restart.
+   */
+  readonly isNew?: boolean;
+  /**
    * The offset before which records are trimmed, according to the entries up to `index`. The leader
    * sends it to peers with full disks, which may have no room for the entry that says so. Default:
    * it is not sent.

@@ -99,8 +99,9 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   constructor(options: RaftOptions, restored: RaftRestored, now: Instant) {
     this.#server = new Server(options, restored);
     this.#now = now;
-    const follower = new Follower(this.#server, now, now);
-    if (this.#server.configuration.isOnlyVoter) follower.expectNoLeader(now);
+    const follower = new Follower(this.#server, now, options.isNew ? null : now);
+    const { isOnlyVoter, isVoter } = this.#server.configuration;
+    if (isOnlyVoter || (options.isNew && isVoter)) follower.expectNoLeader(now);
     this.#role = follower;
     this.#reportedCommit = this.#server.commitIndex;
   }

@@ -325,6 +325,19 @@ test.each([1e6, 1])(
   },
 );
 
+test("the parts of one compaction follow each other without a round of rest", () => {
+  const logSizes = { keysBytesMax: 1, compactReadBytes: 1000, compactRecordsMin: 1 };
+  const roundMs = 10_000;
+  const node = start(
+    { prices: { cleanup: "compact" }, other: {} },
+    { logSizes, cleanAfter: millis(roundMs) },
+  );
+  node.put("prices", 12, "key");
+  node.put("other", 40);
+  node.wait(4 * roundMs);
+  expect(node.stored("prices")).toBe(1);
+});
+
 test("a checkpoint has a transaction's decision before its records replace others", () => {
   const node = startChangelog({ logSizes: { compactRecordsMin: 1 } });
   node.write("key", "old");

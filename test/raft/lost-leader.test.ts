@@ -75,3 +75,11 @@ describe("a leader that falls silent", () => {
     expect(server.raft.leader).toBe("b");
   });
 });
+
+test.each([true, false])(
+  "a server expects no leader at its start only if it is new: %s",
+  (isNew) => {
+    const server = new Subject("a", { options: { isNew } });
+    expect(patience(server) === 0).toBe(isNew);
+  },
+);

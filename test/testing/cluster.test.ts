@@ -74,3 +74,8 @@ test("mistakes are named", async () => {
   await using cluster = await startCluster();
   expect(() => cluster.isolate("n2")).toThrow(RangeError);
 });
+
+test("a new cluster elects its founder without waiting for a timeout", async () => {
+  const cluster = await startCluster({ nodes: 3, kafka: false, electionTimeoutMs: 600_000 });
+  expect(await cluster.leader().finally(() => cluster.stop())).toBe("n1");
+});

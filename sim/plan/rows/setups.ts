@@ -136,6 +136,7 @@ export const SETUPS = {
   },
   "state-machine": (s) => s.set({ hasMachine: true }),
   "trial-starts": (s) => s.set({ hasTrials: true }),
+  "quick-start": (s) => s.tune({ hasQuickStart: true }),
   scrubbing: (s) => s.tune({ scrubBytesPerSecond: s.pick(16_000, 60_000), scrubEveryMs: 400 }),
   "unordered-network"(s) {
     const network = {

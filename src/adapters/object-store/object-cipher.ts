@@ -11,6 +11,7 @@
 import { createCipheriv, createDecipheriv, createHash, createHmac, hkdfSync } from "node:crypto";
 import { setImmediate as nextRound } from "node:timers/promises";
 import { concat } from "../../base/encoding/bytes.ts";
+import { hashInThread } from "./hash-thread.ts";
 
 export const CHUNK_BYTES: number = 64 * 1024;
 const TAG_BYTES = 16;
@@ -19,6 +20,8 @@ const HASH_DIGITS = 32;
 const ALGORITHM = "aes-256-gcm";
 /** This much work blocks the event loop for less than a millisecond. */
 const BYTES_A_ROUND = 256 * 1024;
+/** Starting a thread costs about as much as hashing this. */
+const THREAD_BYTES_MIN = 16 * 1024 * 1024;
 
 /** Calls `work` for each part, and lets other events run in between. */
 export async function inRounds(
@@ -43,12 +46,14 @@ export async function chunksOf(parts: readonly Uint8Array[]): Promise<Uint8Array
   const chunks: Uint8Array[] = [];
   const pieces: Uint8Array[] = [];
   let room = CHUNK_BYTES;
+  let copied = 0;
   const close = () => {
+    if (pieces.length > 1) copied += CHUNK_BYTES;
     chunks.push(pieces.length === 1 ? (pieces[0] as Uint8Array) : concat(pieces));
     pieces.length = 0;
     room = CHUNK_BYTES;
   };
-  await inRounds(parts, (part) => {
+  for (const part of parts) {
     for (let at = 0; at < part.length; ) {
       const piece = at === 0 && part.length <= room ? part : part.subarray(at, at + room);
       pieces.push(piece);
@@ -56,9 +61,26 @@ export async function chunksOf(parts: readonly Uint8Array[]): Promise<Uint8Array
       room -= piece.length;
       if (room === 0) close();
     }
-  });
+    if (copied < BYTES_A_ROUND) continue;
+    copied = 0;
+    await nextRound();
+  }
   if (pieces.length > 0) close();
   return chunks;
+}
+
+/** With a key, the result is an HMAC. If a thread fails, the event loop does the work in rounds. */
+export async function hashOf(
+  algorithm: string,
+  parts: readonly Uint8Array[],
+  key?: Uint8Array,
+): Promise<Buffer> {
+  const isLarge = parts.reduce((sum, { length }) => sum + length, 0) >= THREAD_BYTES_MIN;
+  const digest = isLarge ? await hashInThread(algorithm, parts, key).catch(() => null) : null;
+  if (digest !== null) return digest;
+  const hash = key === undefined ? createHash(algorithm) : createHmac(algorithm, key);
+  await inRounds(parts, (part) => hash.update(part));
+  return hash.digest();
 }
 
 /** The name of an object with this content. */
@@ -67,9 +89,8 @@ export async function nameOfContent(
   chunks: readonly Uint8Array[],
   key: ObjectKey | null,
 ): Promise<string> {
-  const hash = key === null ? createHash("sha256") : key.mac();
-  await inRounds(chunks, (chunk) => hash.update(chunk));
-  return prefix + hash.digest("hex").slice(0, HASH_DIGITS);
+  const hash = await (key === null ? hashOf("sha256", chunks) : key.mac(chunks));
+  return prefix + hash.toString("hex").slice(0, HASH_DIGITS);
 }
 
 /** The stored bytes that hold a range of the content. `skip` bytes of content come before it. */
@@ -94,8 +115,8 @@ export class ObjectKey {
     this.id = this.#derive("id", "", 8).toString("hex");
   }
 
-  mac(): ReturnType<typeof createHmac> {
-    return createHmac("sha256", this.#derive("name", "", 32));
+  mac(parts: readonly Uint8Array[]): Promise<Buffer> {
+    return hashOf("sha256", parts, this.#derive("name", "", 32));
   }
 
   /** `chunks` are those of `chunksOf`. */

@@ -4,14 +4,13 @@
 // It uses only requests that all such servers know: no multipart uploads, no deletes of several
 // objects, and no checksums in trailers, which many refuse.
 
-import { createHash } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
 import { Readable } from "node:stream";
 import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../base/encoding/bytes.ts";
 import { lookup } from "../sockets/name-lookups.ts";
-import { chunksOf, inRounds } from "./object-cipher.ts";
+import { chunksOf, hashOf } from "./object-cipher.ts";
 import {
   Download,
   type ObjectPage,
@@ -335,12 +334,6 @@ async function regionOfProfile(): Promise<string | null> {
     configFileSelector: (profile) => profile["region"],
     default: null,
   })();
-}
-
-async function hashOf(algorithm: string, parts: readonly Uint8Array[]): Promise<Buffer> {
-  const hash = createHash(algorithm);
-  await inRounds(parts, (part) => hash.update(part));
-  return hash.digest();
 }
 
 /** Retry-After has seconds or a date. Without it, a rate limit gets a second, as R2 needs for each key. */

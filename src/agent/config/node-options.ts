@@ -82,6 +82,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     snapshotBytesMax: 1024 * MIB,
     redialMin: millis(50),
     redialMax: REDIAL_MAX,
+    hasQuickStart: true,
     foundingPatience: millis(config.bootstrapWaitMs),
     ...(givesUpFounding === null ? {} : { givesUpFounding }),
     retentionBytes: config.retentionBytes,

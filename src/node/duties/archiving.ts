@@ -123,9 +123,12 @@ export class Archiving implements Duty {
       this.#next = earlier(this.#next, after(now, this.#restTime));
   }
 
-  /** Followers have at least an election timeout to get a segment before it leaves the log. */
   get #restTime(): Micros {
-    if (this.#pressure === "plenty") return this.#round;
+    return this.#pressure === "plenty" ? this.#round : this.#shortRestTime;
+  }
+
+  /** Followers have at least an election timeout to get a segment before it leaves the log. */
+  get #shortRestTime(): Micros {
     const short = Math.max(
       Math.ceil(this.#round / HURRY),
       this.#context.options.electionTimeoutMin,
@@ -328,8 +331,10 @@ export class Archiving implements Duty {
   }
 
   #finish(now: Instant): void {
+    const { isPartial } = this.#compacting;
     this.#compacting.finish(now, this.#context.replica.log.merges.compactedTo);
     this.#rest(now);
+    if (isPartial && !this.#hasFailed) this.#next = after(now, this.#shortRestTime);
   }
 
   #rest(now: Instant): void {

@@ -186,6 +186,11 @@ export class Compacting {
     return this.#job?.decidedBy ?? NO_INDEX;
   }
 
+  /** Whether this pass has read only a part of a partition, because its keys fill the memory. */
+  get isPartial(): boolean {
+    return this.#job?.read.at(-1)?.state === "rest";
+  }
+
   /** Ends the pass without a result. */
   cancel(): void {
     this.#job = null;
