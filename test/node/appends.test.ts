@@ -55,7 +55,8 @@ function leaderWith(full: Fault | null, startOffset = 0) {
     const append = { kind: "append", requestId: requestId as RequestId, draft } as const;
     appends.request(NOW, { ...append, expectedEndOffset: null, ...place }, () => NO_LEADER);
   };
-  return { appends, request, proposed, log, answers: () => output.take()?.answers ?? [] };
+  const answers = () => output.take()?.answers ?? [];
+  return { appends, request, proposed, log, answers, clocks, state: replica.state };
 }
 
 test("a trim and a deletion of a topic are accepted however many appends wait", () => {
@@ -88,4 +89,17 @@ test("a trim of a topic for which the log is read is answered when leadership is
   expect(answers()).toMatchObject([{ requestId: 1, fault: { code: "not-leader" } }]);
   log.giveRead({ kind: "entries", entries: [] });
   expect([proposed, answers()]).toEqual([[], []]);
+});
+
+test("a leader that waits for the clocks does not refuse the retry of a batch in its log", () => {
+  const { appends, request, answers, clocks, state } = leaderWith(null);
+  clocks.mustWait = () => true;
+  request(1, { ...RECORDS, producerId: 7 });
+  state.admit = () => ({ kind: "duplicate", batch: { index: 20, term: 2, offset: 8 } });
+  request(2, { ...RECORDS, producerId: 8 });
+  appends.leadershipLost();
+  expect(answers()).toMatchObject([
+    { requestId: 2, fault: { code: "outcome-unknown" } },
+    { requestId: 1, fault: { code: "not-leader" } },
+  ]);
 });

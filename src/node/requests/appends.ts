@@ -127,6 +127,7 @@ export class Appends {
       return;
     }
     if (this.#mustHold(draft)) {
+      if (this.#maybeTakeRetry(request)) return;
       this.#searching.set(requestId, notLeader);
       this.#held.push(request);
       return;
@@ -185,6 +186,24 @@ export class Appends {
   #mustHold(draft: Draft): boolean {
     const isUrgent = makesRoom(draft);
     return this.#clocks.mustWait(isUrgent) || (this.#held.length > 0 && !isUrgent);
+  }
+
+  /**
+   * A retry of a batch that is in the log needs no time, so it is not held. A held request is refused
+   * when the leadership ends, although that batch may still be committed.
+   */
+  #maybeTakeRetry(request: AppendRequest): boolean {
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    if (draft.kind !== "records" || draft.producerId === 0 || topic.partition === null)
+      return false;
+    const { state } = this.#replica;
+    const found = state.topics.lastPartition(topic, request);
+    if ("fault" in found) return false;
+    const placed = draftIn(draft, found.id, found.endOffset, found.keptFrom, false);
+    const admission = state.admit(placed, request);
+    if (admission.kind !== "duplicate") return false;
+    this.#duplicate(requestId, admission.batch, found.ordinal, state.committed.index);
+    return true;
   }
 
   /** Takes the requests that need not wait for the clocks any longer, to be made again. */
