@@ -2,7 +2,7 @@
 // of this system's files. One switch connects them, and nothing else. They end with the test file.
 // Needs root, as containers do.
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll } from "vitest";
 
 import { cleanEnvironment, Running, repository } from "../e2e/program.ts";
-import { run, systemProgram } from "./tools.ts";
+import { excuse, run, systemProgram } from "./tools.ts";
 
 /** Makes a writable copy of the root file system, and waits in it. */
 const MACHINE = String.raw`
@@ -36,10 +36,19 @@ done
 exec chroot "$1/root" sleep infinity
 `;
 
-/** Whether this system can have such machines. */
-export const hasMachines: boolean =
-  process.getuid?.() === 0 &&
-  ["unshare", "nsenter", "ip"].every((name) => systemProgram(name) !== null);
+/** Null if this system can have such machines. */
+export const whyNoMachines: string | null = obstacle();
+export const hasMachines: boolean = whyNoMachines === null;
+
+function obstacle(): string | null {
+  if (process.getuid?.() !== 0) return "namespaces need root";
+  const missing = ["unshare", "nsenter", "ip"].find((name) => systemProgram(name) === null);
+  if (missing !== undefined) return `${missing} is not installed`;
+  const { status, stderr } = spawnSync("unshare", ["--net", "--mount", "true"]);
+  if (status === 0) return null;
+  excuse("namespaces", String(stderr));
+  return `namespaces are not available: ${stderr}`;
+}
 
 export class Machine {
   readonly name: string;

@@ -29,7 +29,7 @@ export function fetchTool(...words: string[]): string | null {
   return excuse(words.join(" "), fetched.stderr.trim());
 }
 
-function excuse(what: string, why: string): null {
+export function excuse(what: string, why: string): null {
   if (process.env["CAIRN_REQUIRE_ALL"] === "1") throw new Error(`${what}: ${why}`);
   process.stderr.write(`tests that need ${what} are not run: ${why}\n`);
   return null;
