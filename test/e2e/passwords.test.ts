@@ -40,7 +40,7 @@ async function setPassword(user: string, given: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  for (const user of ["ann", "bob", "team:cy"]) await setPassword(user, password);
+  for (const user of ["ann", "bob", "team:cy", "dan"]) await setPassword(user, password);
   const line = `agent --bootstrap --node-name server --data-dir data --certs-dir ${certificates.directory} --rpc-port ${rpc}
     --rest-addr 127.0.0.1:${rest} --password-login --kafka-users-file users.txt --allow-everyone
     --limits handshake-ms=3000 --log-level debug --record recording`;
@@ -110,6 +110,23 @@ test.each([{}, { "grpc-encoding": "gzip" }])(
     }
   },
 );
+
+test("a crowd may retry its first login, and calls may leave while they wait", async () => {
+  const [leaving, session] = [open(), open()];
+  const wrong = (body?: Buffer) => call(leaving, RPC.Append.path, as("dan", "wrong"), body);
+  expect(await wrong(Buffer.alloc(1 << 20))).toBe(16);
+  void Promise.allSettled([wrong(), wrong(Buffer.alloc(1 << 20))]);
+  await call(leaving, RPC.GetServers.path, {});
+  leaving.destroy();
+  const crowd = () =>
+    Promise.all(
+      Array.from({ length: 600 }, () =>
+        call(session, RPC.GetServers.path, as("dan"), EMPTY_MESSAGE),
+      ),
+    );
+  expect((await crowd()).filter((code) => code !== 0 && code !== 8)).toEqual([]);
+  expect(new Set(await crowd())).toEqual(new Set([0]));
+});
 
 test("only a connection without a login is closed", async () => {
   const known = open();

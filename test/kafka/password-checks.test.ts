@@ -40,3 +40,11 @@ test("a remembered password fits neither another user nor a removed one", async 
   users.clear();
   expect(await sasl.verify("ann", "right", "")).toMatchObject({ kind: "refused" });
 });
+
+test("a password that changes while it is being hashed does not log in", async () => {
+  const { sasl, users } = await saslWith("ann");
+  const next = await deriveCredential("SCRAM-SHA-512", "new", undefined, 1);
+  const step = sasl.verify("ann", "right", "");
+  users.set("ann", { "SCRAM-SHA-512": next });
+  expect(await step).toMatchObject({ kind: "refused" });
+});
