@@ -195,6 +195,7 @@ class Agent {
     });
     const { host, servers } = this.#node;
     const sources = {
+      access: () => this.#node.accessView,
       users: () => servers.users.ofFile,
       backupMs: () => this.#backups?.newestMs() ?? 0,
     };

@@ -33,6 +33,7 @@ import type { Examination, GossipControls } from "../service/requests/admin.ts";
 import type { BackupRequests } from "../service/requests/backups.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
+import type { AccessView } from "./checkup/diagnosis.ts";
 import { ClientServers } from "./client-servers.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { nodeOptionsOf, PEER_FRAME_BYTES_MAX, serviceBoundsOf } from "./config/node-options.ts";
@@ -220,6 +221,14 @@ export class NodeAssembly {
   /** Makes the gossip commands of the admin service available. */
   attachGossip(gossip: GossipControls): void {
     this.#service.admin.attachGossip(gossip);
+  }
+
+  get accessView(): AccessView {
+    const { access, rights } = this.#service;
+    const hasDoubledUser = [...this.servers.users.ofFile.keys()].some((name) =>
+      access.hasUser(name),
+    );
+    return { isSuspended: rights.status.accessSuspended, hasDoubledUser };
   }
 
   /** Adds the version and the findings to the status. */

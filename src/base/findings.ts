@@ -45,8 +45,16 @@ export const FINDINGS = {
   ],
   "clock-wrong": ["fault", "synchronize the clocks with NTP"],
   "backup-overdue": ["fault", "look for backup-failed and backup-delayed in the members' logs"],
+  "access-suspended": [
+    "fault",
+    "check `cairn access list`, repeat lost changes, and run `cairn access resume`",
+  ],
   "two-voters": ["fault", "add a third voter"],
   "one-voter": ["warning", "add two more members, unless a backup is enough"],
+  "user-doubled": [
+    "warning",
+    "compare `cairn users list` with `cairn access list`, and remove the user from the file",
+  ],
   "no-backup": [
     "warning",
     "set backup-to and wait for the first backup, unless you run `cairn backup` yourself",

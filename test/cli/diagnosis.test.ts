@@ -49,6 +49,7 @@ test.each<[Changes, string]>([
   [{ all: { backupMs: nowMs - 3 * HOUR, startedMs: nowMs } }, "backup-overdue"],
   [{ n2: { backupFailedMs: nowMs } }, "backup-overdue"],
   [{ n2: { backupMs: 0, backupFailedMs: nowMs - 2 * HOUR } }, ""],
+  [{ access: { isSuspended: true, hasDoubledUser: false } }, "access-suspended"],
   [{ hasRetention: false }, "no-retention"],
   [{ n3: { version: "2" }, featureLevel: 1 }, "versions-differ"],
   [{ featureLevel: FEATURE_LEVEL_MAX - 1 }, "upgrade-unfinished"],

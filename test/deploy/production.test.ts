@@ -43,7 +43,8 @@ async function serveBucketOn(machine: Machine): Promise<void> {
   await machine.start(`node -e '${script}.listen(9000, () => console.log("open"))'`).says(/open/);
 }
 
-async function setUp(machine: Machine, operator: Machine): Promise<void> {
+/** Resolves with the agent's pid on that machine. */
+async function setUp(machine: Machine, operator: Machine): Promise<number> {
   const archive = `${machine.name}.tar`;
   machine.run(
     `${INSTALL}; echo ${operator.run(`base64 -w0 cluster/${archive}`)} | base64 -d > ${archive}`,
@@ -55,7 +56,7 @@ async function setUp(machine: Machine, operator: Machine): Promise<void> {
     `env -i PATH="$PATH" AWS_EC2_METADATA_DISABLED=true ${user} ${command}`,
   );
   onTestFailed(() => console.error(agent.output.slice(-3000)));
-  await agent.says(/"msg":"serving"/);
+  return Number((await agent.says(/"pid":(\d+).*"msg":"serving"/))[1]);
 }
 
 test("three empty machines become a cluster without a finding", { timeout: 600_000 }, async ({
@@ -77,7 +78,9 @@ test("three empty machines become a cluster without a finding", { timeout: 600_0
 
   await step("1. Create the secrets");
   await step("2. Write the configuration");
-  for (const n of [1, 2, 3]) await setUp(await network.add(`n${n}`, `10.0.0.${n}`), operator);
+  for (const n of [1, 2]) await setUp(await network.add(`n${n}`, `10.0.0.${n}`), operator);
+  const n3 = await network.add("n3", "10.0.0.3");
+  const pid = await setUp(n3, operator);
   expect(await step("3. Add a topic and a user")).toMatch(/^hello$/m);
   expect(await step("4. Set up alerts")).toMatch(/\d\d rules found/);
   const scrape = `node -e 'fetch("http://" + process.argv[1] + "/metrics").then((r) => r.text()).then(console.log)'`;
@@ -87,6 +90,11 @@ test("three empty machines become a cluster without a finding", { timeout: 600_0
   );
   expect(metrics.match(/^cairn_node_knows_leader 1$/gm)).toHaveLength(3);
   expect(await step("5. Try a restore, and check the cluster")).toMatch(/^hello$.*^no faults/ms);
+
+  // A lost machine comes back by the same steps.
+  n3.run(`kill -KILL ${pid}; rm -r /etc/cairn /var/lib/cairn`);
+  expect(await type(operator, prelude, "! cairn doctor")).toContain("[member-unreachable]");
+  await setUp(n3, operator);
   const doctor = () => type(operator, prelude, "cairn doctor");
   await expect.poll(doctor, { timeout: 90_000, interval: 5000 }).toBe("no faults, no warnings\n");
 });

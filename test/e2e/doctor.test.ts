@@ -38,7 +38,10 @@ async function untilFound(...codes: string[]): Promise<void> {
 beforeAll(async () => {
   await run("certs cluster n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1 --dir files");
   await run("users add ann --file files/users.txt");
-  writeFileSync(at("files/policy.csv"), "p, root, *, admin\np, ann, *, consume\n");
+  writeFileSync(
+    at("files/policy.csv"),
+    "p, root, *, admin\np, root, *, grant\np, ann, *, consume\n",
+  );
   writeFileSync(at("files/keys"), `${"1".repeat(64)}\n`);
   const settings = [
     `peers: ${[1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]}`)}`,
@@ -47,7 +50,10 @@ beforeAll(async () => {
   ];
   writeFileSync(at("files/cairn.yaml"), settings.join("\n"));
   for (const n of [1, 2, 3]) cpSync(at("files"), at(`n${n}`), { recursive: true });
-  writeFileSync(at("n3/policy.csv"), "# The same rules.\r\np,ann,*,consume\r\np,root,*,admin");
+  writeFileSync(
+    at("n3/policy.csv"),
+    "# The same rules.\r\np,ann,*,consume\r\np,root,*,grant\r\np,root,*,admin",
+  );
   await Promise.all([
     startAgent(1, ["--metrics-addr", `127.0.0.1:${ports[6]}`]),
     startAgent(2),
@@ -97,6 +103,15 @@ test(
     await untilFound();
   },
 );
+
+test("a user of the log is added to a file", SLOW, async () => {
+  await ask("access enable");
+  await ask("access add-user bob");
+  await run("users add bob --file n1/users.txt");
+  await untilFound("users-differ", "user-doubled");
+  cpSync(at("files/users.txt"), at("n1/users.txt"));
+  await untilFound();
+});
 
 test("a member is down, and returns with wrong settings and a wrong clock", SLOW, async () => {
   const restart = async (more: string[], env = {}) => {

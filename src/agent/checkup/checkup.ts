@@ -16,7 +16,7 @@ import type { AgentConfig } from "../config/config.ts";
 import { hostsMissingIn } from "../config/doubts.ts";
 import type { AgentSecurity } from "../security/agent-security.ts";
 import { expiryOf } from "../security/certificate-expiry.ts";
-import { diagnose } from "./diagnosis.ts";
+import { type AccessView, diagnose } from "./diagnosis.ts";
 import { digestsOf, filesOf, unusableOf } from "./own-files.ts";
 
 /** A fault is logged once it has lasted this many beats. Copying a file to all members takes a while. */
@@ -32,6 +32,7 @@ export interface CheckupParts {
   readonly host: NodeHost;
   readonly security: AgentSecurity;
   readonly users: () => Users;
+  readonly access?: () => AccessView;
   readonly backupMs: () => number;
   readonly telemetry: Telemetry;
 }
@@ -66,7 +67,16 @@ export class Checkup {
     if (!survey) return [];
     const { name, members, featureLevel } = host.status();
     const setups = [{ ...this.#setup, name, clockAheadMs: 0 }, ...survey.setups];
-    return diagnose({ ...survey, setups, self: name, members, featureLevel, nowMs: Date.now() });
+    const access = this.#parts.access?.();
+    return diagnose({
+      ...survey,
+      access,
+      setups,
+      self: name,
+      members,
+      featureLevel,
+      nowMs: Date.now(),
+    });
   }
 
   /** For the status. It includes a file that was edited a moment ago. */

@@ -6,7 +6,14 @@ import { parseKafkaAddresses } from "../../base/kafka-addresses.ts";
 import type { ReportedSetup } from "../../base/member-setup.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 
+export interface AccessView {
+  readonly isSuspended: boolean;
+  /** Whether the log and this member's users file share a name. */
+  readonly hasDoubledUser: boolean;
+}
+
 export interface ClusterView {
+  readonly access?: AccessView | undefined;
   readonly self: string;
   readonly nowMs: number;
   readonly featureLevel: number;
@@ -45,6 +52,7 @@ export function diagnose(given: ClusterView): ClusterFinding[] {
   return [
     ofFiles,
     ofDifferences,
+    ofAccess,
     ofVoters,
     ofAddresses,
     ofClocks,
@@ -100,6 +108,22 @@ function* ofDifferences({ setups }: ClusterView): Findings {
     if (groups.length > 1)
       yield finding(code as Compared, [], `members have different ${things}: ${sides}`);
   }
+}
+
+/** It names no user, because every client may read findings. */
+function* ofAccess({ access }: ClusterView): Findings {
+  if (access?.isSuspended)
+    yield finding(
+      "access-suspended",
+      [],
+      "the log's users and rules are suspended since a restore",
+    );
+  if (access?.hasDoubledUser)
+    yield finding(
+      "user-doubled",
+      [],
+      "a user is in both the log and the users file, and only the file's password counts",
+    );
 }
 
 function* ofVoters({ self, members }: ClusterView): Findings {
