@@ -21,7 +21,7 @@ export const FINDINGS = {
     "fault",
     "give every member the same Kafka listeners and the same password-login",
   ],
-  "store-differs": ["fault", "set offload-to to the same store on every member"],
+  "store-differs": ["fault", "set offload-to on every member to the store that has the objects"],
   "offload-keys-differ": [
     "fault",
     "give every member all keys, and remove none that is still needed (offload-key-file)",
@@ -61,7 +61,7 @@ export const FINDINGS = {
   ],
   "no-retention": [
     "warning",
-    "set the cluster's topic-retention-ms, or the retention of each topic",
+    "set the cluster's topic-retention-ms, or the retention of each topic; that deletes older records at once",
   ],
   "versions-differ": ["warning", "run the same version on every member (docs/upgrading.md)"],
   "upgrade-unfinished": [
