@@ -17,6 +17,7 @@ import { KafkaReader } from "./programs/kafka/kafka-reader.ts";
 import { Producer } from "./programs/producer.ts";
 import { type Program, ProgramHost } from "./programs/program-host.ts";
 import { read } from "./programs/reader.ts";
+import { Rights } from "./programs/rights.ts";
 import { topicOf } from "./programs/schedule.ts";
 import { ServedRecords } from "./programs/served-records.ts";
 import { TopicOwner } from "./programs/topic-owner.ts";
@@ -65,6 +66,7 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
       programs.set(`visitors ${nth}: a newcomer is refused, or idle groups stay`, (env) =>
         new Visitors(env, planned, LAST_CLIENT - nth, served).run(),
       );
+    else if (planned.kind === "rights") programs.set(name, (env) => new Rights(env, planned).run());
     else if (planned.kind === "topic-owner")
       programs.set(name, (env) => new TopicOwner(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-admin")

@@ -66,6 +66,7 @@ export const PROPERTIES = {
   "transfer-true": "A transfer of leadership is complete when the successor leads.",
   "trim-agreed": "Only entries that a trim covers are removed, and each trim has a reason.",
   "records-held": "After healing every member has all records that no committed entry trims.",
+  "revocation-holds": "Ten seconds after a right was revoked, no member honours it.",
   "level-agreed": "A new format needs every member, and older releases refuse its directory.",
   "trim-applied": "A node removes the files of trimmed records.",
   "trim-covered": "A durable checkpoint replaces entries that were removed from a disk.",

@@ -127,6 +127,8 @@ export const program = z.discriminatedUnion("kind", [
   /** Each time it changes topics, records, groups or transactions, and asks two brokers about them. */
   z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
   /** Each time some clients come that never return. The plan gives the cluster tiny tables. */
+  /** So many subjects lose their right, one after the other. */
+  z.strictObject({ kind: z.literal("rights"), ...common }),
   z.strictObject({ kind: z.literal("kafka-visitors"), ...common, topic }),
   /** A classic group that runs from the start. Each time one member ends, and another process begins. */
   z.strictObject({

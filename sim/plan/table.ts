@@ -25,6 +25,7 @@ export const WEIGHTS = {
   "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0],
   "wrong-stores":               [   14,   10,   0,    0,      0,        0,        0,       0,   0],
   "copied-cluster":             [    3,    3,   0,    0,      0,        0,        0,       0,   0],
+  "revoked-rights":             [    8,    8,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   30,   30,  40,   50,     50,       60,       60,       0,  50],

@@ -90,6 +90,8 @@ export class NodeService {
   readonly #loop: EventLoop;
   readonly #isOld: boolean;
   readonly #isSlow: boolean;
+  /** Whether the plan has rules in the log. The service then works without requests, too. */
+  readonly #hasRights: boolean;
   #isExpiring = false;
 
   /** `nth` counts the services of a run, from 1. */
@@ -98,6 +100,7 @@ export class NodeService {
     this.computer = computer;
     this.#host = host;
     this.#loop = loop;
+    this.#hasRights = stage.plan.programs?.some(({ kind }) => kind === "rights") ?? false;
     const clock = { now: () => stage.now, wall: () => computer.wall };
     const service = new LogService(
       {
@@ -108,7 +111,7 @@ export class NodeService {
         ...(nth % TIGHT_EVERY === 2 && { responseBytesMax: TIGHT_BYTES }),
       },
       {
-        authorizer: { allows: () => true },
+        authorizer: { allows: (subject) => subject === "root", isPolicy: true },
         clock,
         packing: SIM_PACKING,
         telemetry: { notice: () => undefined },
@@ -127,6 +130,7 @@ export class NodeService {
       status: () => host.status(),
       raft: () => host.raft(),
       partition: host.partition.bind(host),
+      ...(this.#hasRights && { access: () => host.access?.() }),
     } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);
     this.#methods = grpcMethods(service, unread, false);
@@ -166,6 +170,12 @@ export class NodeService {
     else this.computer.whenAwake(() => this.#loop.soon(() => this.run(task)));
   }
 
+  /** Calls the service without a connection. It never resolves if the process ends first. */
+  call<Result>(task: (service: LogService) => Promise<Result>): Promise<Result> {
+    this.#expireLater();
+    return new Promise((resolve) => this.run(() => resolve(task(this.#service))));
+  }
+
   answered(answer: Answer): void {
     const requestId = (answer.requestId % REQUEST_IDS) as RequestId;
     const deliver = () => this.run(() => this.#service.answer({ ...answer, requestId }));
@@ -187,7 +197,7 @@ export class NodeService {
     const expire = () => {
       this.#isExpiring = false;
       this.#service.expire();
-      if (this.#service.inFlight > 0) this.#expireLater();
+      if (this.#service.inFlight > 0 || this.#hasRights) this.#expireLater();
     };
     this.#loop.after(EXPIRE_MICROS, () => this.run(expire));
   }

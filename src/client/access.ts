@@ -48,7 +48,7 @@ export interface AccessQuestion {
 }
 
 /** How long the leader may wait for a member that lacks the change. */
-const SPREAD_MS = 2500;
+const SPREAD_MS = 3000;
 const LISTS = ["removeUsers", "setUsers", "removeRules", "addRules"];
 const RULE_FIELDS = [
   "principal",

@@ -2,6 +2,7 @@
 // never gets 10,000 topics.
 
 import type { CairnClient } from "../client/client.ts";
+import { objectOfRule, subjectOfRule } from "../entries/access.ts";
 import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../entries/topics.ts";
 import { placeOf } from "../notation/place.ts";
 import { lagOf, type Monitor } from "./monitor.ts";
@@ -15,7 +16,37 @@ const ROWS_MAX = 100;
 const HELD_PARTITIONS_MAX = 5;
 
 export function apiOf(monitor: Monitor): Api {
-  return { ...questionsOf(monitor), ...changesOf(monitor.client) };
+  return {
+    ...questionsOf(monitor),
+    ...changesOf(monitor.client),
+    access: ({ search }) => accessOf(monitor, search),
+  };
+}
+
+async function accessOf(monitor: Monitor, search: string): ReturnType<Api["access"]> {
+  const { mode, users, fileUsers, rules } = await monitor.access();
+  const found = <Row extends object>(rows: Row[]): Listing<Row> =>
+    listing(
+      rows.filter((row) =>
+        Object.values(row).join(" ").toLowerCase().includes(search.toLowerCase()),
+      ),
+    );
+  const rows = rules.map((rule) => {
+    const { permission, operation, host } = rule;
+    return {
+      subject: subjectOfRule(rule),
+      permission,
+      operation,
+      object: objectOfRule(rule),
+      host,
+    };
+  });
+  const named = (names: readonly string[], place: string) => names.map((name) => ({ name, place }));
+  return {
+    mode,
+    users: found([...named(users, "log"), ...named(fileUsers, "file")]),
+    rules: found(rows),
+  };
 }
 
 function questionsOf(monitor: Monitor) {

@@ -39,6 +39,7 @@ export class Monitor {
   readonly cluster = sampled(() => this.#cluster());
   readonly topics = sampled(() => this.#topics());
   readonly groups = sampled(() => this.#groups());
+  readonly access = sampled(() => this.client.listAccess());
   readonly transactions = sampled(() => this.client.listTransactions());
   throughput: Series = [];
   letters: readonly LettersRow[] = [];

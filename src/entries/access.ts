@@ -63,6 +63,8 @@ export const SCRAM = {
   "SCRAM-SHA-512": { hash: "sha512", keyBytes: 64 },
 } as const;
 
+export const NOT_ENABLED = "users and rules in the log are off: run `cairn access enable`";
+
 export interface AccessRule {
   /** `User:NAME`, or `User:*` for every subject. */
   readonly principal: string;
@@ -164,13 +166,17 @@ export function subjectOfRule({ principal }: AccessRule): string {
   return name === "ANONYMOUS" ? "anonymous" : name;
 }
 
-/** As in `allow ann read topic/orders-*`. A literal name with a star is quoted. */
-export function describeRule(rule: AccessRule): string {
-  const { permission, operation, resourceType, patternType, name, host } = rule;
+/** As in `topic/orders-*`. A name with a star of its own is quoted. */
+export function objectOfRule({ resourceType, patternType, name }: AccessRule): string {
   const isPlain = !name.includes("*") || (name === EVERY && patternType === "literal");
   const pattern = `${isPlain ? name : JSON.stringify(name)}${patternType === "prefixed" ? "*" : ""}`;
-  const object = resourceType === "cluster" ? resourceType : `${resourceType}/${pattern}`;
-  return `${permission} ${subjectOfRule(rule)} ${operation} ${object}${host === EVERY ? "" : ` from ${host}`}`;
+  return resourceType === "cluster" ? resourceType : `${resourceType}/${pattern}`;
+}
+
+/** As in `allow ann read topic/orders-*`. */
+export function describeRule(rule: AccessRule): string {
+  const { permission, operation, host } = rule;
+  return `${permission} ${subjectOfRule(rule)} ${operation} ${objectOfRule(rule)}${host === EVERY ? "" : ` from ${host}`}`;
 }
 
 /** One line for each part. They have no salts or keys, with which a reader could guess passwords. */

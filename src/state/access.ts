@@ -20,6 +20,7 @@ import {
   type CredentialName,
   compareRules,
   NO_CHANGE,
+  NOT_ENABLED,
   RULE,
   type StoredCredential,
   subjectOfRule,
@@ -33,8 +34,6 @@ const SLICE_ROWS = 500;
 
 /** "suspended": the log was restored, and may lack revocations. Only its denials count. */
 export type AccessMode = "off" | "on" | "suspended";
-
-export const NOT_ENABLED = "users and rules in the log are off: run `cairn access enable`";
 
 export interface AccessCheckpoint {
   readonly mode: AccessMode;

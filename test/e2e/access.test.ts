@@ -10,6 +10,7 @@ import { Kafka, logLevel } from "kafkajs";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../src/client/client.ts";
+import { serveConsole } from "../../src/console/server.ts";
 import { CreateAcls } from "../../src/kafka/protocol/cluster-apis.ts";
 import { AlterUserScramCredentials } from "../../src/kafka/protocol/operator-apis.ts";
 import { errorsIn, RawClient } from "../kafka/raw-client.ts";
@@ -126,6 +127,21 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     expect(await access("explain root read topic/orders")).toMatch(
       /built-in policy:\d+: p, root, \*, consume/,
     );
+  });
+
+  test("the console lists and searches them", async () => {
+    const server = await serveConsole({ addresses, credentials: root }, 0);
+    onTestFinished(() => server.close());
+    const headers = { authorization: `Bearer ${server.url.split("=")[1]}` };
+    const response = await fetch(new URL("/api/access", server.url), {
+      method: "POST",
+      headers,
+      body: '{"search":"shop"}',
+    });
+    expect(await response.json()).toMatchObject({
+      users: { rows: [{ name: "shop", place: "log" }] },
+      rules: { rows: [{ operation: "create" }, { operation: "write", object: "topic/orders" }] },
+    });
   });
 
   test("every broker takes Kafka's changes", async () => {

@@ -142,8 +142,8 @@ test("a member without a leader stops denying, then stops allowing, and keeps th
   };
   world.hasLeader = false;
   expect(await answersAt(1999)).toEqual(["ok", "ok", "permission-denied"]);
-  expect(await answersAt(9999)).toEqual(["ok", "ok", "not-serving"]);
-  expect(await answersAt(10_000)).toEqual(["not-serving", "ok", "not-serving"]);
+  expect(await answersAt(8999)).toEqual(["ok", "ok", "not-serving"]);
+  expect(await answersAt(9000)).toEqual(["not-serving", "ok", "not-serving"]);
   world.hasLeader = true;
   expect(await answersAt(10_001)).toEqual(["ok", "ok", "permission-denied"]);
 });
@@ -165,7 +165,7 @@ test("entries that may be committed decide nothing, and a truncation undoes them
   expect(answers()).toEqual(["permission-denied", "ok", "permission-denied"]);
 });
 
-test.each([{ lag: 0 }, { ms: 2000 }])(
+test.each([{ lag: 0 }, { ms: 2500 }])(
   "a change waits for a lagging member until %j",
   async (later) => {
     const { world, lease } = await memberWith();

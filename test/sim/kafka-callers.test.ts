@@ -32,17 +32,20 @@ const SCENARIO = new URL(
 /** The APIs without a simulated caller, by reason. */
 const NOT_CALLED = {
   "the response does not depend on the state of the cluster": [
-    ...["DescribeAcls", "CreateAcls", "DeleteAcls", "DescribeClientQuotas", "AlterClientQuotas"],
+    ...["DescribeClientQuotas", "AlterClientQuotas"],
     ...["CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken"],
     ...["DescribeDelegationToken", "ListConfigResources", "ListPartitionReassignments"],
     ...["AddRaftVoter", "RemoveRaftVoter", "UnregisterBroker", "UpdateFeatures"],
-    "AlterUserScramCredentials",
+  ],
+  "it only translates for the service, which sim/programs/rights.ts calls": [
+    ...["DescribeAcls", "CreateAcls", "DeleteAcls"],
+    ...["AlterUserScramCredentials", "DescribeUserScramCredentials"],
   ],
   "it changes nothing, and finds topics and the leader as Metadata does": [
     ...["ElectLeaders", "AlterPartitionReassignments", "AlterReplicaLogDirs"],
   ],
   "it shows an operator what one member knows, which no entry of the log decides": [
-    ...["DescribeQuorum", "DescribeLogDirs", "DescribeUserScramCredentials"],
+    ...["DescribeQuorum", "DescribeLogDirs"],
   ],
 };
 

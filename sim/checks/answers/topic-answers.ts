@@ -49,7 +49,10 @@ const TOPIC_REQUESTS: ReadonlySet<string> = new Set(["read-topics", "read-groups
 /** Whether a request concerns consumer groups, or topics other than the default one. */
 export function isAboutTopics(request: ClientRequest): boolean {
   if (TOPIC_REQUESTS.has(request.kind)) return true;
-  if (request.kind === "append" && ["topic", "group", "settings"].includes(request.draft.kind))
+  if (
+    request.kind === "append" &&
+    ["topic", "group", "settings", "access", "feature-level"].includes(request.draft.kind)
+  )
     return true;
   return "topic" in request && request.topic !== undefined;
 }

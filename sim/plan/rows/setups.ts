@@ -8,6 +8,7 @@ import { measuredDisks, smallDisks } from "./disks.ts";
 import { compactedTransactions, restingGroup } from "./long-rests.ts";
 import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
+import { revokedRights } from "./rights.ts";
 import { restoredTransactions } from "./transactions.ts";
 
 /** Gossip declares a member failed after this long. */
@@ -115,6 +116,7 @@ export const SETUPS = {
   "restored-objects": restoredObjects,
   "wrong-stores": wrongStores,
   "copied-cluster": copiedCluster,
+  "revoked-rights": revokedRights,
   "measured-disks": measuredDisks,
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));

@@ -6,10 +6,10 @@ import {
   compareRules,
   describeRule,
   EVERY,
+  NOT_ENABLED,
   subjectOfRule,
 } from "../../entries/access.ts";
 import { inFile } from "../../service/rights/validation.ts";
-import { NOT_ENABLED } from "../../state/access.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";

@@ -41,6 +41,9 @@ export function Cluster(): VNode {
           }}
         />
         <Findings />
+        <p>
+          <a href="#/access">Users and rules</a>
+        </p>
       </section>
       <Plot label="Offsets per second" series={throughput ?? []} />
       <WaitingLetters />

@@ -249,6 +249,13 @@ export interface Api {
   group(request: { name: string }): Promise<GroupDetails>;
   /** With `topic`, only those that hold it back. */
   transactions(request: { topic?: string | undefined }): Promise<Listing<TransactionRow>>;
+  access(request: { search: string }): Promise<{
+    readonly mode: "off" | "on" | "suspended";
+    readonly users: Listing<Record<"name" | "place", string>>;
+    readonly rules: Listing<
+      Record<"subject" | "permission" | "operation" | "object" | "host", string>
+    >;
+  }>;
   createTopic(request: { name: string; partitions?: number | undefined }): Promise<void>;
   configureTopic(request: KnownTopic & { changes: Partial<SettingTexts> }): Promise<void>;
   deleteTopic(request: KnownTopic): Promise<void>;

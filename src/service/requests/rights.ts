@@ -64,7 +64,7 @@ export class RightRequests {
         this.#access.audit(caller, "access-changed", { change: line, outcome });
     if (result.kind === "fault") return result;
     await this.lease.catchUp();
-    if (this.#node.raft()?.role === "leader") await this.lease.spread();
+    if (!conditions.mayForward || this.#node.raft()?.role === "leader") await this.lease.spread();
     return result;
   }
 

@@ -14,9 +14,11 @@ import type { NodeStatus } from "../../ports/client-requests.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AccessViews } from "../../state/access.ts";
 
-/** Longer than an election, so that clients do not notice one. */
-const LEASE: Micros = millis(10_000);
+/** Longer than an election. With a clock that is a tenth too slow, it is the ten seconds of Guarantees. */
+const LEASE: Micros = millis(9000);
 const SURE: Micros = millis(2000);
+/** SURE on any other member's clock. */
+const SPREAD: Micros = millis(2500);
 const RENEWAL: Micros = millis(1000);
 
 export interface LeasePorts {
@@ -107,7 +109,7 @@ export class RightsLease {
    */
   spread(): Promise<void> {
     const { clock, status } = this.#ports;
-    const [until, index] = [clock.now() + SURE, status()?.commitIndex ?? 0];
+    const [until, index] = [clock.now() + SPREAD, status()?.commitIndex ?? 0];
     return new Promise((resolve) => {
       const isDone = (): boolean => {
         const { members = [], lastIndex = 0 } = status() ?? {};

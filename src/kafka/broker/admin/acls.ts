@@ -4,6 +4,7 @@
 import {
   type AccessChange,
   type AccessRule,
+  NOT_ENABLED,
   OPERATIONS,
   PATTERN_TYPES,
   PERMISSIONS,
@@ -12,7 +13,6 @@ import {
 import { GRANT, LIST_RIGHTS, type Need } from "../../../service/access.ts";
 import { coversName } from "../../../service/rights/matching.ts";
 import { faultOfNewRule } from "../../../service/rights/validation.ts";
-import { NOT_ENABLED } from "../../../state/access.ts";
 import { CreateAcls, DeleteAcls, DescribeAcls } from "../../protocol/cluster-apis.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { RequestOf } from "../../protocol/schema.ts";

@@ -1,0 +1,169 @@
+// An operator grants and revokes the right to read, at any member, while each subject keeps reading at
+// every member. A subject gets its right once and loses it once, so its history says what is true.
+
+import { millis } from "../../src/base/ids.ts";
+import type { AccessChange, AccessRule } from "../../src/entries/access.ts";
+import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
+import { Caller } from "../../src/service/caller.ts";
+import type { ProgramOf } from "../plan/programs.ts";
+import type { NodeService } from "./node-service.ts";
+import { type Environment, sleep } from "./program-host.ts";
+import { report } from "./schedule.ts";
+
+/** As docs/guarantees.md promises. */
+const REVOCATION_MS = 10_000;
+const READ_EVERY_MS = 400;
+const RETRY_MS = 100;
+const PATIENCE_MS = 4000;
+const OVER_TLS = { method: "", peer: null, requestId: null, isSecure: true, span: null };
+
+interface Subject {
+  readonly name: string;
+  /** When the leader acknowledged its right. Infinite again once a revocation is sent. */
+  grantedAt: number;
+  /** When a member acknowledged the revocation. */
+  revokedAt: number;
+}
+
+function ruleOf({ name }: Subject): AccessRule {
+  return {
+    principal: `User:${name}`,
+    resourceType: "topic",
+    name: DEFAULT_TOPIC,
+    patternType: "literal",
+    operation: "read",
+    permission: "allow",
+    host: "*",
+  };
+}
+
+export class Rights {
+  readonly #environment: Environment;
+  readonly #planned: ProgramOf<"rights">;
+  readonly #subjects: Subject[];
+  /** The processes that have served a subject, and so know that the log has rules. */
+  readonly #informed = new WeakSet<NodeService>();
+  readonly #isRestored: boolean;
+  #isOver = false;
+
+  constructor(environment: Environment, planned: ProgramOf<"rights">) {
+    this.#environment = environment;
+    this.#planned = planned;
+    this.#isRestored = environment.stage.plan.mishaps.some(({ kind }) => kind === "restore");
+    this.#subjects = Array.from({ length: planned.times + 1 }, (_, nth) => ({
+      name: `user-${nth}`,
+      grantedAt: Infinity,
+      revokedAt: Infinity,
+    }));
+  }
+
+  /** It does not end, and so the run fails, while a member refuses the subject that keeps its right. */
+  async run(): Promise<void> {
+    const { healed } = this.#environment;
+    const [resident, ...others] = this.#subjects as [Subject, ...Subject[]];
+    const reading = this.#keepReading();
+    await sleep(this.#planned.atMs);
+    const enable = { act: "enable", addRules: [ruleOf(resident)] } as const;
+    await this.#insist(enable);
+    await Promise.all([healed, ...others.map((subject, nth) => this.#live(subject, nth))]);
+    if (this.#isRestored) {
+      // The operator repeats what the backup may lack, as the manual says.
+      await this.#insist({ ...enable, removeUsers: others.map(({ name }) => name) });
+      await this.#insist({ act: "resume" });
+    }
+    const isServed = async (): Promise<boolean> =>
+      (await Promise.all(this.#services().map((each) => this.#read(each, resident)))).every(
+        Boolean,
+      );
+    while (!(await isServed())) await sleep(RETRY_MS);
+    this.#isOver = true;
+    await reading;
+  }
+
+  async #live(subject: Subject, nth: number): Promise<void> {
+    const { prng, stage } = this.#environment;
+    const [rule, { everyMs }] = [ruleOf(subject), this.#planned];
+    const isLate = nth % 3 === 2;
+    if (isLate) await sleep(nth * everyMs);
+    // An attempt without an answer could still arrive after the revocation.
+    if (!(await this.#insist({ addRules: [rule] }, false))) return;
+    subject.grantedAt = stage.now;
+    await sleep((nth + 1) * everyMs);
+    subject.grantedAt = Infinity;
+    await this.#insist(
+      prng.pick<Partial<AccessChange>>([
+        { removeRules: [rule] },
+        { removeUsers: [subject.name] },
+        { addRules: [{ ...rule, permission: "deny" }] },
+      ]),
+    );
+    subject.revokedAt = stage.now;
+  }
+
+  /** Repeats a change until it is acknowledged. False if an earlier attempt has an unknown outcome. */
+  async #insist(change: Partial<AccessChange>, mayForward = true): Promise<boolean> {
+    for (let isCertain = true; ; await sleep(RETRY_MS)) {
+      const [member] = this.#environment.prng.shuffled(this.#services());
+      const caller = new Caller("root", OVER_TLS);
+      const result = await within(
+        member?.call(({ rights }) =>
+          rights.change(caller, { act: "enable", ...change }, { mayForward }),
+        ),
+      );
+      if (result?.kind === "done") return isCertain;
+      isCertain &&= result?.fault.code === "not-leader";
+      if (result?.fault.code === "feature-unavailable")
+        await within(member?.call(({ admin }) => admin.finishUpgrade(caller)));
+    }
+  }
+
+  #services(): NodeService[] {
+    const { context, partsFor } = this.#environment;
+    return context.computers.flatMap(({ address }) => partsFor(address).findService() ?? []);
+  }
+
+  async #keepReading(): Promise<void> {
+    for (; !this.#isOver; await sleep(READ_EVERY_MS))
+      for (const member of this.#services())
+        for (const subject of this.#subjects) void this.#read(member, subject);
+  }
+
+  /** Whether the member has let the subject read. */
+  async #read(member: NodeService, subject: Subject): Promise<boolean> {
+    const { stage } = this.#environment;
+    const [sentAt, wasInformed] = [stage.now, this.#informed.has(member)];
+    const result = await within(
+      member.call((service) => service.consume(new Caller(subject.name, OVER_TLS), 0)),
+    );
+    const code = result?.kind === "fault" ? result.fault.code : result?.kind;
+    const ago = (at: number): string => `${Math.round((sentAt - at) / 1000)} ms before`;
+    const { name } = member.computer;
+    if (
+      code === "permission-denied" &&
+      sentAt > subject.grantedAt &&
+      wasInformed &&
+      !this.#isRestored
+    )
+      report(
+        this.#environment,
+        "refusal-true",
+        `${name} denied a read of ${subject.name}`,
+        `its right was acknowledged ${ago(subject.grantedAt)}`,
+      );
+    if (code !== "consumed" && code !== "offset-out-of-range") return false;
+    this.#informed.add(member);
+    if (sentAt > subject.revokedAt + millis(REVOCATION_MS))
+      report(
+        this.#environment,
+        "revocation-holds",
+        `${name} served a read of ${subject.name}`,
+        `its right was revoked ${ago(subject.revokedAt)}`,
+      );
+    return true;
+  }
+}
+
+/** Undefined if the process is paused or has ended. */
+function within<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
+  return Promise.race([call, sleep(PATIENCE_MS).then(() => undefined)]);
+}
