@@ -25,8 +25,8 @@ export function revokedRights(s: Script): void {
   s.exclude("client library", "groups", "offloading");
   s.programs.push({ kind: "rights", atMs: 600, times: 6, everyMs: 400 });
   s.send(600, { kind: "append", times: 2, everyMs: 300 });
-  if (s.oneIn(3)) restore(s);
-  else keepAway(s);
+  if (s.oneIn(2)) keepAway(s);
+  else restore(s);
 }
 
 function keepAway(s: Script): void {
