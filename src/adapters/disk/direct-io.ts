@@ -41,6 +41,10 @@ export class DirectReads {
     this.#left = after;
   }
 
+  get isAllowed(): boolean {
+    return Number.isFinite(this.#after) && this.#mayBlock();
+  }
+
   mayWaitFor(bytes: number): boolean {
     if (bytes > READ_BYTES_MAX || !this.#mayBlock()) return false;
     if (this.#left === 0) return true;

@@ -33,6 +33,7 @@ import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";
 import { readEach, readNow, writeFully } from "./file-transfer.ts";
 import { checkNamed, type OpenFile, OpenFiles } from "./open-files.ts";
+import { ReadThread } from "./read-thread.ts";
 import { isShortage, Shortages } from "./shortages.ts";
 import { type Read, UnreadableFiles } from "./unreadable-files.ts";
 
@@ -85,6 +86,7 @@ export class FileDisk implements Disk {
   readonly #waiting = new Map<string, WaitingWrite>();
   readonly #direct: DirectWrites;
   readonly #directReads: DirectReads;
+  readonly #readThread = new ReadThread();
   /** A write that will be made on this thread, and its sync. */
   #held: (WaitingWrite & { readonly write: Write }) | null = null;
   #inbox: DiskInbox | null = null;
@@ -229,6 +231,7 @@ export class FileDisk implements Disk {
     this.#unreadable.close();
     await Promise.all(this.#tails.values());
     await this.#files.closeAll();
+    this.#readThread.release();
   }
 
   /** Performs a sync together with the write before it, if that has not begun yet. */
@@ -337,7 +340,12 @@ export class FileDisk implements Disk {
         });
       case "read-at":
         return this.#files.with(operation.file, async ({ fd }) => {
-          const bytes = await readEach(fd, rangesOf(operation), this.#directReads);
+          const bytes = await readEach(
+            fd,
+            rangesOf(operation),
+            this.#directReads,
+            this.#readThread,
+          );
           return { kind: "read", bytes: freeze(bytes) };
         });
       case "sync":

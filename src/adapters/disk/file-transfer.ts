@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import type { FileRange } from "../../base/disk.ts";
 import { joinedIfSmall } from "../small-parts.ts";
 import type { DirectReads } from "./direct-io.ts";
+import type { ReadThread } from "./read-thread.ts";
 
 const readAsync = promisify(read);
 const writevAsync = promisify(writev);
@@ -45,6 +46,8 @@ export async function readFully(fd: number, position: number, length: number): P
 
 /** Ranges read at the same time by the thread pool. */
 const AT_ONCE = 16;
+/** A message to a thread costs about as much as so many trips through the pool. */
+const THREAD_RANGES_MIN = 8;
 /** After reading on the event loop's thread for this long, other work has its turn. */
 const TURN_MS = 0.5;
 
@@ -86,7 +89,12 @@ export async function readEach(
   fd: number,
   ranges: readonly FileRange[],
   direct: DirectReads,
+  thread: ReadThread,
 ): Promise<Uint8Array> {
+  if (ranges.length >= THREAD_RANGES_MIN && !direct.isAllowed) {
+    const read = await thread.read(fd, ranges);
+    if (read !== null) return read;
+  }
   let bytes = 0;
   const places = ranges.map(({ position, length }) => {
     const at = bytes;
