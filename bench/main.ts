@@ -9,7 +9,7 @@ import type { TopicsFlags } from "./topics.ts";
 type Bench = (
   size: Size,
   only: readonly string[] | null,
-  flags: TopicsFlags & KafkaFlags,
+  flags: Options,
 ) => Promise<readonly Row[]>;
 type SmallBench = (quick: boolean) => Promise<readonly Row[]>;
 
@@ -84,6 +84,13 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     what: "slow handlers, and the time from an append to its handler, beside BullMQ and NATS",
     load: async () => sized((await import("./workers/workers.ts")).runWorkersBench),
   },
+  start: {
+    what: "the start of a lone agent, and a test file with startCluster",
+    load: async () => {
+      const { runStartBench } = await import("./start.ts");
+      return (size, _, { against }) => runStartBench(size === "quick", against);
+    },
+  },
   sim: {
     what: "the simulator: simulated time and events per second, what seeds take, memory",
     load: async () => (await import("./sim-process.ts")).runSimBench,
@@ -118,7 +125,7 @@ async function main(): Promise<void> {
     .option("--quick", "shorter runs, for a first look", false)
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
-    .option("--against <directory>", "cluster only: measure the build there in turn with this one")
+    .option("--against <directory>", "cluster and start: also measure the build there, in turns")
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")
     .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
@@ -160,7 +167,7 @@ async function main(): Promise<void> {
   const size = long ? "long" : quick ? "quick" : "usual";
   const run = await bench.load();
   const rows =
-    against === undefined
+    against === undefined || name === "start"
       ? await run(size, only, command.opts<Options>())
       : await (await import("./cluster.ts")).runAgainst(against, size, only);
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
@@ -174,7 +181,8 @@ async function wrongUsage(
   { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && name !== "cluster") return "--against goes with cluster";
+  if (against !== undefined && name !== "cluster" && name !== "start")
+    return "--against goes with cluster and start";
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

@@ -80,7 +80,7 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
   const again = await new Running(process.execPath, ["try.mjs"], { cwd: folder }).ended;
   expect(again).toMatchObject({ code: 0, stdout: "1 2 apples\n" });
   await using client = connect(fromProfile({ file: path.join(folder, ".cairn", "profile.yaml") }));
-  const committed = await client.group("audit").committed("default");
+  const committed = await client.group("audit").committed("events");
   expect(committed).toEqual([100]);
   expect(stdout).toContain("-- transactions-2\nreceived 5\n");
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
