@@ -9,7 +9,7 @@ export interface CheckThreadOptions {
   readonly threadsMax: number;
   /** How long a thread stays without a job, and how long none starts after a failure. */
   readonly idleMs: number;
-  readonly program: URL;
+  readonly program?: URL;
 }
 
 interface Pending {
@@ -38,7 +38,6 @@ export class CheckThreadPool implements CheckThreads {
     this.#options = {
       threadsMax: 1,
       idleMs: 60_000,
-      program: new URL("check-thread.js", import.meta.url),
       ...options,
     };
   }
@@ -88,8 +87,10 @@ export class CheckThreadPool implements CheckThreads {
   }
 
   #start(): Thread {
+    // This throws in a CommonJS bundle, which has no URL. Batches are then checked without a thread.
+    const program = this.#options.program ?? new URL("check-thread.js", import.meta.url);
     // Without the flags of the process, which may load a program's own modules into each thread.
-    const worker = new Worker(this.#options.program, {
+    const worker = new Worker(program, {
       execArgv: [],
       env: {},
       resourceLimits: { maxYoungGenerationSizeMb: 4 },
