@@ -1,6 +1,7 @@
 // A leader whose heartbeats are answered, but whose entries do not arrive.
 
 import { expect, test } from "vitest";
+import { after } from "../../src/base/ids.ts";
 import { at, id, ms, type Situation, Subject, term } from "./subject.ts";
 
 /** Eight minimum election timeouts, and the heartbeats at which the stall is first and last seen. */
@@ -31,6 +32,20 @@ test("steps down after eight election timeouts, and answers what waits", () => {
   expect(ledMs(server)).toBe(PATIENCE_MS);
   expect(server.verdicts).toEqual([{ kind: "unknown", proposalId: 7 }]);
 });
+
+test.each(["beat", "read-requested"] as const)(
+  "steps down if each round begins with a %s",
+  (kind) => {
+    const server = leading().propose(7);
+    let readId = 0;
+    while (server.raft.role === "leader" && ++readId < 100) {
+      server.now = after(server.now, ms(50));
+      server.step({ kind, readId }).ack("b", 1).ack("c", 1);
+      if (server.raft.deadline <= server.now) server.step({ kind: "deadline" });
+    }
+    expect(readId * 50).toBe(PATIENCE_MS);
+  },
+);
 
 test("stays while nothing waits", () => {
   expect(ledMs(leading())).toBe(Infinity);

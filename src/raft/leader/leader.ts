@@ -77,6 +77,9 @@ export class Leader {
   #isChanging = true;
   #roundIsDue = true;
   #nextHeartbeat: Instant;
+  #nextStallCheck: Instant;
+  /** When a heartbeat round found this leader stuck. The next "deadline" event decides. */
+  #stuckAt = NEVER;
 
   /** `server` is in the term that `votes` are for, and its own vote is durable. */
   constructor(server: Server, votes: Tally<"vote">, now: Instant) {
@@ -87,6 +90,7 @@ export class Leader {
     this.#term = server.term;
     this.#firstIndex = (server.log.lastIndex + 1) as LogIndex;
     this.#nextHeartbeat = now;
+    this.#nextStallCheck = after(now, server.options.heartbeatInterval);
     this.#peers = new PeerTable(server, this.#firstIndex, now);
     this.#replication = new Replication(server, this.#peers, now);
     this.#handover = new Handover(server, this.#peers);
@@ -103,7 +107,7 @@ export class Leader {
     if (this.#peers.size === 0) return this.#reads.deadline;
     const silence = earlier(this.#quorumDeadline(), this.#handover.deadline);
     const message = earlier(this.#nextHeartbeat, this.#replication.deadline);
-    return earlier(earlier(message, this.#reads.deadline), silence);
+    return earlier(earlier(message, this.#reads.deadline), earlier(silence, this.#stuckAt));
   }
 
   /**
@@ -151,7 +155,9 @@ export class Leader {
    * reason to step down, because only a leader can commit the trim that makes room.
    */
   isStuck(now: Instant): boolean {
-    const { log, journal, commitIndex, stalls, transfers } = this.#server;
+    const { log, journal, commitIndex, stalls, transfers, options } = this.#server;
+    this.#nextStallCheck = after(now, options.heartbeatInterval);
+    this.#stuckAt = NEVER;
     if (transfers.current !== null) return false;
     const isIdle = commitIndex === log.lastIndex;
     if (isIdle || !this.#peers.hasVoters || this.#peers.needsFullDisk(this.#nextCommit)) {
@@ -328,6 +334,8 @@ export class Leader {
     if (this.#roundIsDue || this.#reads.needRound) {
       this.#roundIsDue = false;
       this.#nextHeartbeat = after(now, options.heartbeatInterval);
+      // Beats and reads move the next heartbeat, so no "deadline" event may ever come for it.
+      if (now >= this.#nextStallCheck && this.isStuck(now)) this.#stuckAt = now;
       this.#replication.beginRound(now);
       // Before our first entry is committed we may not know all that earlier leaders committed.
       const readIndex = Math.max(commitIndex, this.#firstIndex) as LogIndex;
