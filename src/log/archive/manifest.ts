@@ -158,8 +158,12 @@ export class ManifestCopies {
 export function* overwrite(file: string, parts: readonly Uint8Array[]): Flow<void> {
   const size: Operation = { kind: "size", file };
   const found = yield* attempt(size);
-  if (found.kind === "failed") {
-    if (found.code !== "ENOENT") throw new DiskError(diskFault(size, found));
+  if (found.kind === "failed" && found.code !== "ENOENT")
+    throw new DiskError(diskFault(size, found));
+  // An empty file may be left from a failed fsync of the directory. No later one stores that name.
+  const isEmpty = found.kind === "sized" && found.bytes === 0;
+  if (isEmpty) yield* perform({ kind: "unlink", file });
+  if (isEmpty || found.kind === "failed") {
     yield* perform({ kind: "create", file });
     yield* perform({ kind: "sync-dir" });
   }
