@@ -77,6 +77,25 @@ test("a cluster that was mistaken for another one's lost member serves again onc
   expect(counts.lost).toBe(0);
 });
 
+test("a cluster that has only topics does not give up its log for another one", () => {
+  const topic = { kind: "create-topic", client: 1, atMs: 600, topic: 0 } as const;
+  const draft = planned({
+    nodes: 4,
+    options: { featureLevelMax: 1 },
+    second: { nodes: 1, sameNames: true, operations: [topic] },
+    mishaps: [
+      { kind: "crash", node: 0, how: "power", atMs: 1500, downMs: 9000 },
+      { kind: "wrong-address", node: 1, toward: 3, atMs: 2000, downMs: 100 },
+    ],
+    outside: [{ node: 0, how: "power" }],
+    settleMs: 60_000,
+  });
+  const events: string[] = [];
+  const { violation } = runPlan(planOf(draft), [{ noticed: (_, { what }) => events.push(what) }]);
+  expect(violation).toBeNull();
+  expect(events).toContain("founded-twice");
+});
+
 test.each([
   ["a member of the other cluster", { node: 1, toward: 3 }],
   ["its own node", { node: 3, toward: 1 }],

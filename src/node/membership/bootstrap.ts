@@ -265,8 +265,9 @@ export class Bootstrap implements Duty {
 
   /** Whether this node may give up the log of its own cluster for the other one. */
   #mayGiveUp({ ours }: ClusterConflict): boolean {
-    const { end, producerCount, committed } = this.#replica.state;
-    const isUnused = end.endOffset === 0 && producerCount === 0 && committed.index === end.index;
+    const { end, producerCount, committed, topics } = this.#replica.state;
+    const isEmpty = end.endOffset === 0 && producerCount === 0 && !topics.isUsed;
+    const isUnused = isEmpty && committed.index === end.index;
     return isUnused || this.#options.givesUpFounding === ours.id;
   }
 
