@@ -393,8 +393,12 @@ test("a leader whose peer needs an entry that it is just recovering keeps leadin
     ],
     healAtMs: 5200,
   });
-  const { violation } = runPlan(plan, [{ noticed: (_, { what }) => void said.add(what) }]);
-  expect(violation).toBeNull();
+  // The seed decides which entry rots, and n1 needs only some of them.
+  for (let n = 0; n < 12 && !said.has("replication-read-failed"); n++) {
+    const seeded = { ...plan, seed: `hole filled ${n}` };
+    const { violation } = runPlan(seeded, [{ noticed: (_, { what }) => void said.add(what) }]);
+    expect(violation).toBeNull();
+  }
   expect([...said]).toEqual(expect.arrayContaining(["replication-read-failed", "holes-filled"]));
   expect([...said]).not.toContain("hands-over");
 });
