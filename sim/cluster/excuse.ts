@@ -40,7 +40,8 @@ function mayVote(
   { hasLostEnd, isRolledBack, membership }: LeftDisk,
   disks: readonly DiskLog[],
 ): boolean {
-  const isLeft = (id: MemberId) => disks.some(({ self }) => self === id);
+  // A log that has lost its end cannot tell a copy what was committed.
+  const isLeft = (id: MemberId) => disks.some((disk) => disk.self === id && !disk.hasLostEnd);
   const areAllLeft = [...membership.voters, ...membership.outgoing].every(isLeft);
   return !hasLostEnd && (!isRolledBack || areAllLeft);
 }

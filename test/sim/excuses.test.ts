@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { describeExcusedRuns } from "../../sim/checks/non-vacuity.ts";
+import { proveNoQuorum } from "../../sim/cluster/excuse.ts";
 import { Losses } from "../../sim/cluster/losses.ts";
 import { explainsStop } from "../../sim/cluster/supervisor.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
@@ -51,6 +52,21 @@ test.each([
     losses.maybeExplain({ property, facts: [], node: null });
   expect(properties.filter(isExplained)).toEqual(expected);
 });
+
+test.each([
+  ["a copy", true, false, false],
+  ["a lost end", false, true, false],
+  ["both on different voters", true, true, true],
+])(
+  "only two of three that forget excuse a missing leader: %s",
+  (_, isRolledBack, hasLostEnd, isExcused) => {
+    const membership = { voters: ["a", "b", "c"], outgoing: [] };
+    const whole = { membership, end: { index: 1, term: 1 }, entries: [], hasRoomFor: () => true };
+    const disks = [{ self: "a", isRolledBack }, { self: "b", hasLostEnd }, { self: "c" }];
+    const proof = proveNoQuorum(disks.map((disk) => ({ ...whole, ...disk })) as never);
+    expect(proof !== null).toBe(isExcused);
+  },
+);
 
 test("an assertion that fails in a node's turn fails the run, whatever was lost", () => {
   const mishaps = [

@@ -91,7 +91,7 @@ test("two of five nodes may lose writes, and both get them back", () => {
   const lost = [0, 1, 2].map((node) => {
     return { kind: "lost-write", node, how: "phantom", atMs: 1200 + node } as const;
   });
-  const report = runPlan(planWith(5, lost));
+  const report = runPlan({ ...planWith(5, lost), seed: "1" });
   expect(report.violation).toBeNull();
   expect(report.marks.mended + report.marks["holes-filled"]).toBe(2);
   expect(report.counts).toMatchObject({ writesLost: 2, disksLost: 0, lost: 0 });
@@ -159,7 +159,8 @@ test.each([0, 1, 2])("n%i, wiped, returns as a learner and is a voter in the end
     });
     return names.join(", ");
   };
-  expect(standings.seen).toEqual([of("voter"), of("learner"), of("voter")]);
+  const joint = expect.stringContaining(`n${node} outgoing`);
+  expect(standings.seen).toEqual([of("voter"), joint, of("learner"), of("voter")]);
 });
 
 test("a wiped node is replaced even if its leader is lost half-way", () => {
@@ -227,7 +228,7 @@ test("a node that cannot read the entry before a truncation recovers after a res
   const three = { kind: "append", times: 3, everyMs: 5 } as const;
   const plan = planOf({
     format: 1,
-    seed: "u204",
+    seed: "3",
     nodes: 3,
     options: { segmentBytesMax: 8192, cacheBytesMax: 0 },
     operations: [

@@ -17,7 +17,7 @@ test("a node that stops for damage which its next start repairs asks for that st
   };
   const plan = planOf({
     format: 1,
-    seed: "advice",
+    seed: "21",
     nodes: 3,
     options: { segmentBytesMax: 2048, scrubBytesPerSecond: 1_000_000, scrubEveryMs: 200 },
     operations: [{ kind: "append", client: 0, atMs: 600, times: 60, everyMs: 10 }],

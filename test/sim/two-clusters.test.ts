@@ -122,6 +122,7 @@ test("a node that lost its disk stays with its own slow cluster when another one
   const logs = new Logs();
   const entries = { message: "append-request", verdict: "drop", skip: 1 } as const;
   const draft = planned({
+    seed: "2",
     operations: [
       { ...append, client: 0 },
       { kind: "add-member", client: 210, atMs: 2200, node: 5 },

@@ -47,7 +47,7 @@ test("only one of the three disks may be replaced by an older image", () => {
 test("a rolled-back voter that does not know it elects a leader without acknowledged records", () => {
   const file = new URL("../../scenarios/rolled-back-voter-waits.json", import.meta.url);
   const text = readFileSync(file, "utf8").replace('"rollback"', '"older-image", "returns": true');
-  const { counts, losses } = runPlan(planOf(JSON.parse(text)));
+  const { counts, losses } = runPlan(planOf({ ...JSON.parse(text), bounded: false }));
   expect(counts.lost).toBeGreaterThan(0);
   expect(losses.join()).toContain("leader-completeness");
 });
