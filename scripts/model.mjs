@@ -36,6 +36,7 @@ function definesOf({ voters, next = voters, off = [], ...bounds }) {
     MOVED: mask(bounds.moved),
     CUT: mask(bounds.cut),
     CANDIDATES: mask(bounds.candidates ?? voters + next),
+    IN_TURN: Number(bounds.isInTurn === true),
     FAULTS: bounds.faults ?? 1,
     ELECTIONS: bounds.elections ?? 1,
     PROPOSALS: bounds.proposals ?? 1,

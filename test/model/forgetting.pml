@@ -18,6 +18,7 @@
      MOVED       ... from a current copy
      CUT         ... lose the end of their logs
      CANDIDATES  ... stand for election
+     IN_TURN     server 0 stands between the change and the first fault; another one stands last
      FAULTS, ELECTIONS, PROPOSALS   how many there may be in all
    Each NO_... switches one rule off. */
 
@@ -70,6 +71,8 @@ byte lastLed = 1, everTerm[N] = 1;
 /* For the checks and bounds: the committed log, and what has happened so far. */
 int committed = FIRST_ENTRY;
 byte faults, elections, proposals;
+/* A run ends when a log would get a seventh entry. */
+bool isOver;
 hidden int i, j, set, prefix, fits;
 
 inline resign(s) {
@@ -115,10 +118,14 @@ inline commit(l) {
 }
 
 inline append(membership) {
-  fits = (LENGTH(entries[me]) < 6 && term[me] < 8); assert(fits);
-  entries[me] = (entries[me] << 5) | (term[me] << 2) | membership;
-  led[term[me]] = entries[me];
-  commit(me)
+  fits = (term[me] < 8); assert(fits);
+  if
+  :: LENGTH(entries[me]) == 6 -> isOver = true
+  :: else ->
+     entries[me] = (entries[me] << 5) | (term[me] << 2) | membership;
+     led[term[me]] = entries[me];
+     commit(me)
+  fi
 }
 
 inline answer(s) {
@@ -141,10 +148,12 @@ inline restart(how) {
 /* Chooses any prefix of a log that is not empty. */
 inline shorten(l) { do :: l >> 5 > 0 -> l = l >> 5 :: break od; skip }
 
+#define IS_ITS_TURN (elections < ELECTIONS - 1 -> me == 0 && faults == 0 && MEMBERSHIP(entries[0]) == AFTER : me > 0 && faults > 0)
+#define MAY_STAND (HAS(CANDIDATES, me) && (!IN_TURN || IS_ITS_TURN))
 #define NEWEST (END(newest[me]) > END(entries[me]) -> newest[me] : entries[me])
 #define HAS_ALL_ANSWERS ((VOTERS((NO_NEWEST_VOTERS -> entries[me] : NEWEST)) & ~answered[me] & ~BIT(me)) == 0)
 
-proctype server(byte me) {
+proctype server(byte me) provided (!isOver) {
   byte n;
   int chosen;
   do
@@ -153,7 +162,7 @@ proctype server(byte me) {
   /* Stands for election, perhaps after it has heard of a later term. The set n has granted its
      pre-vote, and has entered its term for that (raft.ts), even if it has forgotten that since. */
   :: atomic {
-       HAS(CANDIDATES, me) && elections < ELECTIONS && state[me] == WHOLE && END(entries[me]) >= voteFloor[me] ->
+       MAY_STAND && elections < ELECTIONS && state[me] == WHOLE && END(entries[me]) >= voteFloor[me] ->
        d_step { for (i : 0 .. N - 1) { chosen = (term[i] > chosen -> term[i] : chosen) }; skip };
        do :: chosen > term[me] -> chosen-- :: break od;
        if :: chosen > 1 && !NO_PRE_VOTE_TERM -> select(n : 0 .. BIT(N) - 1) :: else -> n = BIT(N) - 1 fi; skip;
