@@ -10,6 +10,7 @@ const root = import.meta.dirname;
 
 /** The folders of test/ that `npm test` leaves out. Every other folder is in the suite "unit". */
 const FOLDERS = {
+  slow: ["backup", "gossip", "offload"],
   sim: ["sim", "properties"],
   e2e: ["e2e", "examples"],
   interop: ["interop", "deploy"],
