@@ -75,7 +75,7 @@ test("the limit of silence grows for a slow store, shrinks again, and ends a tri
         return "done";
       })
       .catch(({ message }) => message);
-    await vi.runAllTimersAsync();
+    await vi.advanceTimersByTimeAsync(parts * everyMs);
     return result;
   };
   expect(await transfer(30, 2000)).toBe("done");
