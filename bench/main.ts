@@ -105,7 +105,6 @@ interface Options extends TopicsFlags, KafkaFlags {
   readonly quick: boolean;
   readonly long: boolean;
   readonly only?: string;
-  readonly against?: string;
 }
 
 function positive(text: string): number {
@@ -125,7 +124,7 @@ async function main(): Promise<void> {
     .option("--quick", "shorter runs, for a first look", false)
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
-    .option("--against <directory>", "cluster and start: also measure the build there, in turns")
+    .option("--against <directory>", "cluster, kafka and start: compare with the build there")
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")
     .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
@@ -167,7 +166,7 @@ async function main(): Promise<void> {
   const size = long ? "long" : quick ? "quick" : "usual";
   const run = await bench.load();
   const rows =
-    against === undefined || name === "start"
+    against === undefined || name !== "cluster"
       ? await run(size, only, command.opts<Options>())
       : await (await import("./cluster.ts")).runAgainst(against, size, only);
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
@@ -181,8 +180,8 @@ async function wrongUsage(
   { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && name !== "cluster" && name !== "start")
-    return "--against goes with cluster and start";
+  if (against !== undefined && !["cluster", "kafka", "start"].includes(name))
+    return "--against goes with cluster, kafka and start";
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

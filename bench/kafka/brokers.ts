@@ -2,7 +2,7 @@
 
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
@@ -56,21 +56,23 @@ async function freeAddresses(count: number): Promise<string[]> {
   return (await findFreePorts(count)).map((port) => `${LOCAL_HOST}:${port}`);
 }
 
+function commandOf(build: string): string {
+  const { bin } = JSON.parse(readFileSync(path.join(build, "package.json"), "utf8"));
+  return path.resolve(build, bin.cairn);
+}
+
 /** Three agents, not started yet. */
 export async function cairnBrokers(
   folder: string,
   electionTimeoutMs: number,
   flags: readonly string[] = [],
   nodeFlags: readonly string[] = [],
+  build = REPOSITORY,
 ): Promise<Brokers & { readonly cluster: LocalCluster }> {
   const cluster = await LocalCluster.create({
     folder,
     // A profile needs the names of the source files.
-    mainFile: path.join(
-      REPOSITORY,
-      nodeFlags.length > 0 ? "dist/src" : "dist/bundle/command",
-      "main.js",
-    ),
+    mainFile: nodeFlags.length > 0 ? path.join(build, "dist/src/main.js") : commandOf(build),
     clusterId: "0123456789abcdef0123456789abcdef",
     electionTimeoutMs,
     nodeFlags,
@@ -88,10 +90,14 @@ export async function cairnBrokers(
 }
 
 /** A cluster of one agent with the certificates in `shared`, not started yet. */
-export async function loneCairn(folder: string, shared: string): Promise<Brokers> {
+export async function loneCairn(
+  folder: string,
+  shared: string,
+  build = REPOSITORY,
+): Promise<Brokers> {
   const [address = "", own] = await freeAddresses(2);
   const words = [
-    ...[path.join(REPOSITORY, "dist/bundle/command/main.js"), "agent", "--node-name", "n1"],
+    ...[commandOf(build), "agent", "--node-name", "n1"],
     ...["--data-dir", folder, "--certs-dir", certificateFolder(shared)],
     ...["--peers", `n1=${own}`, "--kafka-addr", address],
   ];

@@ -22,6 +22,8 @@ export const KAFKA_PARTS: readonly string[] = [
 export interface KafkaFlags {
   readonly json?: boolean;
   readonly alone?: boolean;
+  /** Another build of Cairn, which takes Kafka's place. */
+  readonly against?: string;
   readonly fsync?: boolean;
   readonly warmUp?: number;
   readonly rounds?: number;
@@ -71,15 +73,19 @@ class Trial {
     this.#folder = folder;
     this.#options = options;
     this.#parts = parts;
-    this.report = new Report(options.json !== true);
+    this.report = new Report(options.json !== true, options.against ? "Baseline" : "Kafka");
   }
 
   async run(): Promise<void> {
-    const { alone, fsync, warmUp, waitFor } = this.#options;
+    const { against, alone, fsync, warmUp, waitFor } = this.#options;
     const [folder, client] = [this.#folder, this.#client];
     const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
     this.#systems.push(new System("Cairn", cairn, client, folder));
-    if (alone !== true) {
+    if (against) {
+      const [own, build] = [path.join(folder, "baseline"), path.resolve(against)];
+      const baseline = await cairnBrokers(own, DEFAULT_ELECTION_TIMEOUT_MS, [], [], build);
+      this.#systems.push(new System("Baseline", baseline, client, own));
+    } else if (alone !== true) {
       const kafka = await securedKafka(path.join(folder, "kafka"), folder, 3);
       this.#systems.push(new System("Kafka", kafka, client, folder));
     }
@@ -208,9 +214,9 @@ class Trial {
     for (let round = 0; round < this.#options.starts; round++) {
       for (const [at, name] of names.entries()) {
         const folder = path.join(shared, `${name}-${round}`);
-        const brokers = await (name === "Cairn"
-          ? loneCairn(folder, shared)
-          : securedKafka(folder, shared, 1));
+        const brokers = await (name === "Kafka"
+          ? securedKafka(folder, shared, 1)
+          : loneCairn(folder, shared, name === "Baseline" ? this.#options.against : undefined));
         const system = new System(name, brokers, client, shared);
         this.#systems = [system];
         const began = performance.now();

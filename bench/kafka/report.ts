@@ -2,7 +2,7 @@
 
 import { type Row, readable, row } from "../row.ts";
 
-/** The readings of Cairn and, unless it runs alone, of Kafka. Those at one position are a pair. */
+/** The readings of Cairn and, unless it runs alone, of its peer. Each position has a pair. */
 export type Pairs = readonly (readonly number[])[];
 
 export interface CpuTime {
@@ -13,24 +13,18 @@ export interface CpuTime {
   readonly leader: number;
 }
 
-const HEAD = [
-  "",
-  "Cairn",
-  "Kafka",
-  "ratio (quartiles)",
-  "CPU of 3 nodes",
-  "Kafka's",
-  "leader's thread",
-];
-
 export class Report {
   readonly rows: Row[] = [];
   readonly #isPrinted: boolean;
+  readonly #peer: string;
 
-  constructor(isPrinted: boolean) {
+  constructor(isPrinted: boolean, peer: string) {
     this.#isPrinted = isPrinted;
-    this.#print(HEAD);
-    this.#print(HEAD.map(() => "---"));
+    this.#peer = peer;
+    const cpu = ["CPU of 3 nodes", `${peer}'s`, "leader's thread"];
+    const head = ["", "Cairn", peer, "ratio (quartiles)", ...cpu];
+    this.#print(head);
+    this.#print(head.map(() => "---"));
   }
 
   add(what: string, unit: string, [ours = [], theirs]: Pairs, cpu: CpuTime | null = null): void {
@@ -46,7 +40,7 @@ export class Report {
       other === undefined ? "" : `**${short(middle)}**${spread}`,
       ...times.map((ms) => (ms === undefined ? "" : `${short(ms)} ${cpu?.unit}`)),
     ]);
-    const reference = other === undefined ? null : "Kafka";
+    const reference = other === undefined ? null : this.#peer;
     const first = row("kafka", what, value, unit, reference, other);
     this.rows.push(other === undefined ? first : { ...first, ratio: middle as number });
     if (cpu === null) return;

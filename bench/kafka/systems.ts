@@ -46,7 +46,7 @@ export class JavaClient {
 }
 
 export class System {
-  readonly name: "Cairn" | "Kafka";
+  readonly name: "Cairn" | "Kafka" | "Baseline";
   readonly brokers: Brokers;
   readonly #client: JavaClient;
   readonly #settings: string;
