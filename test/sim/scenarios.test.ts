@@ -713,6 +713,9 @@ const OCCURRED: Readonly<
   "keys-retries-and-a-fatal-record": ({ library }) => {
     expect([...library.appendedTo].join()).toMatch(/retry-9s/);
   },
+  "fatal-record-behind-retries": ({ library }) => {
+    expect([...library.appendedTo].join()).toMatch(/-dead/);
+  },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.appendedTo].join()).toMatch(/-dead/);
   },

@@ -14,9 +14,9 @@ const STARTS_MAX = 2;
 const DEATHS_MAX = 2;
 /** Progress counts after this time, because a fast handler gets far ahead of its first commit. */
 const SURVIVAL_MS = 1000;
-/** The search covers the calls that fit between two commits: this much work, or this many calls. */
+/** The search covers the records that fit between two commits: this much work, or this many. */
 const SEARCH_MS = 200;
-const SEARCH_CALLS_MAX = 10_000;
+const SEARCH_RECORDS_MAX = 10_000;
 
 export class CrashWatch {
   readonly #note: OffsetNote;
@@ -27,7 +27,7 @@ export class CrashWatch {
   /** The crashes of earlier processes. */
   #known: Crashes;
   #state: "new" | "counted" | "over";
-  #searched = { calls: 0, ms: 0 };
+  readonly #searched = { records: 0, ms: 0 };
   #cancelAlarm: (() => void) | null = null;
 
   /** `by` identifies the worker. If it finds its own note, it had only lost the partition. */
@@ -66,10 +66,23 @@ export class CrashWatch {
     return this.#note.setCrashes({ ...this.#known, starts, by: this.#by });
   }
 
+  /** The partition's first record is finished, so the next note is committed with a later offset. */
   progressed(): void {
-    if (this.#state !== "counted" || this.isSearching || this.#cancelAlarm !== null) return;
-    this.#known = {};
-    this.#setAlarm(SURVIVAL_MS, () => this.#acquit());
+    if (this.#state !== "counted") return;
+    if (this.isSearching) this.#searchedRecord();
+    else if (this.#cancelAlarm === null) {
+      this.#known = {};
+      this.#setAlarm(SURVIVAL_MS, () => this.#acquit());
+    }
+  }
+
+  /** Retries of one record must not end a search: the next one would begin at the same offset. */
+  #searchedRecord(): void {
+    const { order, concurrency, commitIntervalMs } = this.#policy;
+    const [records, ms] = [++this.#searched.records, this.#searched.ms];
+    const width = order === "key" ? concurrency : 1;
+    const isCovered = records >= 2 * width && ms >= width * (SEARCH_MS + commitIntervalMs);
+    if (isCovered || records >= SEARCH_RECORDS_MAX) this.#acquit();
   }
 
   /** A search ends when the partition has no more records. */
@@ -89,14 +102,9 @@ export class CrashWatch {
 
   /** The process has survived a call of this length. */
   unmark(callMs: number): Promise<void> {
-    const { order, concurrency, commitIntervalMs } = this.#policy;
-    const [calls, ms] = [this.#searched.calls + 1, this.#searched.ms + callMs];
-    const width = order === "key" ? concurrency : 1;
-    const isCovered = calls >= 2 * width && ms >= width * (SEARCH_MS + commitIntervalMs);
-    this.#searched = { calls, ms };
+    this.#searched.ms += callMs;
     this.#cancelAlarm?.();
-    this.#known = isCovered || calls >= SEARCH_CALLS_MAX ? {} : { starts: STARTS_MAX };
-    if (!this.isSearching) this.#state = "over";
+    this.#known = { starts: STARTS_MAX };
     return this.#note.setCrashes(this.#known);
   }
 
