@@ -122,7 +122,9 @@ export class BoundedDisk extends Outcome {
       ({ index, end }) =>
         (end > startOffset && (stored ? stored.get(index) : committed.at(index))) || [],
     );
-    if (retentionBytes !== null && bytesOf(kept) > retentionBytes + slackBytes)
+    // A batch stays whole while the limit needs a part of it, even if it is larger than a segment.
+    const mayGo = retentionBytes !== null && bytesOf(kept.slice(1)) >= retentionBytes;
+    if (mayGo && bytesOf(kept) > retentionBytes + slackBytes)
       return found(`${retentionBytes} bytes`, `${bytesOf(kept)} bytes`);
     if (retentionMs === null || kept[0] === undefined || !knowsAges(this.stage.plan)) return null;
     if (bytesOf(kept) <= restBytes) return null;
