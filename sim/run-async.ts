@@ -20,6 +20,7 @@ import { read } from "./programs/reader.ts";
 import { Rights } from "./programs/rights.ts";
 import { topicOf } from "./programs/schedule.ts";
 import { ServedRecords } from "./programs/served-records.ts";
+import { produceSingleRecords } from "./programs/single-records.ts";
 import { TopicOwner } from "./programs/topic-owner.ts";
 import { Pipeline } from "./programs/transactions/pipeline.ts";
 import { Visitors } from "./programs/visitors.ts";
@@ -60,6 +61,8 @@ export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedProg
     if (planned.kind === "producer")
       programs.set(name, (env) => new Producer(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "reader") programs.set(name, (env) => read(env, planned, served));
+    else if (planned.kind === "single-records")
+      programs.set(name, (env) => produceSingleRecords(env, planned, LAST_CLIENT - nth, served));
     else if (planned.kind === "kafka-producer")
       programs.set(name, (env) => new KafkaProducer(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-visitors")

@@ -47,6 +47,7 @@ export const SUBJECT_MARKS = {
   "txn-timed-out": "the leader aborts a transaction after its timeout",
   "txn-fenced": "a producer goes on after another one has taken its id",
   "txn-offsets": "a transaction commits the offsets of a group",
+  "cluster-restored": "a backup is restored as a new cluster",
   "limit-near": "a table of the state is nearly full",
   "kafka-metadata": "the broker answers Metadata",
   "kafka-produce": "the broker answers Produce",
@@ -107,6 +108,10 @@ export class SubjectMarks implements Observer {
 
   nodeCrashed(node: Computer): void {
     if (this.#copying.delete(node)) this.#reach("crash-in-archiving");
+  }
+
+  clusterRestored(): void {
+    this.#reach("cluster-restored");
   }
 
   diskReplaced(node: Computer): void {

@@ -767,6 +767,8 @@ const planForm = z
     finalBlackout: z.boolean().default(false),
     /** Each node runs a state machine of the simulator, unless the run is given another one. */
     hasMachine: z.boolean().optional(),
+    /** A node gets a turn when its alarm falls due, and another after its sockets were read. */
+    announcesAlarms: z.boolean().optional(),
     /** The fuzzers that run after the cluster. Absent: all if there are `soloSteps`, or none. */
     fuzzers: z.array(z.enum(FUZZER_NAMES)).optional(),
     /** The steps of each fuzzer. Absent: 400. */

@@ -98,6 +98,9 @@ export const program = z.discriminatedUnion("kind", [
     ...common,
     /** There is one record for each. */
     ways: z.array(z.enum(HANDLER_WAYS)),
+    /** The pause between the appends of two records, and the time that a handler takes. */
+    arrivalMs: count.default(0),
+    workMs: count.default(5),
     partitions: z.int().min(1).default(2),
     concurrency: z.int().min(1).default(1),
     retries: count.default(1),
@@ -126,9 +129,11 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
   /** Each time it changes topics, records, groups or transactions, and asks two brokers about them. */
   z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
-  /** Each time some clients come that never return. The plan gives the cluster tiny tables. */
+  /** Each time it calls Produce a few times at every member, and cancels some of the calls. */
+  z.strictObject({ kind: z.literal("single-records"), ...common }),
   /** So many subjects lose their right, one after the other. */
   z.strictObject({ kind: z.literal("rights"), ...common }),
+  /** Each time some clients come that never return. The plan gives the cluster tiny tables. */
   z.strictObject({ kind: z.literal("kafka-visitors"), ...common, topic }),
   /** A classic group that runs from the start. Each time one member ends, and another process begins. */
   z.strictObject({

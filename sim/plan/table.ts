@@ -33,14 +33,15 @@ export const WEIGHTS = {
   "rolling-upgrade":            [    5,   10,   0,    0,      0,        0,        0,       0,   0],
   "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0],
-  "quick-start":                [    0,    0,   0,   50,     50,        0,       50,      50,   0],
+  "quick-start":                [   50,   50,   0,   50,     50,        0,       50,      50,   0],
+  "announced-alarms":           [   60,   60,  60,   60,     60,       60,       60,      60,  60],
   "scrubbing":                  [   10,   20,  25,   25,      0,       25,        0,       0,   0],
   "unordered-network":          [   60,   70,   0,   70,    100,       70,       70,      70,  70],
   "lossy-network":              [   25,   35,   0,   50,    100,       50,       70,      70,  50],
   "skewed-clocks":              [   35,   40,  50,   50,     50,       50,       50,      50,  50],
   "crash-in-first-start":       [   20,   30,   0,   30,      0,        0,       30,       0,   0],
   "crash-after-snapshot":       [   15,   25,   0,   25,      0,        0,        0,       0,  25],
-  "failed-repairs":             [   25,    0,   0,   30,      0,        0,        0,       0,   0],
+  "failed-repairs":             [   25,   25,   0,   30,      0,        0,        0,       0,   0],
 
   // Workloads (rows/workloads.ts, rows/library.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
@@ -65,9 +66,10 @@ export const WEIGHTS = {
   "client-library":             [   70,   75,  70,   50,     70,        0,        0,       0,  50],
   "kafka-clients":              [   20,   35,  40,   25,     40,        0,        0,       0,  25],
   "transactions":               [   28,   40,  40,   30,     40,        0,        0,       0,  25],
-  "topic-owner":                [   30,    0,  25,   15,     25,        0,        0,       0,   0],
+  "topic-owner":                [   30,   25,  25,   15,     25,        0,        0,       0,   0],
   "visitors":                   [   75,   50,  25,    0,      0,        0,        0,       0,   0],
   "workers":                    [   36,   25,  25,   15,     25,        0,        0,       0,  15],
+  "single-records":             [   20,   25,  25,   15,     25,        0,        0,       0,   0],
 
   // For the topics of all rows (rows/offload.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
@@ -134,7 +136,7 @@ export const WEIGHTS = {
   "slow-return":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],
   "archived-snapshot":          [   10,   20,   0,    0,      0,        0,        0,       0,   0],
   "archive-repair":             [    8,   16,   0,    0,      0,        0,        0,       0,   0],
-  "overtaken-reads":            [   10,    0,   0,   20,      0,        0,        0,       0,   0],
+  "overtaken-reads":            [   10,   12,   0,   20,      0,        0,        0,       0,   0],
   "old-directory":              [    4,   10,   0,    0,      0,        0,        0,       0,   0],
   "old-copy":                   [    4,   10,   0,    0,      0,        0,        0,       0,   0],
   "moved-disks":                [    2,    5,   0,    0,      0,        0,        0,       0,   0],

@@ -115,6 +115,7 @@ export class NodeService {
         clock,
         packing: SIM_PACKING,
         telemetry: { notice: () => undefined },
+        beforeTurn: (task) => loop.soon(() => this.run(task)),
       },
     );
     const offer = (request: ClientRequest) => {

@@ -8,13 +8,12 @@ import { Caller } from "../../src/service/caller.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
 import { type Environment, sleep } from "./program-host.ts";
-import { report } from "./schedule.ts";
+import { report, servicesOf, within } from "./schedule.ts";
 
 /** As docs/guarantees.md promises. */
 const REVOCATION_MS = 10_000;
 const READ_EVERY_MS = 400;
 const RETRY_MS = 100;
-const PATIENCE_MS = 4000;
 const OVER_TLS = { method: "", peer: null, requestId: null, isSecure: true, span: null };
 
 interface Subject {
@@ -72,9 +71,9 @@ export class Rights {
       await this.#insist({ act: "resume" });
     }
     const isServed = async (): Promise<boolean> =>
-      (await Promise.all(this.#services().map((each) => this.#read(each, resident)))).every(
-        Boolean,
-      );
+      (
+        await Promise.all(servicesOf(this.#environment).map((each) => this.#read(each, resident)))
+      ).every(Boolean);
     while (!(await isServed())) await sleep(RETRY_MS);
     this.#isOver = true;
     await reading;
@@ -103,7 +102,7 @@ export class Rights {
   /** Repeats a change until it is acknowledged. False if an earlier attempt has an unknown outcome. */
   async #insist(change: Partial<AccessChange>, mayForward = true): Promise<boolean> {
     for (let isCertain = true; ; await sleep(RETRY_MS)) {
-      const [member] = this.#environment.prng.shuffled(this.#services());
+      const [member] = this.#environment.prng.shuffled(servicesOf(this.#environment));
       const caller = new Caller("root", OVER_TLS);
       const result = await within(
         member?.call(({ rights }) =>
@@ -117,14 +116,9 @@ export class Rights {
     }
   }
 
-  #services(): NodeService[] {
-    const { context, partsFor } = this.#environment;
-    return context.computers.flatMap(({ address }) => partsFor(address).findService() ?? []);
-  }
-
   async #keepReading(): Promise<void> {
     for (; !this.#isOver; await sleep(READ_EVERY_MS))
-      for (const member of this.#services())
+      for (const member of servicesOf(this.#environment))
         for (const subject of this.#subjects) void this.#read(member, subject);
   }
 
@@ -161,9 +155,4 @@ export class Rights {
       );
     return true;
   }
-}
-
-/** Undefined if the process is paused or has ended. */
-function within<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
-  return Promise.race([call, sleep(PATIENCE_MS).then(() => undefined)]);
 }

@@ -4,7 +4,10 @@ import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import type { Finding, Property } from "../checks/violation.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { PlannedProgram } from "../plan/programs.ts";
+import type { NodeService } from "./node-service.ts";
 import { type Environment, sleep } from "./program-host.ts";
+
+const PATIENCE_MS = 4000;
 
 export function topicOf({ topic }: PlannedProgram): string {
   return topic === null ? DEFAULT_TOPIC : nameOf(topic);
@@ -23,6 +26,16 @@ export async function repeat(
     if (context.isClosing) return;
     await step();
   }
+}
+
+/** The services of the nodes that run, for calls without a connection. */
+export function servicesOf({ context, partsFor }: Environment): NodeService[] {
+  return context.computers.flatMap(({ address }) => partsFor(address).findService() ?? []);
+}
+
+/** The result of such a call. Undefined if the process is paused or has ended. */
+export function within<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
+  return Promise.race([call, sleep(PATIENCE_MS).then(() => undefined)]);
 }
 
 export function maybeReport({ stage }: Environment, finding: Finding | null): void {

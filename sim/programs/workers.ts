@@ -107,13 +107,15 @@ export class Workers {
 
   async #operate(client: CairnClient): Promise<void> {
     const environment = this.#environment;
-    const { ways, partitions } = this.#planned;
-    const append = (way: Way, nth: number) =>
-      outcomeOf(
+    const { ways, partitions, arrivalMs } = this.#planned;
+    const append = async (way: Way, nth: number) => {
+      if (arrivalMs > 0) await sleep(nth * arrivalMs);
+      await outcomeOf(
         client.topic(this.#jobs).append([{ value: `${way} ${nth}`, key: keyOf(`${way} ${nth}`) }], {
           partition: nth % partitions,
         }),
       );
+    };
     const replays: Promise<unknown>[] = [];
     await Promise.all([
       ...ways.map(append),
@@ -232,7 +234,7 @@ export class Workers {
       client.close();
       throw FAILURE;
     }
-    await sleep(way === "slow" ? TIMEOUT_MS + 100 : 5);
+    await sleep(way === "slow" ? TIMEOUT_MS + 100 : this.#planned.workMs);
     if (way === "hangs") await NEVER;
     if (this.#planned.order === "key" && way === "slow") return;
     if (way === "slow" || way.includes("transaction") || way.startsWith("commits")) {

@@ -13,7 +13,7 @@ import type { SimNetwork } from "./sim-network.ts";
 import type { Timeline } from "./timeline.ts";
 
 export interface ServerParts {
-  readonly plan: Pick<Plan, "disk" | "wallAheadMs" | "driftPpm">;
+  readonly plan: Pick<Plan, "disk" | "wallAheadMs" | "driftPpm" | "announcesAlarms">;
   readonly timeline: Timeline;
   readonly network: SimNetwork;
   readonly prng: Prng;
@@ -92,7 +92,8 @@ export abstract class SimServer {
   protected makeClock(origin: number, prng: Prng, { rings, rang }: ClockTurn): SimClock {
     const { timeline, plan } = this.#parts;
     const driftPpm = plan.driftPpm[this.place] ?? 0;
-    return new SimClock(timeline, { origin, driftPpm, wall: this.wallClock, prng, rings, rang });
+    const [wall, { announcesAlarms }] = [this.wallClock, plan];
+    return new SimClock(timeline, { origin, driftPpm, wall, prng, rings, rang, announcesAlarms });
   }
 
   /** The program is gone. */

@@ -64,6 +64,8 @@ export interface SimClockOptions extends ClockTurn {
   readonly driftPpm: number;
   readonly wall: SimWall;
   readonly prng: Prng;
+  /** Whether it calls `fellDue` before each alarm, as the real clock does. */
+  readonly announcesAlarms?: boolean | undefined;
 }
 
 export class SimClock implements Clock {
@@ -79,6 +81,9 @@ export class SimClock implements Clock {
   /** When the timeline will next check whether the alarm is due. */
   #asksAt: number = NEVER;
   #isSoon = false;
+  /** By this clock: the alarm that is set, and the last one that was announced. */
+  #alarmAt: Instant = NEVER;
+  #announcedAt: Instant = NEVER;
   // PERF: created once, and not for each event.
   readonly #soon = () => {
     this.#isSoon = false;
@@ -88,7 +93,12 @@ export class SimClock implements Clock {
   readonly #ringIfDue = () => {
     if (this.#due > this.#timeline.now) return;
     this.#due = NEVER;
-    this.#ring();
+    if (this.#options.announcesAlarms && this.#announcedAt !== this.#alarmAt) {
+      this.#announcedAt = this.#alarmAt;
+      // The alarm follows after the sockets were read, unless the program moves it meanwhile.
+      this.wakeAt(this.#alarmAt);
+      this.#ring("fellDue");
+    } else this.#ring();
   };
 
   constructor(timeline: Timeline, options: SimClockOptions) {
@@ -105,6 +115,7 @@ export class SimClock implements Clock {
   }
 
   wakeAt(at: Instant): void {
+    this.#alarmAt = at;
     this.#due = NEVER;
     if (at === NEVER) return;
     const lateness = drawExponential(this.#options.prng, LATENESS_MEAN_MICROS);
@@ -173,7 +184,7 @@ export class SimClock implements Clock {
     else if (this.#due !== NEVER) this.#askAt(this.#due);
   }
 
-  #ring(): void {
+  #ring(how: keyof ClockInbox = "alarm"): void {
     if (this.#isHalted) return;
     if (this.#isPaused) {
       this.#hasMissed = true;
@@ -181,7 +192,7 @@ export class SimClock implements Clock {
     }
     assert(this.#inbox !== null, "attach an inbox before the clock rings");
     this.#options.rings();
-    this.#inbox.alarm();
+    this.#inbox[how]?.();
     this.#options.rang();
   }
 }

@@ -121,7 +121,15 @@ export const LIBRARY = {
       commitIntervalMs: s.pick(0, 0, 250),
       retries: s.pick(0, 1),
       killMs: s.pick(null, 2 * s.forMs, s.forMs),
+      // Records then arrive while earlier ones with their key wait and run.
+      ...(isByKey && !s.oneIn(3) && { arrivalMs: s.pick(60, 150), workMs: 400 }),
     });
+  },
+
+  "single-records"(s) {
+    s.require(s.settings.bounded !== false);
+    s.claim("client library");
+    s.programs.push({ kind: "single-records", atMs: 0, ...s.spread(6) });
   },
 } satisfies Rows;
 

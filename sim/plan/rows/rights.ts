@@ -21,8 +21,6 @@ export function revokedRights(s: Script): void {
     "permanent failure",
     "final changes",
   );
-  // Other programs use no rules, and would make this long plan three times as costly.
-  s.exclude("client library", "groups", "offloading");
   s.programs.push({ kind: "rights", atMs: 600, times: 6, everyMs: 400 });
   s.send(600, { kind: "append", times: 2, everyMs: 300 });
   if (s.oneIn(2)) keepAway(s);

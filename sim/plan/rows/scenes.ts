@@ -373,7 +373,6 @@ export const SCENES = {
     const [former, topic, partitions] = [s.topic(), s.topic(), s.pick(2, 300)];
     const append = { kind: "topic-append", topic, bytes: 16, times: 20 } as const;
     s.tune({ segmentBytesMax: 65_536, indexEntriesMax: 300, cacheBytesMax: 4096 });
-    s.exclude("filled disk");
     // Partitions are numbered in the order of their creation.
     const first = { kind: "create-topic", topic: former, partitions: 900 } as const;
     s.send(0, first, { kind: "delete-topic", topic: former }, { ...first, topic, partitions });

@@ -102,10 +102,9 @@ export const SETUPS = {
       addAll(atMs + 1000);
     }
     bootstrapUnusually(s, healAtMs);
-    s.exclude("topics", "trims", "age limit", "permanent failure");
+    s.exclude("topics", "trims", "age limit", "permanent failure", "backups", "client library");
     s.tune({ retentionBytes: null });
   },
-  /** Some nodes wait to be added. */
   "restored-transactions": restoredTransactions,
   "small-disks": smallDisks,
   "offload-steps": offloadSteps,
@@ -118,6 +117,7 @@ export const SETUPS = {
   "copied-cluster": copiedCluster,
   "revoked-rights": revokedRights,
   "measured-disks": measuredDisks,
+  /** Some nodes wait to be added. */
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));
     s.set({ founders: s.nodes.length, nodes: s.nodes.length + s.pick(1, 1, 2) });
@@ -139,6 +139,7 @@ export const SETUPS = {
   "state-machine": (s) => s.set({ hasMachine: true }),
   "trial-starts": (s) => s.set({ hasTrials: true }),
   "quick-start": (s) => s.tune({ hasQuickStart: true }),
+  "announced-alarms": (s) => s.set({ announcesAlarms: true }),
   scrubbing: (s) => s.tune({ scrubBytesPerSecond: s.pick(16_000, 60_000), scrubEveryMs: 400 }),
   "unordered-network"(s) {
     const network = {
@@ -242,7 +243,7 @@ function bootstrapUnusually(s: Script, healAtMs: number): void {
   s.set({ healAtMs });
   s.claim("several logs");
   s.exclude("scene", "damaged disk", "filled disk", "disk errors", "new address");
-  s.exclude("member changes", "final changes", "groups", "backups", "client library");
+  s.exclude("member changes", "final changes");
   // This client keeps trying until there is a cluster.
   s.send(300, { kind: "append", times: 30, everyMs: Math.floor(healAtMs / 30) });
 }
