@@ -13,6 +13,7 @@ import {
   entriesAfter,
   entriesOf,
   entryAfter,
+  hardStateOf,
   LogDriver,
   OPTIONS,
   openedLog,
@@ -157,6 +158,20 @@ describe("a read of a sealed segment", () => {
         }
       }, driver);
     }
+  });
+
+  test.each([1, 2, 3])("goes on behind the markers that %i truncations have left", (count) => {
+    const driver = openedLog(SMALL).write({ entries: ENTRIES.slice(0, 4) });
+    const kept = driver.log.status().end;
+    driver.write({ entries: ENTRIES.slice(4, 5) });
+    for (let term = 2; term < 2 + count; term++) {
+      const entries = entriesAfter(kept, term, 60);
+      driver.write({ hardState: hardStateOf(term), truncateFrom: 5 as LogIndex, entries });
+    }
+    driver.checkpoint(driver.log.status().end).run();
+    driver.entriesFrom(4, 1);
+    expect(driver.entriesAt(kept.endOffset, 1)).toEqual(entriesAfter(kept, 1 + count, 1));
+    expect(driver.log.status().lastRebuilt).toBeNull();
   });
 
   test("by offset or time takes a number of reads that grows with the logarithm of the entries", () => {

@@ -140,11 +140,16 @@ export class Lookup {
   *#headOf(index: LogIndex): Flow<EntryHead> {
     const segment = this.#log.segments.of(index);
     const position = yield* this.positionOf(segment, index);
-    const bytes = yield* readAt(segment.store, position, MARKER_BYTES + FRAME_HEADER_BYTES);
-    const first = headIn(bytes, 0);
-    // If an earlier read ended at this position, the marker of the next group may come first.
-    const head = first?.kind === "marker" ? headIn(bytes, MARKER_BYTES) : first;
-    if (head?.index === index && head.kind !== "marker") return head;
+    // If an earlier read ended at this position, markers may come first: that of the next group, and
+    // those of groups that were truncated.
+    for (let at: number = position; at < segment.end; at += 2 * MARKER_BYTES) {
+      const bytes = yield* readAt(segment.store, at, MARKER_BYTES + FRAME_HEADER_BYTES);
+      const first = headIn(bytes, 0);
+      const head = first?.kind === "marker" ? headIn(bytes, MARKER_BYTES) : first;
+      if (head?.kind === "marker") continue;
+      if (head?.index === index) return head;
+      break;
+    }
     throw new IndexMismatch(segment, position, `entry ${index} is not here`);
   }
 }
