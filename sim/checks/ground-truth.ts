@@ -12,6 +12,7 @@ import { BATCH_BYTES_MAX } from "../../src/entries/topics.ts";
 import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { LoggedRecord } from "../clients/history.ts";
 import type { ClientRequest } from "../cluster/requests.ts";
 import type { Computer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -63,9 +64,12 @@ export class GroundTruth extends Checker implements Durability {
   override attach(stage: Stage): void {
     super.attach(stage);
     for (const node of stage.nodes) this.meet(node);
-    stage.history.loggedRecords = (topic) =>
-      this.topics.topicAt(topic, Infinity)?.partitions.flatMap((each) => this.contents.of(each)) ??
-      [];
+    stage.history.loggedRecords = (topic) => this.recordsOf(topic);
+  }
+
+  recordsOf(topic: string): LoggedRecord[] {
+    const partitions = this.topics.topicAt(topic, Infinity)?.partitions ?? [];
+    return partitions.flatMap((each) => this.contents.of(each));
   }
 
   /** The committed members that run and have not failed for good. */

@@ -26,8 +26,9 @@ export async function produceSingleRecords(
     const [caller, value] = [new Caller("root"), send.records[0]?.value as Uint8Array];
     const answer = member.call((service) => service.produce(caller, value));
     const leave = (): void => member.run(() => caller.leave());
-    if (prng.chance(1, 6)) leave();
-    else if (prng.chance(1, 6)) setTimeout(leave, 1);
+    const leaves = prng.pick(["at once", "soon", "never", "never", "never"]);
+    if (leaves === "at once") leave();
+    if (leaves === "soon") setTimeout(leave, 1);
     const result = await within(answer);
     if (result?.kind === "appended") send.acknowledged(result.offset);
     else send.failed(!result || IN_DOUBT.includes(result.fault.code) ? "unknown" : "fail");

@@ -37,6 +37,8 @@ interface Call {
   readonly text: string;
   readonly attempt: number;
   readonly atMs: number;
+  /** The places of the records that a transaction had finished when it began. */
+  readonly committed: readonly string[];
   /** When it returned or threw, or else when the worker may give it up. */
   endMs: number;
 }
@@ -217,6 +219,7 @@ export class Workers {
       text: record.text(),
       attempt,
       atMs,
+      committed: this.#logged(this.#outputs).map(({ value }) => value),
       endMs: atMs + TIMEOUT_MS,
     };
     this.#calls.push(call);
@@ -268,6 +271,7 @@ export class Workers {
       const [before, [first]] = [lastOf.get(`${job.partition}/${key}`), callsOf(job)];
       lastOf.set(`${job.partition}/${key}`, job);
       if (before === undefined || first === undefined) continue;
+      if (first.committed.includes(placeOf(before))) continue;
       if (callsOf(before).some(({ endMs }) => endMs <= first.atMs + ROUNDING_MS)) continue;
       const began = `${this.#jobs}/${first.place} began at ${first.atMs} ms`;
       report(

@@ -4,6 +4,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import path from "node:path";
 
+import { ENGINE_OPTIONS } from "../../sim/commands/seed-pool.ts";
 import type { Profile } from "../../sim/plan/profiles.ts";
 import type { Build } from "./build.ts";
 import type { Kill, Reply, Request } from "./seed-runner.ts";
@@ -40,7 +41,7 @@ export class SeedRunnerProcess {
 
   async #start(): Promise<ChildProcess> {
     const program = path.join(this.#build.dist, "test", "mutants", "seed-runner.js");
-    const child = fork(program, { execArgv: [] });
+    const child = fork(program, { execArgv: [...ENGINE_OPTIONS] });
     if ((await nextReply(child)) === null) throw new Error("the edited build does not load");
     return child;
   }

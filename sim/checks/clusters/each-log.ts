@@ -71,6 +71,11 @@ export class EachLog extends Checker {
     for (const hook of AT_ANY_TIME) this.#forward(hook, (node) => this.#joined.get(node));
   }
 
+  override attach(stage: Stage): void {
+    super.attach(stage);
+    stage.history.loggedRecords = (topic) => this.#planned[0]?.truth.recordsOf(topic) ?? [];
+  }
+
   #forward(hook: NodeHook, find: (node: Computer) => CheckedLog | undefined): void {
     (this as Observer)[hook] = (node: Computer, ...facts: unknown[]): void =>
       find(node)?.checkers.notify(hook, this.#asMember(node), ...(facts as []));
