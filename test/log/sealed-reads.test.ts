@@ -169,7 +169,7 @@ describe("a read of a sealed segment", () => {
       driver.write({ hardState: hardStateOf(term), truncateFrom: 5 as LogIndex, entries });
     }
     driver.checkpoint(driver.log.status().end).run();
-    driver.entriesFrom(4, 1);
+    driver.read({ kind: "index", index: kept.index }, 1, kept.index);
     expect(driver.entriesAt(kept.endOffset, 1)).toEqual(entriesAfter(kept, 1 + count, 1));
     expect(driver.log.status().lastRebuilt).toBeNull();
   });
