@@ -3,15 +3,14 @@
 // committed entry. A copy that its node detects does not wait.
 
 import { DamagedObjectsError } from "../../src/backup/objects.ts";
-import type { Term } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { timeOfFirstTerm } from "../../src/entries/founding.ts";
 import type { ObjectStore } from "../../src/offline/stored-objects.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { BackupFacts, Call } from "../clients/history.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
+import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import type { DiskDamage } from "./disk-damage.ts";
@@ -188,12 +187,10 @@ export class Replacements {
     const backup = this.#backupFor(planned);
     const computer = computers.find(({ place }) => place === planned.node);
     if (this.#isOver || backup === null || computer === undefined) return;
-    const term = Math.max(...computers.map(({ known }) => known?.term ?? 0)) + 1;
     const clusterId = hexOf(`cluster of ${planned.atMs}`);
     const identity = { clusterId, nodeName: computer.member, instanceId: hexOf(`${planned.atMs}`) };
     const { address } = computer;
-    // A restore takes its term from the clock, which is ahead of all terms outside a simulation.
-    const nowMs = timeOfFirstTerm(term as Term);
+    const nowMs = WALL_AT_START_MS + planned.atMs;
     const image = this.#restored(backup, { identity, address, nowMs });
     if (image === null) return;
     observers.notify("clusterRestored", computer, computers);
