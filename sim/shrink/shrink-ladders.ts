@@ -269,6 +269,18 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
+const OPTIONAL_FIELDS = [
+  "rows",
+  "recoversIdle",
+  "hasTrials",
+  "upgradeAtMs",
+  "makesRoomAfterMs",
+  "store",
+  "hasMachine",
+  "groupsEmptyFirst",
+  "announcesAlarms",
+] as const;
+
 /**
  * Shorter limits for recovery; no calm time, state machine, wait for empty groups, final power loss
  * or final changes of members.
@@ -284,21 +296,9 @@ export function withLessSettling(plan: Plan): Row[] {
   const names = fuzzersOf(plan);
   if (names.length > 1) waits.unshift(...names.map((name) => ({ ...plan, fuzzers: [name] })));
   if (names.length > 0) waits.unshift(clusterOnly);
-  const { rows, ...unnamed } = plan;
-  if (rows !== undefined) waits.unshift(unnamed);
-  const { recoversIdle, ...probedAtOnce } = plan;
-  if (recoversIdle !== undefined) waits.unshift(probedAtOnce);
-  const { hasTrials, ...withoutTrials } = plan;
-  if (hasTrials !== undefined) waits.unshift(withoutTrials);
-  const { upgradeAtMs, ...upgraded } = plan;
-  if (upgradeAtMs !== undefined) waits.unshift(upgraded);
-  const { makesRoomAfterMs, ...impatient } = plan;
-  if (makesRoomAfterMs !== undefined) waits.unshift(impatient);
-  const { store, ...withoutStore } = plan;
-  if (store !== undefined) waits.unshift(withoutStore);
-  const { hasMachine, ...withoutMachine } = plan;
-  if (hasMachine !== undefined) waits.unshift(withoutMachine);
-  const { groupsEmptyFirst, ...joiningAtOnce } = plan;
-  if (groupsEmptyFirst !== undefined) waits.unshift(joiningAtOnce);
+  for (const name of OPTIONAL_FIELDS) {
+    const { [name]: value, ...without } = plan;
+    if (value !== undefined) waits.unshift(without as Plan);
+  }
   return plan.finalBlackout ? [{ ...plan, finalBlackout: false }, ...waits] : waits;
 }
