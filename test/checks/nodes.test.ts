@@ -22,6 +22,7 @@ import { Limits } from "../../sim/checks/raft/limits.ts";
 import { WireCopies } from "../../sim/checks/raft/wire-copies.ts";
 import { RecordTimes } from "../../sim/checks/retention/record-times.ts";
 import { RetentionWatch } from "../../sim/checks/retention/retention.ts";
+import { StoredObjects } from "../../sim/checks/retention/stored-objects.ts";
 import { Trims } from "../../sim/checks/retention/trims.ts";
 import { CountingMachines } from "../../sim/checks/state/counting-machine.ts";
 import type { Question } from "../../sim/clients/history.ts";
@@ -239,6 +240,26 @@ mustFail(() => new DiscoveryWatch(), {
 
 mustFail((truth) => new Trims(truth, PLAN), {
   "trim-agreed": (r) => r.sends({ ...aheadBy(0), startOffset: 1 }),
+});
+
+mustFail((truth) => new StoredObjects(truth), {
+  "object-blamed": (r) => {
+    const spans = [{ id: 1, offset: 0, end: 5 }];
+    const objects = [
+      { name: "wanted", spans },
+      { name: "next", spans: [] },
+    ];
+    const fault = { code: "store-unavailable", object: "next", firstOffset: 0, lastOffset: 9 };
+    const read = (storeSettings: object | null) =>
+      r
+        .set(r.leader, { storeSettings })
+        .asks({ kind: "fetch", topic: { partition: 0 }, from: 0 })
+        .answers({ kind: "fault", fault });
+    r.commit({}).set(r.truth.topics.offload, { objects });
+    // Only a node without a store may blame any object.
+    expect(read(null).found).toEqual([]);
+    read({});
+  },
 });
 
 mustFail(() => new RetentionWatch(60_000), {

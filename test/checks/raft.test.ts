@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import type { Property } from "../../sim/checks/violation.ts";
-import { NO_TERM, type NodeId, type WallMs } from "../../src/base/ids.ts";
+import { NO_TERM, type NodeId, type Offset, type WallMs } from "../../src/base/ids.ts";
 import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
 import { type Entry, pointAfter } from "../../src/entries/entry.ts";
 import {
@@ -56,6 +56,10 @@ const CASES: Partial<Record<Property, (cluster: PaperCluster) => void>> = {
   "leader-append-only": (c) => c.promises.sent(N1, N2, appendRequest(2, [2, 1], [])),
   "log-matching": (c) => c.store([{ ...first(2, 2, 1), bodyCrc: 1 }], N3),
   "leader-completeness": (c) => c.look(N3, { role: "leader", term: 3, last: [1, 1] }),
+  "trim-agreed": (c) => {
+    const control = { kind: "trim", startOffset: 99 as Offset } as const;
+    c.store([entry(3, 2, { kind: "trim", control })], N1);
+  },
   "commit-own-term": (c) => {
     c.store([entry(3, 2)], N1, N2);
     c.look(N1, { ...LEADS, term: 3, last: [3, 2], commit: 3 });

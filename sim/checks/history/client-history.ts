@@ -43,9 +43,12 @@ export class ClientHistory extends Checker {
     truth.listen(() => this.#records);
   }
 
-  /** The committed records so far, for a cluster that is restored from this one. */
+  /** The committed records so far. A cluster that is restored from this one inherits them. */
   batches(): CommittedBatches {
-    return this.#records.byIndex(this.stage.nodes.map(({ name }) => this.#truth.diskOf(name)));
+    const { committed, disks } = this.#truth;
+    const { lastIndex: last } = committed;
+    const whole = disks.filter((disk) => disk.certainTermAt(last) === committed.at(last)?.term);
+    return this.#records.byIndex(whole, disks);
   }
 
   inherit(batches: CommittedBatches): void {
@@ -129,12 +132,8 @@ export class ClientHistory extends Checker {
   }
 
   #partitions(): PartitionLog[] {
-    const { committed, topics, disks } = this.#truth;
-    const { lastIndex } = committed;
-    const whole = disks.filter(
-      (disk) => disk.certainTermAt(lastIndex) === committed.at(lastIndex)?.term,
-    );
-    const byIndex = this.#records.byIndex(whole, disks);
+    const { committed, topics } = this.#truth;
+    const [{ lastIndex }, byIndex] = [committed, this.batches()];
     return [topics.default, ...topics.partitions].map((partition) => ({
       ...partition,
       records: partition.batches.flatMap(({ index }) => byIndex.get(index) ?? []),

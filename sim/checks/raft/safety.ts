@@ -211,8 +211,9 @@ export class Safety {
   /** Only what is committed can be trimmed: other records may still be replaced. */
   #checkTrim(head: EntryHead, startOffset: Offset): void {
     const { endOffset } = this.committed;
-    if (startOffset <= endOffset) return;
     const leader = this.leaderOf(head.term);
+    // A restored log has trims by the leaders of the former cluster. They were checked there.
+    if (startOffset <= endOffset || leader === null) return;
     const first = `all committed records end at offset ${endOffset}`;
     const second = `the leader of term ${head.term} trims all before ${startOffset}`;
     this.#found("trim-agreed", leader, first, second);

@@ -220,6 +220,8 @@ export class StoredObjects extends Checker {
     const { firstOffset = Infinity, lastOffset = -1 } = fault;
     if (request.from < firstOffset || request.from > lastOffset)
       this.fail("object-blamed", node, says, `it names offsets ${firstOffset} to ${lastOffset}`);
+    // A node without a store fails to read any object, and the store sees none of its attempts.
+    if (node.storeSettings === null) return;
     const { store } = this.stage;
     const failed = this.#truth.topics.offload.objects.filter(
       ({ name, topicId }) =>
