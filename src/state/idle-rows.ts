@@ -54,9 +54,12 @@ export class IdleRows {
 
   /** Whether any row waits for time to pass. */
   get isAgeing(): boolean {
-    const { transientProducers, transactions, groups } = this.#state;
+    const { transientProducers, chosenProducers, transactions, groups } = this.#state;
     const orders = [transientProducers, transactions.idle, groups.bare];
     if (orders.some(({ isEmpty }) => !isEmpty)) return true;
+    // These never expire, but a full table can remove them only after their grace.
+    const usedAt = chosenProducers.newest?.lastTimestamp ?? -Infinity;
+    if (usedAt > this.#since(OWN_GRACES * this.#settings["idle-grace-ms"])) return true;
     const since = this.#since(this.#offsetsKeptMs);
     let hasYoung = false;
     groups.dormant.walk(({ group }) => {

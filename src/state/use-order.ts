@@ -31,6 +31,11 @@ export class UseOrder<Value> {
     return this.#head.newer === this.#head;
   }
 
+  /** The value that was used last. */
+  get newest(): Value | undefined {
+    return this.#head.older?.latest;
+  }
+
   /**
    * Visits the values, committed or not, from the longest idle one on until `visit` returns false. The
    * table must not change meanwhile. PERF: an iterator is several times slower.

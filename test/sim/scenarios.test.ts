@@ -716,6 +716,9 @@ const OCCURRED: Readonly<
   "fatal-record-behind-retries": ({ library }) => {
     expect([...library.appendedTo].join()).toMatch(/-dead/);
   },
+  "silent-cluster-full-of-producers": (_, { counts }) => {
+    expect(counts.acked).toBeGreaterThan(3);
+  },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.appendedTo].join()).toMatch(/-dead/);
   },
