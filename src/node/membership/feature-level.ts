@@ -47,7 +47,10 @@ export class FeatureLevel implements Duty {
     if (level <= latestFeatureLevel || replica.log.room === "full") return;
     this.#retryAt = after(now, options.electionTimeoutMax);
     const draft = controlDraft({ kind: "feature-level", level }, 0 as WallMs);
-    replica.propose(now, draft, () => undefined);
+    replica.propose(now, draft, ({ kind }) => {
+      // Clients wait for the level, and it cannot rise any more once a member fails.
+      if (kind === "refused") this.#retryAt = after(now, options.heartbeatInterval);
+    });
   }
 
   #automaticLevel(): number {
