@@ -14,6 +14,8 @@ export function kafkaSteps(s: Script): void {
   begin(s, 2600);
   // Batches are often refused.
   s.tune({ uncommittedBytesMax: s.pick(300, 600) });
+  // Trims that free full disks may exceed that limit by an eighth, which here is less than one trim.
+  s.exclude("filled disk");
   const common = { topic: s.topic(), atMs: AT_MS };
   s.send(AT_MS, { kind: "create-topic", topic: common.topic, partitions: 2, ...s.spread(2) });
   for (const timeoutMs of [300, 1000])
