@@ -137,7 +137,8 @@ export class Workers {
     this.#checkRetries(jobs);
     this.#checkReplays(
       jobs,
-      letters.filter(({ offset }) => offset < (next[0] ?? 0)),
+      // The operator's trims also remove the progress of the replays.
+      letters.filter(({ offset, isTrimmed }) => isTrimmed || offset < (next[0] ?? 0)),
     );
   }
 

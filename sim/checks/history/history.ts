@@ -254,7 +254,10 @@ function checkOffsetOrder(
   writes: readonly Write[],
   calls: readonly Call[],
 ): Finding | null {
-  const placed = writes.map(({ call, offset }): Placed => ({ call, key: offset }));
+  // A late retry may reach a topic that was created again, after the old one has acknowledged the call.
+  const placed = writes
+    .filter(({ call: { facts }, index }) => facts?.kind !== "appended" || facts.index === index)
+    .map(({ call, offset }): Placed => ({ call, key: offset }));
   const ends = new Set([0, ...log.batches.map(({ end }) => end)]);
   for (const call of calls) {
     const end = confirmedEndOf(call);

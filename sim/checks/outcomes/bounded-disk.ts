@@ -122,9 +122,7 @@ export class BoundedDisk extends Outcome {
       ({ index, end }) =>
         (end > startOffset && (stored ? stored.get(index) : committed.at(index))) || [],
     );
-    // A batch stays whole while the limit needs a part of it, even if it is larger than a segment.
-    const mayGo = retentionBytes !== null && bytesOf(kept.slice(1)) >= retentionBytes;
-    if (mayGo && bytesOf(kept) > retentionBytes + slackBytes)
+    if (retentionBytes !== null && removableBytes(kept, retentionBytes) > slackBytes)
       return found(`${retentionBytes} bytes`, `${bytesOf(kept)} bytes`);
     if (retentionMs === null || kept[0] === undefined || !knowsAges(this.stage.plan)) return null;
     if (bytesOf(kept) <= restBytes) return null;
@@ -224,6 +222,13 @@ export function knowsAges({ mishaps }: Plan): boolean {
       ? Math.abs(each.byMs) <= CLOCK_STEP_MS_MAX
       : each.kind !== "shorten-retention",
   );
+}
+
+/** A batch stays whole while the limit needs a part of it, even if it is larger than a segment. */
+function removableBytes(batches: readonly EntryHead[], limit: number): number {
+  const older = [...batches];
+  for (let kept = 0; kept < limit && older.length > 0; ) kept += bytesOf(older.splice(-1));
+  return bytesOf(older);
 }
 
 function bytesOf(heads: readonly EntryHead[]): number {
