@@ -41,7 +41,9 @@ export const FAULTS = {
   "crash-in-maintenance"(s) {
     const moment = s.pick("install", "checkpoint", "trim", "segment-roll");
     const seen = moment === "trim" ? "outside" : s.pick("outside", "outside", "inside");
-    const nth = seen === "inside" || moment === "segment-roll" ? 1 : s.prng.between(1, 14);
+    // A short run deletes only a few segments.
+    const nthMax = moment === "trim" ? 2 : 14;
+    const nth = seen === "inside" || moment === "segment-roll" ? 1 : s.prng.between(1, nthMax);
     s.strike(0, { ...crashAt(s, moment, nth), seen });
   },
   "crash-loop"(s) {
