@@ -9,6 +9,7 @@
 import { AGEING_LEVEL } from "../../src/base/features.ts";
 import { type CairnClient, CairnError, type GroupBatch } from "../../src/client/client.ts";
 import { GROUP_IDLE_MS } from "../../src/state/groups.ts";
+import { OBJECT_PREFIX } from "../checks/retention/stored-objects.ts";
 import { type ProgramOf, program } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { maybeReport, repeat, report } from "./schedule.ts";
@@ -113,7 +114,7 @@ export class ConsumerGroup {
       batchRecordsMax: prng.pick([3, 20, 500]),
       signal: loop.signal,
     });
-    let isRefused = false;
+    let [isRefused, isUnreadable] = [false, false];
     let isFirst = true;
     // The library treats programs differently that never look at `lost`.
     const watchesLost = prng.chance(3, 4);
@@ -129,13 +130,17 @@ export class ConsumerGroup {
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      // The first group or topic of a cluster needs all members. No other fault may end the loop.
+      // The first group or topic of a cluster needs all members.
       isRefused = error.code === "topics-unsupported" && this.#ends.length === 0;
-      if (!isRefused && !loop.signal.aborted) throw error;
+      // stored-objects.ts checks that the damage is real. No other fault may end the loop.
+      isUnreadable =
+        error.code === "damaged" && String(error.facts["file"]).startsWith(OBJECT_PREFIX);
+      if (!isRefused && !isUnreadable && !loop.signal.aborted) throw error;
     }
     client.close();
-    if (!isRefused || planned !== LAST) return;
-    this.#isDone ||= context.computers.some(({ isLost, isOutside }) => isLost || isOutside);
+    if (!(isRefused || isUnreadable) || planned !== LAST) return;
+    this.#isDone ||=
+      isRefused && context.computers.some(({ isLost, isOutside }) => isLost || isOutside);
     await sleep(POLL_MS);
     if (!this.#isDone) await this.#runProcess(environment, planned, name);
   }
