@@ -717,7 +717,7 @@ const OCCURRED: Readonly<
     expect([...library.appendedTo].join()).toMatch(/-dead/);
   },
   "silent-cluster-full-of-producers": (_, { counts }) => {
-    expect(counts.acked).toBeGreaterThan(3);
+    expect(counts.acked).toBe(3);
   },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.appendedTo].join()).toMatch(/-dead/);
@@ -824,4 +824,10 @@ describe("the scenarios", () => {
     expect(report.counts.lost).toBe(0);
     OCCURRED[name]?.(dangers, report, serving, plan);
   });
+});
+
+test("the known failure in docs/simulation.md still occurs", async () => {
+  const file = new URL("known-failures/large-batch-on-a-filled-disk.json", import.meta.url);
+  const { violation } = await runPlanAsync(decodePlan(readFileSync(file, "utf8")));
+  expect(violation?.property).toBe("recovers-after-healing");
 });
