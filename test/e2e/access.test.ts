@@ -166,6 +166,8 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
       ).toEqual([]);
       expect(await finalAt(nth, name)).toBe(200);
       await agents[nth]?.says(new RegExp(`"subject":"root".*set password: ${name} `));
+      for (const topic of names)
+        await agents[nth]?.says(new RegExp(`add rule: allow ${name} read topic/${topic}`));
     }
     const sasl = { mechanism: "scram-sha-512", username: "shop", password } as const;
     const admin = new Kafka({ brokers, ssl: { ca }, sasl, logLevel: logLevel.NOTHING }).admin();

@@ -12,7 +12,7 @@ const WINDOW_MS = 10_000;
 /** Kinds that are counted separately. More are counted together. */
 const KINDS_MAX = 256;
 /** The actions of administrators are always logged. */
-const ALWAYS_LOGGED = new Set(["admin-act"]);
+const ALWAYS_LOGGED = new Set(["admin-act", "access-changed"]);
 
 interface Kind {
   logged: number;
