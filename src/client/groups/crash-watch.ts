@@ -14,7 +14,7 @@ const STARTS_MAX = 2;
 const DEATHS_MAX = 2;
 /** Progress counts after this time, because a fast handler gets far ahead of its first commit. */
 const SURVIVAL_MS = 1000;
-/** The search covers the records that fit between two commits: this much work, or this many. */
+/** The search covers what fits between two commits: this much work, or this many records. */
 const SEARCH_MS = 200;
 const SEARCH_RECORDS_MAX = 10_000;
 

@@ -48,7 +48,7 @@ export class FeatureLevel implements Duty {
     this.#retryAt = after(now, options.electionTimeoutMax);
     const draft = controlDraft({ kind: "feature-level", level }, 0 as WallMs);
     replica.propose(now, draft, ({ kind }) => {
-      // Clients wait for the level, and it cannot rise any more once a member fails.
+      // Clients wait for the level, and it can rise only while all members are up.
       if (kind === "refused") this.#retryAt = after(now, options.heartbeatInterval);
     });
   }
