@@ -63,7 +63,8 @@ describe.skipIf(isExcused)("a Go client", () => {
       folder,
       mainFile: path.join(repository, "dist/bundle/command/main.js"),
       clusterId: "0123456789abcdef0123456789abcdef",
-      electionTimeoutMs: 500,
+      // Most scenarios do not follow a new leader.
+      electionTimeoutMs: 2000,
       died: (_name, line) => process.stderr.write(`${line}\n`),
     });
     await cluster.startAll();

@@ -33,13 +33,14 @@ type Seen = Record<string, unknown>;
 
 let cluster: LocalCluster;
 let client: CairnClient;
-let leader: string;
 
 /** Runs one scenario at the leader and gives what it printed. */
 async function run(scenario: string, as: "root" | "nobody" = "root", ...flags: string[]) {
   const { ca, subjects } = cluster.profile();
   const pems = subjects[as];
   if (pems === undefined) throw new Error(`no certificate for ${as}`);
+  await client.checkTail();
+  const leader = (await client.servers()).find(({ isLeader }) => isLeader)?.address ?? "";
   const { stdout } = await promisify(execFile)(python, [
     ...[program, scenario, "--address", leader, "--descriptors", descriptors],
     ...["--ca", ca, "--cert", pems.cert, "--key", pems.key, ...flags],
@@ -57,7 +58,8 @@ describe.skipIf(isExcused)("a Python client", () => {
       folder,
       mainFile: path.join(repository, "dist/bundle/command/main.js"),
       clusterId: "fedcba9876543210fedcba9876543210",
-      electionTimeoutMs: 500,
+      // This client does not follow a new leader.
+      electionTimeoutMs: 2000,
       died: (_name, line) => process.stderr.write(`${line}\n`),
     });
     await cluster.startAll();
@@ -65,8 +67,6 @@ describe.skipIf(isExcused)("a Python client", () => {
       addresses: cluster.names.map((name) => cluster.addressOf(name)),
       credentials: readClientPems(cluster.profile(), "root"),
     });
-    await client.checkTail();
-    leader = (await client.servers()).find(({ isLeader }) => isLeader)?.address ?? "";
   });
 
   afterAll(async () => {

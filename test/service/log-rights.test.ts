@@ -148,6 +148,23 @@ test("a member without a leader stops denying, then stops allowing, and keeps th
   expect(await answersAt(10_001)).toEqual(["ok", "ok", "permission-denied"]);
 });
 
+test("without rules in the log, a new follower waits before it denies, and a former leader does not", () => {
+  const { access } = State.empty(10);
+  const isSureAfter = (role: string) => {
+    const status = { role, leader: "n1", lastIndex: 9, featureLevelMax: 4 };
+    const lease = new RightsLease({
+      clock: { now: () => 0 as Instant },
+      views: () => access,
+      status: () => status as unknown as NodeStatus,
+      catchUp: () => new Promise(() => undefined),
+    });
+    lease.renew();
+    status.role = "follower";
+    return lease.isSure;
+  };
+  expect(["follower", "leader"].map(isSureAfter)).toEqual([false, true]);
+});
+
 test("a proof that arrives after a pause is as old as its request", async () => {
   const { ask, world, lease } = await memberWith("allow ann read topic/a");
   const proved = lease.catchUp();

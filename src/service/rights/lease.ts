@@ -33,6 +33,8 @@ export interface LeasePorts {
 export class RightsLease {
   readonly #ports: LeasePorts;
   #provedAt = Number.NEGATIVE_INFINITY;
+  /** It has led or caught up since it started, so it has had every committed entry. */
+  #wasCurrent = false;
   #running: Promise<boolean> | null = null;
   #next: Promise<boolean> | null = null;
   /** Each returns true when it is done. */
@@ -64,7 +66,7 @@ export class RightsLease {
 
   /** A member that was wiped or down may be about to learn that the log has rules. */
   get #isStarting(): boolean {
-    if (Number.isFinite(this.#provedAt) || this.#ports.views() === null) return false;
+    if (this.#wasCurrent || this.#ports.views() === null) return false;
     const status = this.#ports.status();
     if (status === null || status.featureLevelMax < ACCESS_LEVEL) return false;
     return status.lastIndex === 0 || (status.leader !== null && status.role !== "leader");
@@ -73,6 +75,7 @@ export class RightsLease {
   /** Call it several times a second. */
   renew(): void {
     if (this.#waiters.length > 0) this.#waiters = this.#waiters.filter((isDone) => !isDone());
+    this.#wasCurrent ||= this.#ports.status()?.role === "leader";
     if (this.#running !== null || this.#age < RENEWAL) return;
     if (this.views !== null || (this.#isStarting && this.#ports.status()?.leader))
       void this.catchUp();
@@ -91,6 +94,7 @@ export class RightsLease {
     this.#running = this.#ports.catchUp().then((isProved) => {
       this.#running = null;
       if (isProved) this.#provedAt = askedAt;
+      this.#wasCurrent ||= isProved;
       return isProved;
     });
     return this.#running;
