@@ -123,8 +123,8 @@ describe("a leader", () => {
     expect(refused()).toBe(before);
   });
 
-  test("accepts a trim behind one entry that exceeds the limit", () => {
-    const leader = new Subject("a", { options: { uncommittedBytesMax: 1000 } }).lead("b", "c");
+  test.each([300, 1000])("accepts a trim behind one entry that exceeds the limit of %i", (max) => {
+    const leader = new Subject("a", { options: { uncommittedBytesMax: max } }).lead("b", "c");
     const large = draftOf([{ value: new Uint8Array(5000) }], 0 as WallMs);
     leader.ack("b", 1).ack("c", 1).step({ kind: "proposed", proposalId: 1, draft: large });
     const draft = controlDraft({ kind: "trim", startOffset: 3 as Offset }, 0 as WallMs);

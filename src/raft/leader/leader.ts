@@ -56,6 +56,8 @@ const NOOP: Draft = {
  * waiting for the disk space that the trim frees.
  */
 const TRIM_EXCESS = 1 / 8;
+/** Several trims fit, however small the limit is. */
+const TRIM_EXCESS_BYTES_MIN = 1024;
 
 export class Leader {
   readonly kind = "leader";
@@ -207,7 +209,8 @@ export class Leader {
     // A single draft may exceed the limit; otherwise it could never be appended. A trim may follow it.
     if (mayExceed && uncommitted > 0) {
       const firstBytes = log.bytesBetween(from as LogIndex, (from + 1) as LogIndex);
-      bytesMax = Math.max(bytesMax, firstBytes) + bytesMax * TRIM_EXCESS;
+      bytesMax =
+        Math.max(bytesMax, firstBytes) + Math.max(bytesMax * TRIM_EXCESS, TRIM_EXCESS_BYTES_MIN);
     }
     if (uncommitted > 0 && uncommitted + draft.bytes.length > bytesMax) {
       this.#refuse(proposalId, "overloaded");

@@ -22,8 +22,8 @@ type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
 const UNREAD_PATIENCE = 25;
 /** A leader may step down after this many election timeouts without a commit. */
 const STALL_TIMEOUTS = 8;
-/** A trim may exceed the limit of uncommitted bytes by this share. */
-const TRIM_EXCESS = 1 / 8;
+/** A trim may exceed the limit of uncommitted bytes by this share, or by these bytes. */
+const [TRIM_EXCESS, TRIM_EXCESS_BYTES] = [1 / 8, 1024];
 
 export class LeaderTiming {
   readonly #known: LeaderKnowledge;
@@ -183,7 +183,7 @@ export class LeaderTiming {
     let bytesMax = this.#known.options.uncommittedBytesMax;
     if (makesRoom(draft) && draft.isRepeated !== true && waiting > 0) {
       const first = this.#known.bytesBetween(raft.commitIndex, raft.commitIndex + 1);
-      bytesMax = Math.max(bytesMax, first) + bytesMax * TRIM_EXCESS;
+      bytesMax = Math.max(bytesMax, first) + Math.max(bytesMax * TRIM_EXCESS, TRIM_EXCESS_BYTES);
     }
     const isOver = waiting + draft.bytes.length > bytesMax;
     const reasons = [
