@@ -58,10 +58,14 @@ test("an outage is no member's fault", () => {
   expect(cluster.followers[0]?.host.offload()?.problem).toMatch(/it is away/);
 });
 
-test("a leader without a key does not write even the first object in the clear", () => {
+test.each(["voters", "learners"])("a leader without the key of its %s uploads nothing", (role) => {
   const cluster = new Cluster();
   for (const follower of cluster.followers) cluster.restart([follower], RIGHT);
   const { leader } = cluster;
+  for (const { name } of role === "learners" ? cluster.followers : []) {
+    const change = { kind: "demote", name };
+    expect(cluster.ask({ kind: "change-membership", change }).kind).not.toBe("fault");
+  }
   cluster.intercept = (by, operation) =>
     void expect(by === leader && isUpload(operation)).toBe(false);
   cluster.create("t");

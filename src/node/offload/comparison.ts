@@ -57,7 +57,7 @@ export class ObjectComparison {
   #asked: Asked | null = null;
   #turn = 0;
   #requestsMax = REQUESTS_MAX;
-  /** The voters that have not objected to objects without a key, in this leadership. */
+  /** The members that have not objected to objects without a key, in this leadership. */
   readonly #allowPlaintext = new Set<MemberId>();
   /** The voters whose last comparison has failed. */
   readonly #failing = new Set<MemberId>();
@@ -82,15 +82,17 @@ export class ObjectComparison {
     this.#check.notePlaintextRefused(false);
   }
 
-  /** Throws if a voter has a key. Until the first encrypted object, the log does not show that. */
+  /** Throws if a member has a key. Until the first encrypted object, the log does not show that. */
   *confirmPlaintext(): Task<void> {
     const { voters } = this;
-    for (const voter of voters) {
-      if (this.#allowPlaintext.has(voter) || !this.#links.isUp(voter)) continue;
-      const why = yield* this.#ask(voter, NO_OBJECT);
-      if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(voter);
+    const { state, self } = this.#steps.context.replica;
+    for (const { id } of state.membership.members) {
+      if (id === self || this.#allowPlaintext.has(id) || !this.#links.isUp(id)) continue;
+      const why = yield* this.#ask(id, NO_OBJECT);
+      if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(id);
     }
-    if (voters.length > 0 && this.#allowPlaintext.size === 0) throw new Problem(NO_VOTER);
+    if (voters.length > 0 && !voters.some((id) => this.#allowPlaintext.has(id)))
+      throw new Problem(NO_VOTER);
     this.#check.notePlaintextRefused(false);
   }
 
