@@ -135,9 +135,12 @@ export class MemberWalk {
   }
 }
 
-function workingIn({ computers, isSound }: ClientContext): SimComputer[] {
+function workingIn({ computers, isSound, quorums }: ClientContext): SimComputer[] {
   return computers.filter((computer) => {
     const { raft, disk } = computer;
+    // A node that has joined another cluster cannot be added.
+    const [own, led] = [raft?.membership.founding, quorums.led?.founding];
+    if (own !== undefined && led !== undefined && own.id !== led.id) return false;
     return isSound(computer) && !disk.isDamaged && raft?.isMending === false && !raft.isHoled;
   });
 }

@@ -49,6 +49,8 @@ export interface ClusterParts {
   readonly altered: (entry: Entry, computer: SimComputer) => void;
 }
 
+const TAKING_VOTES = ["remove-member", "demote-member", "replace-member", "set-members"];
+
 export class SimCluster {
   readonly clusterPlan: ClusterPlan;
   readonly computers: readonly SimComputer[];
@@ -167,10 +169,10 @@ export class SimCluster {
     return !this.#isOurs(computer) || (led !== null && !takesPart(computer, led));
   }
 
-  /** An operator removed the node, so discovery adds it only after a restart. */
-  #isRemoved(computer: SimComputer): boolean {
-    const isPlanned = this.#parts.plan.operations.some(({ kind }) => kind === "remove-member");
-    if (!isPlanned || !this.#isNoMember(computer)) return false;
+  /** An operator removed or demoted the node, so discovery leaves it alone until it restarts. */
+  #isLeftToOperator(computer: SimComputer): boolean {
+    const { operations, finalChanges } = this.#parts.plan;
+    if (!finalChanges && !operations.some(({ kind }) => TAKING_VOTES.includes(kind))) return false;
     const start = computer.host?.status().start;
     return this.computers.some(({ raft }) => {
       const left = raft?.role === "leader" ? (raft.membership.leftToOperator ?? []) : [];
@@ -223,12 +225,15 @@ export class SimCluster {
     const isGossiping = this.#parts.plan.discovery !== null;
     const isNobody = (computer: SimComputer) => {
       if (!isGossiping) return this.#isNoMember(computer);
-      return this.#isRemoved(computer) || this.#hasOldLog(computer);
+      const isRemoved = this.#isNoMember(computer) && this.#isLeftToOperator(computer);
+      return isRemoved || this.#hasOldLog(computer);
     };
     const core = this.#ours.filter((computer) => {
       return !computer.isLost && !computer.isOutside && !isNobody(computer);
     });
-    const learner = core.find(({ raft }) => isGossiping && raft?.isVoter !== true);
+    const learner = core.find(
+      (each) => isGossiping && each.raft?.isVoter !== true && !this.#isLeftToOperator(each),
+    );
     if (learner !== undefined) return `${learner.name} is no voter`;
     // An outside leader may stay if only its disk hangs: the other disks are enough to commit.
     // One that cannot send entries may stay until a client appends.

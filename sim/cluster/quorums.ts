@@ -12,7 +12,7 @@ export type Which = (computer: SimComputer) => boolean;
 export class Quorums {
   readonly #computers: readonly SimComputer[];
   /** The voters of the first membership. They decide until a node knows a membership. */
-  readonly #founders: readonly NodeId[];
+  #founders: readonly NodeId[];
   /** Nodes of other clusters do not count. */
   readonly #counts: Which;
   /** Voters of memberships that operators are asking for. */
@@ -26,6 +26,11 @@ export class Quorums {
     this.#computers = computers;
     this.#counts = counts;
     this.#founders = founders;
+  }
+
+  /** A restored cluster begins with one voter. */
+  restored(voter: NodeId): void {
+    this.#founders = [voter];
   }
 
   /** Whether the selected nodes are a majority in each of these memberships. */
@@ -71,8 +76,8 @@ export class Quorums {
             if (half.length > 0) found.add(half);
     const quorums = [...found].map((members) => ({ members, isWanted: false }));
     const wanted = [...this.#wanted].map((members) => ({ members, isWanted: true }));
-    const all = [...quorums, ...wanted];
-    return all.length > 0 ? all : [{ members: this.#founders, isWanted: true }];
+    if (quorums.length === 0) quorums.push({ members: this.#founders, isWanted: true });
+    return [...quorums, ...wanted];
   }
 
   /**

@@ -203,6 +203,10 @@ export class Replacements {
       each.reassign(clusterId);
       damage.restored(each.place);
     }
+    this.#parts.quorums.restored(computer.member);
+    // Later faults use the new cluster's images and backups.
+    this.#images.clear();
+    this.#backups.clear();
     this.#committed = 0;
     this.#confirmed.clear();
     this.#returning.clear();

@@ -7,6 +7,7 @@ import type { EntryHead } from "../../src/entries/entry.ts";
 import type { Lane } from "../../src/ports/network.ts";
 import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { nameOf } from "../clients/client-topics.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import type { PlannedMishap } from "../plan/plan.ts";
 import { isClaim, type SimStore } from "../world/sim-store.ts";
@@ -53,10 +54,14 @@ export function beginStoreMishap(
 /** Restarts the computers with the same wrong setting, and returns what corrects it. */
 export function beginWrongStore(
   computers: readonly SimComputer[],
-  { how, node, atMs }: Planned<"wrong-store">,
+  { how, node, topic, atMs }: Planned<"wrong-store">,
 ): () => void {
-  if (node === null && !computers.some(({ host }) => host?.offload()?.objects))
-    return () => undefined;
+  const listsObject = ({ host }: SimComputer): boolean =>
+    (host?.topicMetrics().topics ?? []).some(
+      ({ name, offloadedBytes }) =>
+        offloadedBytes > 0 && (topic === undefined || name === nameOf(topic)),
+    );
+  if (node === null && !computers.some(listsObject)) return () => undefined;
   const restartWith = (settings: SimComputer["storeSettings"]) => {
     for (const computer of computers) {
       computer.storeSettings = settings;

@@ -139,12 +139,12 @@ export class Script {
     for (const fault of faults) this.faults.push({ ...fault, atMs });
   }
 
-  /** Asks for options. The row is left out if an earlier one has asked for other values. */
+  /** Asks for options. If an earlier row has asked for other values, those stay. */
   tune(options: Options): void {
     for (const name of Object.keys(options) as (keyof Options)[])
-      this.require(!(name in this.#before.options) || this.#before.options[name] === options[name]);
+      this.prefer(!(name in this.#before.options) || this.#before.options[name] === options[name]);
     if (typeof options.retentionMs === "number") this.claim("age limit");
-    this.#own.options = { ...this.#own.options, ...options };
+    this.#own.options = { ...this.#own.options, ...options, ...this.#before.options };
   }
 
   set(settings: Settings): void {
@@ -156,14 +156,30 @@ export class Script {
     if (!condition) this.#isSkipped = true;
   }
 
+  /** The same, except in unfocused plans. */
+  prefer(condition: boolean): void {
+    this.require(condition || this.has("unfocused"));
+  }
+
   /** Declares traits that do not follow from the kinds of the row's requests and faults. */
   claim(...traits: Trait[]): void {
     for (const trait of traits) this.#own.traits.add(trait);
   }
 
-  /** No other row of the plan may have these traits. */
+  /** No other row may have these traits. That needs a reason in Cairn (docs/simulation.md). */
   exclude(...traits: Trait[]): void {
     for (const trait of traits) this.#own.excluded.add(trait);
+  }
+
+  /** These traits would often spoil what the row aims at. It meets them only in unfocused plans. */
+  avoid(...traits: Trait[]): void {
+    if (!this.has("unfocused")) this.exclude(...traits);
+  }
+
+  /** Workloads and random faults go on until this time, or later if another row needs that. */
+  runUntil(atMs: number): void {
+    this.claim("own schedule");
+    this.set({ healAtMs: Math.max(atMs, this.settings.healAtMs ?? 0) });
   }
 
   has(trait: Trait): boolean {
@@ -178,7 +194,7 @@ export class Script {
   merged(): Decisions | null {
     const { used, traits, excluded } = this.#own;
     for (const { kind } of [...this.operations, ...this.faults]) this.claim(...traitsOf(kind));
-    this.exclude(...[...traits].flatMap(conflictsOf));
+    for (const trait of traits) this.exclude(...conflictsOf(trait, !this.has("unfocused")));
     this.require(used.clients <= CLIENTS && used.topics <= TOPICS && used.groups <= GROUPS);
     used.programs += this.programs.length;
     this.require(used.programs <= PROGRAMS);

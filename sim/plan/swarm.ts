@@ -86,7 +86,8 @@ class Planner {
     const prng = this.#prng;
     for (const setup of this.#drawRows("setup", SETUPS, this.#choose(SETUPS)))
       this.#place(setup, 0);
-    const [ending] = this.#drawRows("faults", ENDINGS, this.#mix(ENDINGS), ["scene", "ending"]);
+    const endings = this.#drawRows("faults", ENDINGS, this.#mix(ENDINGS), ["scene", "ending"]);
+    const hasEnding = endings.length > 0;
     let randomAtMs = BOOTSTRAP_MS;
     for (const scene of this.#drawRows("faults", SCENES, this.#mix(SCENES), ["scene"]))
       randomAtMs = this.#stage(scene, randomAtMs, CASTING_MS);
@@ -94,18 +95,21 @@ class Planner {
 
     // A cluster that is down most of the time compacts nothing and completes no change of members.
     // So few plans have many faults, and those get more time.
-    const isStormy = ending === undefined && prng.chance(1, 3);
+    const isStormy = !hasEnding && prng.chance(1, 3);
     const lengthMs = LENGTH_MS[this.#profile] * (isStormy ? 2 : 1);
-    const calmAtMs = this.#decisions.settings.healAtMs || randomAtMs + lengthMs;
+    const ownMs = this.#decisions.settings.healAtMs ?? 0;
+    const calmAtMs =
+      ownMs > 0 && randomAtMs === BOOTSTRAP_MS ? ownMs : Math.max(ownMs, randomAtMs + lengthMs);
     // Other clients often disturb a scene. Their topics would keep the segments that it trims.
     const earlyMs = this.#decisions.traits.has("trimmed topics") ? randomAtMs : BOOTSTRAP_MS;
     const workAtMs = prng.chance(1, 3) ? earlyMs : randomAtMs;
     const work = this.#mix(WORKLOADS);
     for (const workload of this.#drawRows("workloads", WORKLOADS, work, [], calmAtMs - workAtMs))
       this.#place(workload, workAtMs, calmAtMs);
-    this.drawFaults(randomAtMs, calmAtMs, isStormy ? 3 : ending === undefined ? 0.6 : 0.2);
-    const healAtMs =
-      ending === undefined ? calmAtMs : this.#stage(ending, calmAtMs - 1, RECOVERY_MS + CASTING_MS);
+    this.drawFaults(randomAtMs, calmAtMs, isStormy ? 3 : hasEnding ? 0.2 : 0.6);
+    let healAtMs = calmAtMs;
+    for (const ending of endings)
+      healAtMs = this.#stage(ending, healAtMs - 1, RECOVERY_MS + CASTING_MS);
     this.#drawRows("faults", AFTER_HEALING, this.#choose(AFTER_HEALING));
     const libraryMs = Math.min(calmAtMs - earlyMs, LIBRARY_MS_MAX);
     for (const library of this.#drawRows(
@@ -119,7 +123,7 @@ class Planner {
     const offloading = this.#choose(OFFLOADING);
     for (const row of this.#drawRows("setup", OFFLOADING, offloading, [], calmAtMs - earlyMs))
       this.#place(row, earlyMs, calmAtMs);
-    return this.#finish({ healAtMs, ...(ending === undefined ? {} : { calmAtMs }) });
+    return this.#finish({ healAtMs, ...(hasEnding ? { calmAtMs } : {}) });
   }
 
   /** Every plan has a cluster, so this one has the smallest. */

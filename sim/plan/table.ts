@@ -8,6 +8,7 @@ import { PROFILES, type Profile } from "./profiles.ts";
 export const WEIGHTS = {
   // Setups (rows/setups.ts)
   //                            quick swarm calm disks network unbounded discovery operator long
+  "unfocused":                  [   10,   25,   0,    0,      0,        0,       25,      25,   0],
   "five-nodes":                 [   12,   20,  33,   33,     33,       33,       33,      33,  33],
   "slow-timers":                [    0,    0,   0,    0,      0,        0,        0,       0, 100],
   "unbounded-damage":           [    0,    0,   0,    0,      0,      100,        0,       0,   0],
@@ -144,7 +145,7 @@ export const WEIGHTS = {
   "rack-cut-off":               [    4,    6,   0,    0,      0,        0,        0,       0,   0],
   "wide-topic":                 [    3,    6,   0,    0,      0,        0,        0,       0,   0],
 
-  // Endings (rows/endings.ts). A plan has one at most.
+  // Endings (rows/endings.ts). Only unfocused plans have several.
   //                            quick swarm calm disks network unbounded discovery operator long
   "partial-change":             [   15,   20,   0,    0,      0,        0,        0,       0,   0],
   "outdated-member":            [    1,    2,   0,    0,      0,        0,        0,       0,   0],

@@ -33,6 +33,8 @@ const KINDS = {
   "lost log": ["wipe", "older-image", "rollback", "restart", "lose-file"],
   "new address": ["new-address"],
   "second bootstrap": [...FOUNDING_AGAIN],
+  restore: ["restore"],
+  "cluster copy": ["cluster-copy"],
   "topic age limit": [],
   "trimmed topics": [],
   "several logs": [],
@@ -43,31 +45,47 @@ const KINDS = {
   offloading: [],
   upgrade: [],
   "early end": [],
+  "own bootstrap": [],
+  "own schedule": [],
+  unfocused: [],
   scene: [],
   ending: [],
 } satisfies Record<string, Kind[]>;
 export type Trait = keyof typeof KINDS;
 
-/** Two rows of a plan never have these pairs of traits. */
-const CONFLICTS: readonly (readonly [Trait, Trait])[] = [
-  ["ending", "ending"],
+type Pairs = readonly (readonly [Trait, Trait])[];
+
+/** Cairn does not support these pairs, so no plan has them. */
+const CONFLICTS: Pairs = [
+  ["own bootstrap", "own bootstrap"],
   // A node that has lost its log is only recognized at the address that the members know.
   ["new address", "lost log"],
-  // These clients begin again in a second cluster, which the checks of their work do not know.
+  // These clients refuse to go on with another cluster.
+  ["restore", "groups"],
+  ["restore", "client library"],
+  // The copy then owns the objects that the restored cluster borrows, and may delete them.
+  ["restore", "cluster copy"],
+  // A change waits for its members.
+  ["final changes", "filled disk"],
+  ["final changes", "permanent failure"],
+];
+
+/** One would often spoil what the other aims at, so only unfocused plans have these pairs. */
+const AVOIDED: Pairs = [
+  ["own schedule", "own schedule"],
   ["second bootstrap", "groups"],
   ["second bootstrap", "client library"],
-  // Endings and final changes need one cluster whose members all work.
+  ["ending", "ending"],
   ["ending", "second bootstrap"],
   ["ending", "filled disk"],
   ["final changes", "second bootstrap"],
-  ["final changes", "filled disk"],
-  ["final changes", "permanent failure"],
 ];
 
 export function traitsOf(kind: Kind): Trait[] {
   return (Object.keys(KINDS) as Trait[]).filter((trait) => (KINDS[trait] as Kind[]).includes(kind));
 }
 
-export function conflictsOf(trait: Trait): Trait[] {
-  return CONFLICTS.flatMap(([one, other]) => (one === trait ? other : other === trait ? one : []));
+export function conflictsOf(trait: Trait, isFocused: boolean): Trait[] {
+  const pairs = isFocused ? [...CONFLICTS, ...AVOIDED] : CONFLICTS;
+  return pairs.flatMap(([one, other]) => (one === trait ? other : other === trait ? one : []));
 }

@@ -5,6 +5,7 @@ import { millis } from "../../src/base/ids.ts";
 import type { AccessChange, AccessRule } from "../../src/entries/access.ts";
 import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
 import { Caller } from "../../src/service/caller.ts";
+import { takesPart } from "../cluster/quorums.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
 import { type Environment, sleep } from "./program-host.ts";
@@ -71,12 +72,18 @@ export class Rights {
       await this.#insist({ act: "resume" });
     }
     const isServed = async (): Promise<boolean> =>
-      (
-        await Promise.all(servicesOf(this.#environment).map((each) => this.#read(each, resident)))
-      ).every(Boolean);
+      (await Promise.all(this.#members.map((each) => this.#read(each, resident)))).every(Boolean);
     while (!(await isServed())) await sleep(RETRY_MS);
     this.#isOver = true;
     await reading;
+  }
+
+  /** Other nodes cannot confirm their rules, and no change waits for them. */
+  get #members(): NodeService[] {
+    const { led } = this.#environment.context.quorums;
+    return servicesOf(this.#environment).filter(
+      ({ computer }) => !computer.isOutside && (led === null || takesPart(computer, led)),
+    );
   }
 
   async #live(subject: Subject, nth: number): Promise<void> {
@@ -136,6 +143,7 @@ export class Rights {
       code === "permission-denied" &&
       sentAt > subject.grantedAt &&
       wasInformed &&
+      this.#members.includes(member) &&
       !this.#isRestored
     )
       report(

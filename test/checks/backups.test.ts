@@ -77,3 +77,8 @@ describe("the checker of backups", () => {
     expect(check(ACKED, backup(0, 1))).toMatchObject({ property: "backup-whole", node: NODE });
   });
 });
+
+test("the only cluster may not refuse a backup as another cluster's", () => {
+  const facts = { kind: "fault", code: "other-cluster" } as Call["facts"];
+  expect(check({ ...backup(0, 4), facts })?.property).toBe("backup-whole");
+});

@@ -8,7 +8,7 @@ import type { Answer } from "../../sim/cluster/requests.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../src/base/ids.ts";
 import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import type { Control, Entry } from "../../src/entries/entry.ts";
+import { type Control, type Entry, pointAfter } from "../../src/entries/entry.ts";
 import { entry, first, N1, N2, N3, status } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 
@@ -67,6 +67,15 @@ function foundTwo(): void {
 }
 
 describe("a log", () => {
+  it("gets no snapshot of another cluster, unless it has that point too", () => {
+    foundTwo();
+    foundings.installed(two(), pointAfter(first(1, 1, 0)));
+    expect(found()).toEqual([]);
+    foundings.wrote(one(), entry(2, 2));
+    foundings.installed(two(), pointAfter(entry(2, 2)));
+    expect(violations).toMatchObject([{ property: "foundings-apart" }]);
+  });
+
   it("gets no record of another cluster", () => {
     foundTwo();
     foundings.wrote(one(), entry(2, 2));

@@ -318,6 +318,15 @@ mustFail((truth) => new FeatureLevels(truth), {
   "level-agreed": (r) => r.event("operationSubmitted", { kind: "rename", to: "1.archive" }),
 });
 
+// With nothing uncommitted, a tiny limit is no reason to send no digest.
+mustFail(() => new LogComparisons(), {
+  "logs-compared": (r) => {
+    const create = { kind: "create", file: "00000000000000000001.store" };
+    r.set(r.stage.plan.options, { uncommittedBytesMax: 300 });
+    for (let nth = 0; nth < 9; nth++) r.event("operationCompleted", create, { kind: "done" });
+  },
+});
+
 mustFail(() => new LogComparisons(), {
   "logs-compared": (r) =>
     r

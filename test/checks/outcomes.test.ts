@@ -90,3 +90,10 @@ mustFail((truth) => new StableTerm(truth), {
   "stable-when-healed": (r) => r.event("recovered").turn({ term: 99 }),
   "led-when-healed": (r) => r.repeat(20, (term) => r.turn({ term })).event("recovered"),
 });
+
+mustFail((truth) => new RoomToWork(truth), {
+  "room-to-work": (r) =>
+    r
+      .set(r.stage, { nodes: [r.leader] })
+      .event("operationCompleted", { kind: "write-at" }, { kind: "failed", code: "ENOSPC" }),
+});

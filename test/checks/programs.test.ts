@@ -2,12 +2,20 @@
 // method of the real library, in a cluster without faults.
 
 import { afterEach, expect, test, vi } from "vitest";
+import { OBJECT_PREFIX } from "../../sim/checks/retention/stored-objects.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { sleep } from "../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
-import { CairnClient, type GroupBatch, type LogRecord } from "../../src/client/client.ts";
+import { ACCESS_LEVEL, FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
+import {
+  CairnClient,
+  CairnError,
+  type GroupBatch,
+  type LogRecord,
+} from "../../src/client/client.ts";
 import { ConsumerGroup } from "../../src/client/groups/group-calls.ts";
+import { Access } from "../../src/service/access.ts";
+import { RightsLease } from "../../src/service/rights/lease.ts";
 
 const { append, read } = CairnClient.prototype;
 const { consume, work } = ConsumerGroup.prototype;
@@ -73,6 +81,41 @@ test.each(Object.entries(BUGS))("%s", async (property, addBug) => {
   expect((await runPlanAsync(PLAN)).violation?.property).toBe(property);
 });
 
+test.each([
+  [`${OBJECT_PREFIX}a`, "liveness"],
+  ["1.store", "crash"],
+])("a consumer that always finds %s damaged fails the run", async (file, verdict) => {
+  distortBatches(() => {
+    throw new CairnError("damaged", "damaged", { facts: { file } });
+  });
+  expect((await runPlanAsync({ ...PLAN, settleMs: 5000 })).verdict).toBe(verdict);
+});
+
+test("a member must honour the log's rights in the end, and a spare node need not", async () => {
+  const plan = planOf({
+    ...{
+      format: 1,
+      seed: "rights",
+      nodes: 4,
+      founders: 3,
+      operations: PLAN.operations,
+      mishaps: [],
+    },
+    ...{ healAtMs: 1500, settleMs: 3000, options: { featureLevelMax: ACCESS_LEVEL } },
+    programs: [{ kind: "rights", atMs: 600, times: 3, everyMs: 400 }],
+  });
+  expect((await runPlanAsync(plan)).verdict).toBe("pass");
+  const { refusal } = Access.prototype;
+  vi.spyOn(Access.prototype, "refusal").mockImplementation(function (this: Access, caller, need) {
+    const denied = { code: "permission-denied", subject: "", action: "", object: "" } as const;
+    return caller.subject === "user-3" ? denied : refusal.call(this, caller, need);
+  });
+  expect((await runPlanAsync(plan)).violation?.property).toBe("refusal-true");
+  vi.restoreAllMocks();
+  vi.spyOn(RightsLease.prototype, "isValid", "get").mockReturnValue(false);
+  expect((await runPlanAsync(plan)).verdict).toBe("liveness");
+});
+
 const WORKERS = planOf({
   ...{ format: 1, seed: "workers", nodes: 1, operations: [], mishaps: [], healAtMs: 1500 },
   options: { featureLevelMax: FEATURE_LEVEL_DEFAULT },
@@ -111,4 +154,25 @@ test("a trim of the outputs does not excuse a job that is neither done nor dead"
   });
   expect((await runPlanAsync(WORKERS)).violation?.property).toBe("record-ends");
   expect(start).toBe(1);
+});
+
+test("a trim of a dead letter excuses one replay of it, but not two", async () => {
+  const withCopies = async (copies: number) => {
+    let isReplayed = false;
+    vi.spyOn(CairnClient.prototype, "replayDeadLetters").mockImplementation(async function (
+      this: CairnClient,
+      topic,
+    ) {
+      for await (const { value } of this.topic(topic).read({ limit: 1 })) {
+        if (isReplayed) break;
+        isReplayed = true;
+        await this.topic(topic).trim(1);
+        await this.topic("jobs-0").append(Array(copies).fill({ value }));
+      }
+      return { next: [0] } as never;
+    });
+    return (await runPlanAsync(WORKERS)).violation?.property;
+  };
+  expect(await withCopies(1)).toBeUndefined();
+  expect(await withCopies(2)).toBe("replayed-once");
 });

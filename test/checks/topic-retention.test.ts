@@ -6,15 +6,20 @@ import { TopicRetention } from "../../sim/checks/retention/topic-retention.ts";
 import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import type { ClientRequest } from "../../sim/cluster/requests.ts";
 import { planOf } from "../../sim/plan/plan.ts";
+import { nameOf } from "../../sim/world/server.ts";
 import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/base/ids.ts";
+import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
 import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;
 const plan = planOf({
-  ...{ format: 1, seed: "limits", nodes: 3, operations: [], healAtMs: 9000 },
-  mishaps: [{ kind: "wall-step", node: 1, atMs: 100, byMs: -600_000 }],
+  ...{ format: 1, seed: "limits", nodes: 5, operations: [], healAtMs: 9000 },
+  mishaps: [
+    { kind: "wall-step", node: 1, atMs: 100, byMs: -600_000 },
+    { kind: "wall-step", node: 2, atMs: 100, byMs: 600_000 },
+  ],
   options: { segmentBytesMax: 3072 },
 });
 const P1 = 1 as PartitionId;
@@ -28,7 +33,7 @@ function trimmed(
 ) {
   const committed = new CommittedLog(() => undefined);
   const retention = new TopicRetention(new TopicModel(committed, () => undefined), committed, plan);
-  const heads = headsOf(...Array.from({ length: 12 }, (_, at) => ({ time: at + 1 })));
+  const heads = headsOf(...Array.from({ length: 13 }, (_, at) => ({ time: at + 1 })));
   const settings = { ...TOPIC_SETTINGS, ...limits };
   const change = { kind: "create", name: "t", partitions: 1, settings } as const;
   const add = (head: EntryHead | undefined, part: Partial<EntryHead>, now: number) => {
@@ -51,7 +56,10 @@ function trimmed(
     const control = { kind: "trim", startOffset: startOffset as Offset, partition } as const;
     const request = { kind: "append", topic, draft: { kind: "trim", control } };
     if (isRequested) retention.offered(request as unknown as ClientRequest, 0 as Instant);
-    add(heads[11], { kind: "trim", control }, 10 * SECOND);
+    const members = voters.map((n) => ({ id: memberId(nameOf(n), "0".repeat(32)), address: "" }));
+    const membership = membershipOf(members);
+    add(heads[11], { kind: "membership", control: { kind: "membership", membership } }, 9 * SECOND);
+    add(heads[12], { kind: "trim", control }, 10 * SECOND);
   }
   return retention;
 }
@@ -61,4 +69,11 @@ test("Retention by size leaves at least as much as the limit says", () => {
   const found = trimmed({ retentionBytes: 3001 }, 7).findEarlyTrim();
   expect(found?.property).toBe("topic-retention-keeps");
   expect(trimmed({ retentionBytes: 3001 }, 7, true).findEarlyTrim()).toBeNull();
+});
+
+test("A clock that is ahead excuses an early trim only if most voters have one", () => {
+  const found = (voters: number[]) =>
+    trimmed({ retentionMs: 5000 }, 9, false, voters).findEarlyTrim();
+  expect(found([2])).toBeNull();
+  expect(found([0, 2])?.property).toBe("topic-retention-keeps");
 });

@@ -12,6 +12,7 @@ import type { Computer, Observer, Stage, Violation } from "../../sim/observe/obs
 import { BadPlan, type PlanDraft, type PlannedMishap, planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
+import { World } from "../../sim/world.ts";
 import type { NodeId, RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { someOf } from "../effort.ts";
@@ -160,6 +161,20 @@ describe("nodes that expect each other", () => {
     const { verdict, counts } = runPlan(plan, [notes]);
     expect(founded[0]).toBeGreaterThan(plan.healAtMs * 1000);
     expect([verdict, counts.acked > 0]).toEqual(["pass", true]);
+  });
+});
+
+test("a demoted member may stay a learner, but no other", () => {
+  const operations = [{ kind: "demote-member", client: 0, atMs: 4000, node: 1 } as const];
+  const plan = planOf(planned({ seed: "demoted", operations, healAtMs: 5000, settleMs: 3000 }));
+  const world = new World(plan, []);
+  expect(world.run().kind).toBe("pass");
+  expect(world.nodes[1]?.raft?.isVoter).toBe(false);
+  const afterTurn = ({ place, raft }: Computer): void => {
+    if (place === 2 && raft !== null) Object.assign(raft, { isVoter: false });
+  };
+  expect(new World(plan, [{ afterTurn }]).run()).toMatchObject({
+    violation: { facts: ["n2 is no voter", expect.anything()] },
   });
 });
 

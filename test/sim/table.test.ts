@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { describeRows, rowsOf } from "../../sim/commands/row-shares.ts";
 import { describePlan } from "../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../sim/plan/plan.ts";
@@ -29,6 +29,23 @@ test("every row fits into some plan", () => {
   );
   const drawn = new Set(plans.flatMap(rowsOf));
   expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
+});
+
+test.each([
+  ["small-disks", "disk-error", "filled-disks", "snapshot", "kafka-steps"],
+  ["gossip", "bit-rot", "member-changes", "deposed-leader"],
+  ["operator-mistakes", "joint-change", "trims", "backups", "topic-traffic"],
+  ["restored-objects", "crash", "ageing", "partial-change"],
+] as const)("an unfocused plan may have %s with %s and others that it avoids", (...rows) => {
+  const before = structuredClone(WEIGHTS);
+  const meet = (names: readonly string[]) => {
+    for (const [name, weights] of Object.entries(WEIGHTS))
+      Object.assign(weights, [names.includes(name) ? 100 : 0]);
+    const drawn = plansOf("quick", 20).map(rowsOf);
+    return drawn.some((all) => rows.every((name) => all.includes(name)));
+  };
+  onTestFinished(() => void Object.assign(WEIGHTS, before));
+  expect([meet(rows), meet([...rows, "unfocused"])]).toEqual([false, true]);
 });
 
 test("most default seeds have topics, and most have the client library", () => {

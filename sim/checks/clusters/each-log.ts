@@ -209,6 +209,7 @@ export class EachLog extends Checker {
     const former = madeOf === null ? undefined : this.#logs.get(madeOf.founding);
     if (node === undefined || former === undefined) return;
     truth.topicAnswers.inherit(former.truth.topicAnswers);
+    truth.safety.memberships.inherit(former.truth.safety.memberships);
     if (former.trims !== undefined) trims?.inherit(former.trims);
     const files = [...node.disk.durableImage().keys()];
     const covered = Math.max(0, ...files.map((name) => indexOfCheckpoint(name) ?? 0));

@@ -43,7 +43,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   /** By the content of an entry that is unique. */
   readonly #entries = new Map<string, Founding>();
   /** By index and term, which is all that a snapshot names. */
-  readonly #points = new Map<string, Founding>();
+  readonly #points = new Map<string, Set<Founding>>();
   readonly #members = new Map<Founding, readonly MemberId[]>();
   readonly #copies = new Set<Computer>();
   /** Nodes that have no log because an operator deleted its files. */
@@ -83,7 +83,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
       const disk = new DiskWatch(node.disk, {
         wrote: (head) => this.wrote(node, head),
         checkpointed: ({ at }, isInstall) => {
-          if (isInstall) this.#installed(node, at);
+          if (isInstall) this.installed(node, at);
         },
       });
       this.#states.set(node, { disk, founding: null, since: 0, lastReceived: null, early: [] });
@@ -205,7 +205,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
       const founding = this.#join(state, head.index === 1 ? found : others);
       if (isOwn) this.#entries.set(printOf(head), founding);
       const point = `${head.index}@${head.term}/${head.timestamp}`;
-      if (!this.#points.has(point)) this.#points.set(point, founding);
+      this.#points.set(point, (this.#points.get(point) ?? new Set<Founding>()).add(founding));
       if (head.control?.kind === "membership") this.#admit(node, head.control.membership);
       return;
     }
@@ -216,7 +216,8 @@ export class FoundingTracker extends Checker implements FoundingLookup {
 
   /** Only the first entry of a log begins a founding. */
   #pointOf({ index, term, timestamp }: EntryHead): Founding | null {
-    return index === 1 ? null : (this.#points.get(`${index}@${term}/${timestamp}`) ?? null);
+    const [first = null] = this.#points.get(`${index}@${term}/${timestamp}`) ?? [];
+    return index === 1 ? null : first;
   }
 
   #begin({ name: founder }: Computer, madeOf: Founding["madeOf"]): Founding {
@@ -226,12 +227,15 @@ export class FoundingTracker extends Checker implements FoundingLookup {
     return founding;
   }
 
-  #installed(node: Computer, { index, term, timestamp }: LogPoint): void {
+  /** A snapshot has replaced the node's log. */
+  installed(node: Computer, { index, term, timestamp }: LogPoint): void {
     const state = this.#state(node);
-    const known = this.#points.get(`${index}@${term}/${timestamp}`) ?? null;
+    // The first entries of two logs have the same indexes and terms, and no time.
+    const all = this.#points.get(`${index}@${term}/${timestamp}`) ?? new Set<Founding>();
+    const [known = null] = all;
     if (known === null) return;
     const own = this.#join(state, () => state.lastReceived ?? known);
-    if (own === known || isMadeOf(own, known, index)) return;
+    if (all.has(own) || isMadeOf(own, known, index)) return;
     const says = `it installs a snapshot up to ${index}@${term} of ${describeFounding(known)}`;
     this.#crosses(node, own, says);
   }

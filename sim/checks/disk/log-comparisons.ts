@@ -18,6 +18,8 @@ import type { Property } from "../violation.ts";
 const DISPUTE_TIMEOUTS = 6;
 /** The digest of a segment may be refused, or its leader may be deposed first. */
 const UNDIGESTED_MAX = 8;
+/** A single ordinary entry can fill such a limit of uncommitted bytes. */
+const TINY_LIMIT_BYTES = 1024;
 
 interface Forged {
   readonly node: Computer;
@@ -44,7 +46,8 @@ export class LogComparisons extends Checker {
     if (operation.kind !== "create" || baseOfStore(operation.file) === null) return;
     const { place, raft, host } = node;
     // A disk that lags begins many stores in a row, and too much may be uncommitted for a digest.
-    const isCalm = raft?.role === "leader" && raft.lastIndex - raft.commitIndex <= 2;
+    const entriesMax = this.stage.plan.options.uncommittedBytesMax < TINY_LIMIT_BYTES ? 0 : 2;
+    const isCalm = raft?.role === "leader" && raft.lastIndex - raft.commitIndex <= entriesMax;
     if (!isCalm || raft.membership.voters.length < 2 || host?.log().room !== "plenty") return;
     // A leader that hands over refuses all entries, also digests.
     if (raft.transferTo !== null) return;

@@ -35,6 +35,8 @@ export interface BackupContext {
   /** All committed entries, in order. */
   readonly committed: readonly EntryHead[];
   readonly producersMax: number;
+  /** Whether a call may reach another cluster, as after a restore. */
+  readonly hasOthers?: boolean;
   /** Compares a state at `index` with the committed log (replicated-state.ts). */
   applied(node: NodeId, index: LogIndex, state: ReturnType<State["encodeCommitted"]>): void;
 }
@@ -44,6 +46,7 @@ export function checkBackups(calls: readonly Call[], context: BackupContext): Fi
   for (const call of calls) {
     if (call.question.kind !== "backup") continue;
     const { facts } = call;
+    if (facts?.kind === "fault" && facts.code === "other-cluster" && context.hasOthers) continue;
     if (facts?.kind === "fault" && !REASONS.has(facts.code)) {
       return found(
         call,

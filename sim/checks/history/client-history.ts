@@ -8,6 +8,7 @@ import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
 import type { Answer, ClientRequest, ShortFetch } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
+import { mayFoundAgain } from "../../plan/plan.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
@@ -122,7 +123,12 @@ export class ClientHistory extends Checker {
     [
       ...checkHistory(this.stage.history, this.#partitions(), this.#polls),
       checkSeeks(calls, heads, state.furthestStart),
-      checkBackups(calls, { committed: heads, producersMax, applied: state.applied.bind(state) }),
+      checkBackups(calls, {
+        committed: heads,
+        producersMax,
+        hasOthers: mayFoundAgain(this.stage.plan),
+        applied: state.applied.bind(state),
+      }),
       checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null }),
       topicAnswers.findWrongBackup(calls),
       checkCursors(calls, heads),

@@ -1,6 +1,6 @@
 // A disk that the cluster's own records fill is only an inconvenience: nothing but records is
 // refused, and a member that takes no more records frees the space of those that were removed.
-// For plans whose disks are small from the start, and that no other program fills.
+// For plans whose disks are small from the start.
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { LogIndex, NodeId, RequestId } from "../../../src/base/ids.ts";
@@ -8,7 +8,7 @@ import { spanOf } from "../../../src/entries/entry.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { Plan } from "../../plan/plan.ts";
+import type { Plan, PlannedMishap } from "../../plan/plan.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 
@@ -25,6 +25,10 @@ export function isNearlyFull({ options }: Plan, freeBytes: number, batchBytes = 
   if (workBytes === undefined) return false;
   const filesBytes = 3 * segmentBytesMax + preallocateBytes + 16 * indexEntriesMax;
   return freeBytes < filesBytes + 2 * (workBytes + batchBytes) + options.reserveEntriesBytes;
+}
+
+function isFilling(fault: PlannedMishap): boolean {
+  return fault.kind === "disk-filled" || (fault.kind === "disk-error" && fault.error === "full");
 }
 
 /** A member has taken no records since `at`, when the entries in `dead` were already removed. */
@@ -84,6 +88,7 @@ export class RoomToWork extends Outcome {
     if (result.kind !== "failed" || result.code !== "ENOSPC") return;
     this.#overrun.add(node);
     if (2 * this.#overrun.size <= this.stage.nodes.length) return;
+    if (this.stage.plan.mishaps.some(isFilling)) return;
     const names = [...this.#overrun].map(({ name }) => name).join(", ");
     this.fail("room-to-work", node, "only the cluster uses its disks", `it has filled ${names}`);
   }

@@ -121,6 +121,11 @@ export class Memberships {
     this.#wishes.push(change);
   }
 
+  /** A restored log has changes that were requested from the former cluster. */
+  inherit(former: this): void {
+    this.#wishes.push(...former.#wishes);
+  }
+
   /** A member loses its vote only if an operator has asked for that. */
   #checkLeft(node: NodeId, before: Placed, now: Placed): void {
     const { voters, members } = now.membership;

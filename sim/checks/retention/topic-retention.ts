@@ -3,10 +3,13 @@
 // retention.ts does it for the default topic.
 
 import { earlier, type Instant, type LogIndex, NEVER, NO_INDEX } from "../../../src/base/ids.ts";
+import { nameOf } from "../../../src/entries/cluster-members.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
 import type { TopicSettings } from "../../../src/entries/topics.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Plan } from "../../plan/plan.ts";
+import { places } from "../../plan/script.ts";
+import { nameOf as nameAt } from "../../world/server.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { CompactedTopics } from "../answers/compacted-topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
@@ -18,7 +21,13 @@ import {
   type TopicModel,
 } from "../state/topic-model.ts";
 import type { Finding } from "../violation.ts";
-import { areMostClocksRight, clockErrorMs, commonLeapAtMs, mayTimeBeBehind } from "./retention.ts";
+import {
+  areMostClocksRight,
+  clockErrorMs,
+  commonLeapAtMs,
+  mayTimeBeAhead,
+  mayTimeBeBehind,
+} from "./retention.ts";
 
 type Limits = Pick<TopicSettings, "retentionBytes" | "retentionMs">;
 
@@ -178,7 +187,9 @@ export class TopicRetention {
     const kept = batches.filter((batch) => batch.offset >= startOffset && batch.index < index);
     const keptBytes = this.#bytesOf(kept);
     const removed = batches.filter(({ offset, end }) => end > before && offset < startOffset);
-    const youngestMs = this.#ageOf(removed.at(-1), proposed?.at ?? (0 as Instant));
+    const youngestMs = this.#mayTimeBeAhead(index)
+      ? Number.POSITIVE_INFINITY
+      : this.#ageOf(removed.at(-1), proposed?.at ?? (0 as Instant));
     const isAllowed = limits.some(({ retentionBytes, retentionMs }) => {
       const isTooMuch = retentionBytes !== null && keptBytes >= retentionBytes;
       return isTooMuch || (retentionMs !== null && youngestMs >= retentionMs);
@@ -203,6 +214,17 @@ export class TopicRetention {
     }
     const all = [...found];
     return all.some(({ cleanup }) => cleanup !== "delete") ? null : all;
+  }
+
+  /** Only the clocks of voters count, and a change before `index` may have left mostly wrong ones. */
+  #mayTimeBeAhead(index: LogIndex): boolean {
+    if (!this.#hasSteps || this.#clockErrorMs === null) return false;
+    return this.#committed.heads.slice(0, index).some(({ control }) => {
+      if (control?.kind !== "membership") return false;
+      const names = control.membership.voters.map(nameOf);
+      const voters = places(this.#plan.nodes).filter((place) => names.includes(nameAt(place)));
+      return mayTimeBeAhead(this.#plan, voters);
+    });
   }
 
   #bytesOf(batches: readonly TopicBatch[]): number {

@@ -92,7 +92,7 @@ export const ARCHIVE_SCENES = {
     const [node, topics, admin] = [s.follower, mixedTopics(s), s.client()];
     const goneMs = s.pick(450, ARCHIVED_MS);
     const backMs = goneMs + 2 * ARCHIVED_MS + 600;
-    s.exclude("permanent failure");
+    s.avoid("permanent failure");
     admin(goneMs, { kind: "remove-member", node });
     topics.write(goneMs + 100);
     if (s.oneIn(2)) s.strike(goneMs + 200, crashOrStop(s, node, backMs - goneMs - 300));

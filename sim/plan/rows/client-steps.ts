@@ -14,8 +14,6 @@ export function kafkaSteps(s: Script): void {
   begin(s, 2600);
   // Batches are often refused.
   s.tune({ uncommittedBytesMax: s.pick(300, 600) });
-  // Trims that free full disks may exceed that limit by an eighth, which here is less than one trim.
-  s.exclude("filled disk");
   const common = { topic: s.topic(), atMs: AT_MS };
   s.send(AT_MS, { kind: "create-topic", topic: common.topic, partitions: 2, ...s.spread(2) });
   for (const timeoutMs of [300, 1000])
@@ -49,10 +47,10 @@ export function librarySteps(s: Script): void {
 }
 
 function begin(s: Script, healAtMs: number): void {
-  s.require(s.settings.healAtMs === 0 && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
+  s.require((s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
   s.require(s.allows("random faults"));
-  s.exclude("scene", "ending", "several logs", "second bootstrap");
+  s.avoid("scene", "ending", "several logs", "second bootstrap");
   s.claim("client library");
-  s.set({ healAtMs });
+  s.runUntil(healAtMs);
   s.forMs = healAtMs - AT_MS;
 }

@@ -21,12 +21,13 @@ export function measuredDisks(s: Script): void {
 export function smallDisks(s: Script): void {
   const [fullAtMs, healAtMs] = [2200, 3600];
   s.require((s.options.featureLevelMax ?? 0) >= AGEING_LEVEL && s.settings.bounded !== false);
-  s.require(s.settings.healAtMs === 0);
-  s.exclude("scene", "filled disk", "disk errors", "upgrade", "several logs", "second bootstrap");
+  s.exclude("upgrade");
+  s.avoid("scene", "filled disk", "disk errors", "several logs", "second bootstrap");
   s.tune({ segmentBytesMax: s.pick(8192, 16_384), indexEntriesMax: 64, workBytes: WORK_BYTES });
   s.tune({ preallocateBytes: s.pick(0, 512) });
   const disk = { ...s.settings.disk, capacityBytes: s.pick(140_000, 180_000) };
-  s.set({ disk, healAtMs, makesRoomAfterMs: PATIENCE_MS });
+  s.runUntil(healAtMs);
+  s.set({ disk, makesRoomAfterMs: PATIENCE_MS });
 
   const [removed, ...kept] = [s.topic(), s.topic(), s.topic()] as const;
   const append = { ...LARGE, kind: "topic-append", partition: 0, times: 32, everyMs: 30 } as const;

@@ -62,8 +62,8 @@ export const ENDINGS = {
   /** All members are replaced. The last one hears no leader, and knows only former members. */
   "outdated-member"(s) {
     const [admin, last] = [s.client(), [s.follower]];
-    s.require(s.nodes.length === 3);
-    s.exclude("damaged disk", "member changes");
+    s.prefer(s.nodes.length === 3);
+    s.avoid("damaged disk", "member changes");
     s.tune({ appendBytesMax: 1024, appendsInFlightMax: 1 });
     for (const [nth, node] of [s.leader, s.other, s.follower].entries()) {
       // Peers notice the end of a process at once, and a loss of power only after seconds.
@@ -88,7 +88,7 @@ export const ENDINGS = {
       times: 12,
       everyMs: 120,
     } as const;
-    s.exclude("permanent failure");
+    s.avoid("permanent failure");
     s.send(0, { kind: "create-topic", topic, tombstoneMs: s.pick(60_000, 10_000, 300) }, keys);
     admin(800, { kind: "remove-member", node: s.follower });
     admin(1700, { kind: "add-member", node: s.follower });
@@ -104,7 +104,7 @@ export const ENDINGS = {
       retentionMs: 50,
       retentionBytes: 1,
     } as const;
-    s.exclude("permanent failure");
+    s.avoid("permanent failure");
     s.send(0, create, {
       ...LARGE,
       kind: "topic-append",
@@ -172,7 +172,7 @@ export const ENDINGS = {
   },
   /** A leader with a full disk has to hand over, and its first offer is lost. */
   "full-leader"(s) {
-    s.exclude("permanent failure", "damaged disk");
+    s.avoid("permanent failure", "damaged disk");
     s.forMs = 6800;
     s.strike(0, drop("timeout-now", 1000), failing(s.leader, "full", s.forMs));
     s.send(10, LARGE);
@@ -180,7 +180,7 @@ export const ENDINGS = {
   /** Full followers remove records for a trim that they never get. Then their leader crashes. */
   "lost-trim"(s) {
     const downMs = 800 + 2 * s.electionMs;
-    s.exclude("topics");
+    s.avoid("topics");
     s.tune({ ...SMALL_SEGMENTS, preallocateBytes: 0, retentionBytes: null });
     s.send(0, { kind: "append", times: 40, everyMs: 20, bytes: 700 });
     for (const node of s.founders)
@@ -194,7 +194,7 @@ export const ENDINGS = {
   },
   /** Everything is trimmed. Then the first entries of the leader's log are replaced. */
   "emptied-log"(s) {
-    s.exclude("topics");
+    s.avoid("topics");
     s.send(0, { kind: "append" });
     s.send(80, { kind: "trim", keep: 0 });
     s.strike(300, cut(s.leader, 700));
@@ -204,8 +204,8 @@ export const ENDINGS = {
   /** A node has a wrong entry with valid checksums. It may lead when the logs are compared. */
   "forged-entry"(s) {
     // A later member, an empty disk or a copy of a store could get the forged entry.
-    s.require(s.nodes.length === 3);
-    s.exclude("topics", "member changes", "damaged disk", "client library");
+    s.prefer(s.nodes.length === 3);
+    s.avoid("topics", "member changes", "damaged disk", "client library");
     s.tune({ segmentBytesMax: 8192 });
     s.send(0, { ...LARGE, times: 6 }, { kind: "append", times: 2, everyMs: 50, bytes: 16 });
     s.strike(300, { kind: "forge", node: s.follower, forMs: 2900 });
@@ -217,7 +217,7 @@ export const ENDINGS = {
   /** A topic outgrows its size limit, and only new segments make the leader look. */
   "topic-growth"(s) {
     const topic = s.topic();
-    s.exclude("age limit", "topic age limit", "permanent failure");
+    s.avoid("age limit", "topic age limit", "permanent failure");
     s.tune({ ...SMALL_SEGMENTS, retentionBytes: null });
     s.send(0, { kind: "create-topic", topic, retentionBytes: 1000 });
     s.send(1200, { ...LARGE, kind: "topic-append", topic, partition: 0, times: 14 });
@@ -246,7 +246,7 @@ export const ENDINGS = {
   "leap-and-back"(s) {
     const backMs = s.pick(300, 1100, 1100);
     const nodes = s.nodes.filter((node) => backMs > 300 || node !== s.leader);
-    s.exclude("wrong clocks");
+    s.avoid("wrong clocks");
     s.tune({ clockPatienceMs: 600 });
     s.set({ hasTrials: true });
     s.strike(0, ...stepClocks(nodes, YEAR_MS));
@@ -263,7 +263,7 @@ export const ENDINGS = {
     const { leader, follower: next, other, nodes } = s;
     const wrong = s.pick(nodes, nodes, [next], [next], [next], [leader, next], [other]);
     const byMs = s.pick(YEAR_MS, YEAR_MS, -200 * DAY_MS, DAY_MS / 12, -9000 * DAY_MS);
-    s.exclude("wrong clocks");
+    s.avoid("wrong clocks");
     s.tune({
       clockPatienceMs: 600,
       ...(wrong === nodes ? { retentionMs: 60_000, retentionBytes: null } : {}),
@@ -286,7 +286,7 @@ export const ENDINGS = {
 function appendAgeing(s: Script, retentionMs: number): void {
   const records = { times: 8, everyMs: 100, bytes: s.pick(100, 1400) };
   // Other errors of clocks would hide that records are removed too early or too late.
-  s.exclude("wrong clocks", "permanent failure");
+  s.avoid("wrong clocks", "permanent failure");
   s.tune({ retentionMs, retentionBytes: null, segmentBytesMax: s.pick(4096, 4096, 65_536) });
   s.send(0, { kind: "append", ...records });
   if (!s.has("topics")) return;

@@ -54,7 +54,7 @@ export const FAULTS = {
     for (const node of s.nodes) s.strike(0, { ...crash(s, node, spanMs(s)), how: "power" });
   },
   "restart-all"(s) {
-    s.require(s.nodes.length === s.founders.length);
+    s.prefer(s.nodes.length === s.founders.length);
     restartAll(s, 0);
   },
   pause: (s) => s.strike(0, { kind: "pause", ...spell(s) }),
@@ -146,7 +146,7 @@ export const FAULTS = {
   "new-address"(s) {
     const [node, isOldGone] = [s.prng.pick(s.founders), !s.has("member changes")];
     // A member that has left its address dials only the members that it knows.
-    s.exclude("new address", "ending");
+    s.avoid("new address", "ending");
     s.strike(0, { kind: "new-address", node, downMs: s.pick(20, 300), isOldGone });
     if (!s.oneIn(3)) s.send(400, { kind: "add-member", node, asVoter: s.oneIn(2) });
   },
@@ -168,7 +168,7 @@ export const FAULTS = {
   },
   "shorter-retention"(s) {
     const restart = { retentionMs: s.pick(300, 2000, 10_000), downMs: s.pick(20, 200) };
-    s.exclude("final changes", "ending");
+    s.avoid("final changes", "ending");
     for (const node of s.nodes)
       s.strike(300 * node, { kind: "shorten-retention", node, ...restart });
   },

@@ -30,7 +30,7 @@ export function compactedTransactions(s: Script): void {
   // After so many records the keys are new, so that those of earlier transactions stay.
   s.send(quietMs / 2, { kind: "append", records: 200, bytes: 8 });
   // Compaction and trims seal segments, and their checkpoints would show the outcomes.
-  s.exclude("trims");
+  s.avoid("trims");
   s.send(quietMs - 1000, { kind: "configure-topic", topic, cleanup: "compact" });
   const late = { times: 5, everyMs: 600 };
   for (const partition of places(partitions))
@@ -45,6 +45,8 @@ export function restingGroup(s: Script): void {
   const [topic, restMs, hours, everyMs] = [s.topic(), 2400, 200, 20];
   const backMs = restMs + hours * everyMs + 1000;
   begin(s, backMs + 1500);
+  // A retry would come days late. Its producer is forgotten by then, so it may be stored twice.
+  s.exclude("client library");
   s.send(
     AT_MS,
     { kind: "create-topic", topic, partitions: 1, times: 2, everyMs: 200 },
@@ -71,10 +73,12 @@ export function restingGroup(s: Script): void {
 }
 
 function begin(s: Script, healAtMs: number): void {
-  s.require(s.settings.healAtMs === 0 && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
-  s.require(s.allows("client library") && s.allows("random faults"));
+  s.require((s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
+  s.require(s.allows("random faults"));
+  s.claim("client library");
   // The rest must be quiet: other work would add checkpoints, or be forgotten in its middle.
-  s.exclude("scene", "ending", "several logs", "second bootstrap", "random faults", "upgrade");
-  s.exclude("client library", "topics", "age limit");
-  s.set({ healAtMs });
+  s.exclude("upgrade");
+  s.avoid("scene", "ending", "several logs", "second bootstrap", "random faults");
+  s.avoid("client library", "topics", "age limit");
+  s.runUntil(healAtMs);
 }

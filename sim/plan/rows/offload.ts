@@ -10,8 +10,8 @@ import { addPipeline } from "./transactions.ts";
 export const OFFLOADING = {
   /** The topics of all other rows offload, unless they are compacted or limited by size. */
   offloading(s) {
-    s.require(s.has("topics") && !s.has("offloading") && !s.has("second bootstrap"));
-    s.require(!s.has("several logs"));
+    s.require(s.has("topics") && !s.has("offloading"));
+    s.avoid("second bootstrap", "several logs");
     addStore(s);
     const changes = {
       "topic-offload": 1,
@@ -28,10 +28,11 @@ export const OFFLOADING = {
 /** A short plan in which a few topics offload, and most faults meet a step of that. */
 export function offloadSteps(s: Script): void {
   const [atMs, healAtMs] = [600, 5000];
-  s.require(s.settings.healAtMs === 0 && s.allows("random faults"));
-  s.exclude("scene", "ending", "upgrade", "several logs", "second bootstrap");
+  s.require(s.allows("random faults"));
+  s.exclude("upgrade");
+  s.avoid("scene", "ending", "several logs", "second bootstrap");
   s.tune(SMALL_SEGMENTS);
-  s.set({ healAtMs });
+  s.runUntil(healAtMs);
   s.forMs = healAtMs - atMs;
   addStore(s);
   const isForAll = s.allows("client library") && s.oneIn(2);
@@ -47,7 +48,7 @@ export function offloadSteps(s: Script): void {
 /** A backup is restored while topics offload. The new cluster borrows the objects of the old one, or adopts them. */
 export function restoredObjects(s: Script): void {
   const atMs = s.prng.between(2500, 4000);
-  s.require(s.settings.healAtMs === 0 && !s.has("several logs") && s.allows("random faults"));
+  s.require(s.allows("random faults"));
   s.tune(SMALL_SEGMENTS);
   s.forMs = atMs + 1500;
   addStore(s);
@@ -56,15 +57,18 @@ export function restoredObjects(s: Script): void {
   s.strike(atMs, { kind: "restore", node: 0, ageMs: s.pick(100, 500), downMs: 500 });
   s.send(atMs + 1000, ...s.nodes.slice(1).map((node) => ({ kind: "add-member", node }) as const));
   if (!s.oneIn(3)) s.send(atMs + s.prng.between(900, 1500), { kind: "adopt-objects" });
-  s.set({ healAtMs: atMs + 2500 });
+  s.runUntil(atMs + 2500);
   s.claim("several logs");
-  s.exclude("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
-  s.exclude("permanent failure");
+  s.avoid("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
+  s.avoid("permanent failure");
 }
 
 /** Members restart with a wrong store, path or key, and get the leadership. */
 export function wrongStores(s: Script): void {
-  addLastingTopic(s, 7000, { ...storeSettings(s), "topic-retention-bytes": 2 ** 30 });
+  const lasting = addLastingTopic(s, 7000, {
+    ...storeSettings(s),
+    "topic-retention-bytes": 2 ** 30,
+  });
   addStore(s);
   s.set({ store: { ...s.settings.store, isEncrypted: true } });
   addTopic(s, 600);
@@ -77,7 +81,7 @@ export function wrongStores(s: Script): void {
     const node = atMs > 300 && s.oneIn(2) ? null : s.node();
     const usual = atMs === 300 ? "no-key" : "path";
     const how = s.pick(usual, usual, "key", "no-key", "path", "no-store");
-    s.strike(atMs, { kind: "wrong-store", node, how, forMs: 2000 });
+    s.strike(atMs, { kind: "wrong-store", node, how, topic: lasting, forMs: 2000 });
     if (node !== null) s.send(atMs + 300, { kind: "transfer", to: node, times: 2, everyMs: 400 });
   }
 }
@@ -96,11 +100,12 @@ function addLastingTopic(
   s: Script,
   healAtMs: number,
   changes: Record<string, number | null>,
-): void {
-  s.require(s.settings.healAtMs === 0 && s.allows("random faults"));
-  s.exclude("scene", "ending", "upgrade", "several logs", "second bootstrap");
+): number {
+  s.require(s.allows("random faults"));
+  s.exclude("upgrade");
+  s.avoid("scene", "ending", "several logs", "second bootstrap");
   s.tune(SMALL_SEGMENTS);
-  s.set({ healAtMs });
+  s.runUntil(healAtMs);
   s.forMs = 6000;
   const topic = s.topic();
   const settings = { offload: true, localRetentionMs: 1, retentionMs: null };
@@ -108,6 +113,7 @@ function addLastingTopic(
   s.send(600, { kind: "create-topic", topic, ...settings, times: 2, everyMs: 300 });
   s.send(650, { kind: "topic-append", topic, bytes: 300, times: 30, everyMs: 200 });
   s.send(1000, { ...topicRead(s, s.target(), topic), ...s.spread(12) });
+  return topic;
 }
 
 function addStore(s: Script, rate = (): number => s.pick(0, 0, 30, 150)): void {
@@ -115,6 +121,7 @@ function addStore(s: Script, rate = (): number => s.pick(0, 0, 30, 150)): void {
   s.claim("offloading");
   s.set({
     store: {
+      ...s.settings.store,
       meanMicros: s.pick(500, 5000, 30_000),
       refusedPerMille: rate(),
       lostAnswerPerMille: rate(),

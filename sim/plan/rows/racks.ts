@@ -15,9 +15,10 @@ export function maybeAddRacks(s: Script): void {
 export function rackCutOff(s: Script): void {
   const [node, atMs, awayMs] = [s.follower, 700, 3500];
   s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= KAFKA_LEVEL);
-  s.require(s.has("topics") && !s.has("several logs"));
+  s.require(s.has("topics"));
   s.claim("client library");
-  s.exclude("upgrade", "several logs");
+  s.exclude("upgrade");
+  s.avoid("several logs");
   s.tune({ producersMax: 1024 });
   s.set({ racks: s.nodes.map((each) => (each === node ? "west" : "")) });
   s.forMs = atMs + awayMs + RETURN_MS;

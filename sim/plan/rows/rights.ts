@@ -8,12 +8,11 @@ import { crashOrStop, cut } from "./parts.ts";
 const HEAL_AT_MS = 15_500;
 
 export function revokedRights(s: Script): void {
-  s.require(s.settings.healAtMs === 0 && (s.options.featureLevelMax ?? 0) >= ACCESS_LEVEL);
-  s.require(s.allows("random faults") && !s.has("several logs"));
+  s.require((s.options.featureLevelMax ?? 0) >= ACCESS_LEVEL);
+  s.require(s.allows("random faults"));
   s.claim("client library");
-  s.set({ healAtMs: HEAL_AT_MS });
-  // In the end every node must serve, so each must be a working member.
-  s.exclude(
+  s.runUntil(HEAL_AT_MS);
+  s.avoid(
     "scene",
     "ending",
     "second bootstrap",
@@ -43,5 +42,5 @@ function restore(s: Script): void {
   s.strike(atMs, { kind: "restore", node: 0, ageMs: s.pick(1500, 2000), downMs: 500 });
   s.send(atMs + 1000, ...s.nodes.slice(1).map((node) => ({ kind: "add-member", node }) as const));
   s.claim("several logs");
-  s.exclude("random faults", "backups", "topics", "trims", "age limit");
+  s.avoid("random faults", "backups", "topics", "trims", "age limit");
 }

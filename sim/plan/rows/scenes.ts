@@ -102,7 +102,8 @@ export const SCENES = {
       s.nodes[founders.length],
       s.pick(leader, s.follower),
     ];
-    const voters = spare === undefined ? [s.pick(leader, s.other)] : founders.with(replaced, spare);
+    const voters =
+      spare === undefined ? [s.pick(leader, s.other)] : founders.toSpliced(replaced, 1, spare);
     // A removed node would be refused for its old records of compacted topics.
     const learners =
       s.has("topics") || s.oneIn(2) ? founders.filter((n) => !voters.includes(n)) : [];
@@ -272,7 +273,7 @@ export const SCENES = {
   /** Entries reach a follower late, and then a snapshot that the leader has sent in their place. */
   "snapshot-after-entries"(s) {
     const to = [s.follower];
-    s.exclude("topics");
+    s.avoid("topics");
     s.tune({ ...SMALL_SEGMENTS, appendBytesMax: 8192, appendsInFlightMax: 8 });
     s.set({ network: {} });
     s.send(0, { kind: "append-stream", batches: 100, bytes: 60 });

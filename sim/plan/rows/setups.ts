@@ -15,6 +15,8 @@ import { restoredTransactions } from "./transactions.ts";
 const FAILING_MS = 9000;
 
 export const SETUPS = {
+  /** Rows meet although they would avoid each other. */
+  unfocused: (s) => s.claim("unfocused"),
   "five-nodes": (s) => s.set({ nodes: 5 }),
   /** Heartbeats would take most of the time of a long run. */
   "slow-timers"(s) {
@@ -43,7 +45,7 @@ export const SETUPS = {
     }
     s.set({ nodes, discovery: { expect: nodes, contacts: places(nodes), cleanupMs } });
     bootstrapUnusually(s, atMs);
-    s.exclude("several logs", "random faults", "permanent failure");
+    s.avoid("several logs", "random faults", "permanent failure");
   },
   /** The founders find each other by gossip. Other nodes join later. */
   gossip(s) {
@@ -63,7 +65,7 @@ export const SETUPS = {
     s.set({ nodes: founders + late, founders, discovery });
     if (late > 0 && s.oneIn(2)) s.send(8000, { kind: "remove-member", node: s.node() });
     bootstrapUnusually(s, 14_000);
-    s.exclude("second bootstrap");
+    s.avoid("second bootstrap");
   },
   /** Operators restart all nodes with some empty disks, mix up clusters and restore backups. */
   "operator-mistakes"(s) {
@@ -102,7 +104,9 @@ export const SETUPS = {
       addAll(atMs + 1000);
     }
     bootstrapUnusually(s, healAtMs);
-    s.exclude("topics", "trims", "age limit", "permanent failure", "backups", "client library");
+    s.avoid("topics", "trims", "age limit", "permanent failure", "backups");
+    // These clients refuse to go on with another cluster.
+    s.exclude("client library", "groups");
     s.tune({ retentionBytes: null });
   },
   "restored-transactions": restoredTransactions,
@@ -120,6 +124,7 @@ export const SETUPS = {
   /** Some nodes wait to be added. */
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));
+    s.claim("own bootstrap");
     s.set({ founders: s.nodes.length, nodes: s.nodes.length + s.pick(1, 1, 2) });
   },
   /** A topic that is not trimmed keeps every segment, so most snapshots need a plan without any. */
@@ -191,6 +196,7 @@ export const SETUPS = {
 export const AFTER_HEALING = {
   /** A minority fails for good, and the others have to recover without it. */
   "permanent-failure"(s) {
+    s.require(s.founders.length >= 3);
     const count = s.prng.between(1, Math.max(1, (s.founders.length - 1) >> 1));
     const nodes: Target[] = s.prng.shuffled(s.founders).slice(0, count);
     if (s.oneIn(2)) nodes[0] = "leader";
@@ -222,11 +228,11 @@ export const AFTER_HEALING = {
     s.set({ finalChanges: { voter: s.prng.below(5), how, ...(s.oneIn(4) ? {} : { walk }) } });
   },
   "final-blackout"(s) {
-    s.exclude("ending", "permanent failure", "final changes", "several logs");
+    s.avoid("ending", "permanent failure", "final changes", "several logs");
     s.set({ finalBlackout: true });
   },
   "idle-recovery"(s) {
-    s.exclude("several logs");
+    s.avoid("several logs");
     s.set({ recoversIdle: true });
   },
   "early-end"(s) {
@@ -240,10 +246,10 @@ export const AFTER_HEALING = {
 
 /** The cluster may take seconds to form, and cannot if founders lose their disks before that. */
 function bootstrapUnusually(s: Script, healAtMs: number): void {
-  s.set({ healAtMs });
-  s.claim("several logs");
-  s.exclude("scene", "damaged disk", "filled disk", "disk errors", "new address");
-  s.exclude("member changes", "final changes");
+  s.runUntil(healAtMs);
+  s.claim("several logs", "own bootstrap");
+  s.avoid("scene", "damaged disk", "filled disk", "disk errors", "new address");
+  s.avoid("member changes", "final changes");
   // This client keeps trying until there is a cluster.
   s.send(300, { kind: "append", times: 30, everyMs: Math.floor(healAtMs / 30) });
 }

@@ -29,16 +29,16 @@ export function transactionsInSnapshot(s: Script): void {
 /** The backup ends in the middle of transactions, and their producers go on. */
 export function restoredTransactions(s: Script): void {
   const atMs = s.prng.between(2500, 4500);
-  s.require(s.allows("client library") && !s.has("several logs") && s.allows("random faults"));
+  s.require(s.allows("client library") && s.allows("random faults"));
   s.require(s.nodes.length === s.founders.length);
   s.forMs = atMs;
   addPipeline(s, 700, s.pick(16, 300));
   s.strike(atMs, { kind: "restore", node: 0, ageMs: s.pick(100, 500), downMs: 500 });
   s.send(atMs + 1000, ...s.nodes.slice(1).map((node) => ({ kind: "add-member", node }) as const));
-  s.set({ healAtMs: atMs + 2500 });
+  s.runUntil(atMs + 2500);
   s.claim("several logs");
-  s.exclude("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
-  s.exclude("permanent failure");
+  s.avoid("scene", "random faults", "member changes", "backups", "topics", "trims", "age limit");
+  s.avoid("permanent failure");
 }
 
 /** `given` replaces what is drawn. */
