@@ -826,8 +826,8 @@ describe("the scenarios", () => {
   });
 });
 
-test("the known failure in docs/simulation.md still occurs", async () => {
-  const file = new URL("known-failures/large-batch-on-a-filled-disk.json", import.meta.url);
+test.each(["disk", "majority"])("the known failure on a filled %s still occurs", async (what) => {
+  const file = new URL(`known-failures/large-batch-on-a-filled-${what}.json`, import.meta.url);
   const { violation } = await runPlanAsync(decodePlan(readFileSync(file, "utf8")));
   expect(violation?.property).toBe("recovers-after-healing");
 });
