@@ -37,7 +37,12 @@ export function* recoverySteps(datacenter: Datacenter): Generator<Goal | Idle, v
   const recovered = goal("recovers-after-healing", (cluster) => cluster.unrecovered());
 
   if (plan.recoversIdle === true) {
-    yield recovered;
+    // A leader cannot tell that its own links drop entries until a majority misses one.
+    yield goal(recovered.property, (cluster) => {
+      const { raft, passesOnlySmallFrames } = cluster.find("leader");
+      const isIdle = raft?.role === "leader" && raft.commitIndex === raft.lastIndex;
+      return passesOnlySmallFrames && isIdle ? null : cluster.unrecovered();
+    });
     for (const { workload } of clusters) workload.probe();
   }
   yield recovered;

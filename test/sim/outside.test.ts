@@ -138,3 +138,17 @@ describe("a plan", () => {
     expect(() => planWith({ nodes: 5, outside: twice })).toThrow("fails in one way");
   });
 });
+
+test("an idle leader whose links drop entries has to go once a client appends", () => {
+  const plan = planOf({
+    ...{ format: 1, seed: "idle", nodes: 3, healAtMs: 2000, settleMs: 20_000, recoversIdle: true },
+    operations: [
+      { kind: "transfer", client: 0, atMs: 600, to: 0 },
+      { kind: "append", client: 0, atMs: 1500 },
+    ],
+    mishaps: [{ kind: "partition", side: [1], atMs: 1400, forMs: 600 }],
+    outside: [{ node: 0, how: "small-frames" }],
+  });
+  expect(runPlan(plan).verdict).toBe("pass");
+  expect(runPlan({ ...plan, settleMs: 100 }).violation?.property).toBe("recovers-after-healing");
+});
