@@ -163,10 +163,10 @@ test("a trim of a dead letter excuses one replay of it, but not two", async () =
       this: CairnClient,
       topic,
     ) {
-      for await (const { value } of this.topic(topic).read({ limit: 1 })) {
+      for await (const { value } of this.topic(topic as string).read({ limit: 1 })) {
         if (isReplayed) break;
         isReplayed = true;
-        await this.topic(topic).trim(1);
+        await this.topic(topic as string).trim(1);
         await this.topic("jobs-0").append(Array(copies).fill({ value }));
       }
       return { next: [0] } as never;
