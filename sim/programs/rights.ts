@@ -72,7 +72,11 @@ export class Rights {
       await this.#insist({ act: "resume" });
     }
     const isServed = async (): Promise<boolean> =>
-      (await Promise.all(this.#members.map((each) => this.#read(each, resident)))).every(Boolean);
+      (
+        await Promise.all(
+          this.#members.map((each) => each.computer.isOutside || this.#read(each, resident)),
+        )
+      ).every(Boolean);
     while (!(await isServed())) await sleep(RETRY_MS);
     this.#isOver = true;
     await reading;
@@ -82,7 +86,7 @@ export class Rights {
   get #members(): NodeService[] {
     const { led } = this.#environment.context.quorums;
     return servicesOf(this.#environment).filter(
-      ({ computer }) => !computer.isOutside && (led === null || takesPart(computer, led)),
+      ({ computer }) => led === null || takesPart(computer, led),
     );
   }
 
