@@ -294,7 +294,7 @@ const storeMishaps = [
     kind: z.literal("wrong-store"),
     node: target.nullable(),
     how: z.enum(["path", "key", "no-key", "no-store"]),
-    /** That object must be of this topic, because those of others may expire meanwhile. */
+    /** With `node: null`, only this topic's objects count, because others may expire meanwhile. */
     topic: count.optional(),
     atMs: count,
     forMs: count,

@@ -139,7 +139,7 @@ export class Script {
     for (const fault of faults) this.faults.push({ ...fault, atMs });
   }
 
-  /** Asks for options. If an earlier row has asked for other values, those stay. */
+  /** Asks for options. Earlier rows' values win, and a focused plan then leaves this row out. */
   tune(options: Options): void {
     for (const name of Object.keys(options) as (keyof Options)[])
       this.prefer(!(name in this.#before.options) || this.#before.options[name] === options[name]);
@@ -156,7 +156,7 @@ export class Script {
     if (!condition) this.#isSkipped = true;
   }
 
-  /** The same, except in unfocused plans. */
+  /** Like `require`, but unfocused plans ignore the condition. */
   prefer(condition: boolean): void {
     this.require(condition || this.has("unfocused"));
   }
