@@ -826,8 +826,12 @@ describe("the scenarios", () => {
   });
 });
 
-test.each(["disk", "majority"])("the known failure on a filled %s still occurs", async (what) => {
-  const file = new URL(`known-failures/large-batch-on-a-filled-${what}.json`, import.meta.url);
+test.each([
+  ["large-batch-on-a-filled-disk", "recovers-after-healing"],
+  ["large-batch-on-a-filled-majority", "recovers-after-healing"],
+  ["wrong-key-after-the-last-object", "object-encrypted"],
+])("the known failure %s still occurs", async (name, property) => {
+  const file = new URL(`known-failures/${name}.json`, import.meta.url);
   const { violation } = await runPlanAsync(decodePlan(readFileSync(file, "utf8")));
-  expect(violation?.property).toBe("recovers-after-healing");
+  expect(violation?.property).toBe(property);
 });
