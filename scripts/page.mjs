@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// Makes the simulator's page, one HTML file with everything in it: dist/sim/page/page.html.
+// Makes the simulator's page, one HTML file with everything in it: dist/sim/tools/page/page.html.
 //
-// The engine (sim/page/engine.ts with the production code) is bundled once as it is, and once with
+// The engine (sim/tools/page/engine.ts with the production code) is bundled once as it is, and once with
 // each bug that the page offers. Only the text in which they differ is kept for each bug.
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -9,7 +9,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "./build.mjs";
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
-const output = path.join(root, "dist/sim/page/page.html");
+const output = path.join(root, "dist/sim/tools/page/page.html");
 const SOURCES = ["src", "sim", "scenarios", "test/mutants", "scripts/page.mjs"];
 
 /** Makes the page if a source is newer. Needs the sources, the dev dependencies, and dist/. */
@@ -20,10 +20,10 @@ export async function buildPage() {
   const { mutate } = await load("dist/test/mutants/mutant.js");
   const chosen = MUTANTS.filter(({ name, isOnPage }) => isOnPage && applies(name));
   const [app, engine, ...broken] = await Promise.all([
-    bundle(rolldown, "sim/page/view/app.ts", null),
-    bundle(rolldown, "sim/page/worker.ts", null),
+    bundle(rolldown, "sim/tools/page/view/app.ts", null),
+    bundle(rolldown, "sim/tools/page/worker.ts", null),
     ...chosen.map((mutant) =>
-      bundle(rolldown, "sim/page/worker.ts", {
+      bundle(rolldown, "sim/tools/page/worker.ts", {
         file: path.join(root, mutant.file),
         edit: (source) => mutate(mutant, source),
       }),
@@ -36,14 +36,14 @@ export async function buildPage() {
     ...difference(engine, broken[nth]),
   }));
   const parts = {
-    style: read("sim/page/page.css"),
+    style: read("sim/tools/page/page.css"),
     bugs: data(bugs),
     scenarios: data(readScenarios()),
     engine,
     app,
   };
   mkdirSync(path.dirname(output), { recursive: true });
-  writeFileSync(output, fill(read("sim/page/page.html"), parts));
+  writeFileSync(output, fill(read("sim/tools/page/page.html"), parts));
   return output;
 }
 

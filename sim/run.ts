@@ -6,6 +6,7 @@ import { checkersFor } from "./checks/checkers.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { CountingMachines } from "./checks/state/counting-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
+import { SoloRuns } from "./fuzzers/solo-runs.ts";
 import { CoverageMarks, type MarkCounts } from "./observe/coverage-marks.ts";
 import { withDeterminismGuard } from "./observe/determinism-guard.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
@@ -14,7 +15,6 @@ import { MachineWatch, type OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer, Violation } from "./observe/observer.ts";
 import { BadPlan, type Plan } from "./plan/plan.ts";
 import { hasPrograms } from "./plan/programs.ts";
-import { SoloRuns } from "./solo/solo-runs.ts";
 import { type Verdict, World } from "./world.ts";
 
 /** The result of a run in one word; docs/simulation.md explains each. */

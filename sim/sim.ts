@@ -5,11 +5,6 @@ export type { FrozenBytes } from "../src/base/encoding/bytes.ts";
 export type { EntryHead } from "../src/entries/entry.ts";
 export { decodeBatch } from "../src/entries/record-batch.ts";
 export type { StateMachine } from "../src/state/state-machine.ts";
-export { AppFailure } from "./app/app-failure.ts";
-export { type AppFault, type AppPlan, type AppPoint, appPlans } from "./app/app-plan.ts";
-export { type ExploreOptions, type ExploreReport, exploreApp } from "./app/explore-app.ts";
-export { type AppOptions, type AppReport, simulateApp } from "./app/simulate-app.ts";
-export type { App, AppTools } from "./app/supervisor.ts";
 export type { Call, Facts, History, Outcome, Question, SeenRecord } from "./clients/history.ts";
 export { originalOf, type RecordValues } from "./clients/sim-record.ts";
 export {
@@ -37,6 +32,13 @@ export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
 export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
 export type { PlannedProgram } from "./plan/programs.ts";
 export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
+export { type RunReport, runPlan, type VerdictName } from "./run.ts";
+export { runPlanAsync } from "./run-async.ts";
+export { AppFailure } from "./tools/app/app-failure.ts";
+export { type AppFault, type AppPlan, type AppPoint, appPlans } from "./tools/app/app-plan.ts";
+export { type ExploreOptions, type ExploreReport, exploreApp } from "./tools/app/explore-app.ts";
+export { type AppOptions, type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
+export type { App, AppTools } from "./tools/app/supervisor.ts";
 export type {
   Process,
   ProcessEvent,
@@ -45,13 +47,11 @@ export type {
   ProtocolCall,
   ProtocolView,
   Random,
-} from "./protocol/protocol.ts";
-export { drawProtocolPlan } from "./protocol/protocol-plan.ts";
+} from "./tools/protocol/protocol.ts";
+export { drawProtocolPlan } from "./tools/protocol/protocol-plan.ts";
 export {
   type ProtocolObserver,
   type ProtocolReport,
   runProtocol,
-} from "./protocol/protocol-run.ts";
-export { type RunReport, runPlan, type VerdictName } from "./run.ts";
-export { runPlanAsync } from "./run-async.ts";
+} from "./tools/protocol/protocol-run.ts";
 export type { CrashKind, CrashLoss, DiskView } from "./world/disk-view.ts";

@@ -1,20 +1,20 @@
-// Writes the simulator's page (sim/page) to a file, set to one run. The page runs it again itself,
+// Writes the simulator's page (sim/tools/page) to a file, set to one run. The page runs it again itself,
 // unless it has programs: a browser cannot run these, so it gets a recording.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { endingOf } from "../page/engine.ts";
-import type { Timeline } from "../page/timeline.ts";
-import { TimelineRecorder } from "../page/timeline-recorder.ts";
 import { encodePlan, type Plan } from "../plan/plan.ts";
 import type { Profile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
 import { drawSeed } from "../plan/swarm.ts";
 import { runPlanAsync } from "../run-async.ts";
+import { endingOf } from "../tools/page/engine.ts";
+import type { Timeline } from "../tools/page/timeline.ts";
+import { TimelineRecorder } from "../tools/page/timeline-recorder.ts";
 import { UsageError } from "./command-line.ts";
 
-const PAGE = fileURLToPath(new URL("../page/page.html", import.meta.url));
+const PAGE = fileURLToPath(new URL("../tools/page/page.html", import.meta.url));
 /** Builds the page if one of its sources has changed. Exists only in a clone of the repository. */
 const BUILDER = new URL("../../../scripts/page.mjs", import.meta.url);
 

@@ -7,11 +7,15 @@ import { Command } from "commander";
 import { plural } from "../observe/format.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
-import { drawProtocolPlan } from "../protocol/protocol-plan.ts";
-import { type AnyProtocol, type ProtocolReport, runProtocol } from "../protocol/protocol-run.ts";
-import { ProtocolTimeline } from "../protocol/protocol-timeline.ts";
-import { ProtocolTrace } from "../protocol/protocol-trace.ts";
 import { shrink } from "../shrink/shrink.ts";
+import { drawProtocolPlan } from "../tools/protocol/protocol-plan.ts";
+import {
+  type AnyProtocol,
+  type ProtocolReport,
+  runProtocol,
+} from "../tools/protocol/protocol-run.ts";
+import { ProtocolTimeline } from "../tools/protocol/protocol-timeline.ts";
+import { ProtocolTrace } from "../tools/protocol/protocol-trace.ts";
 import {
   PROGRESS_AFTER_MS,
   type Print,

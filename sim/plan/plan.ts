@@ -692,7 +692,7 @@ const walk = z.strictObject({
   keepsLeader: z.boolean().default(false),
 });
 
-/** The fuzzers of single components (sim/solo). */
+/** The fuzzers of single components (sim/fuzzers). */
 export const FUZZER_NAMES = [
   "state",
   "groups",

@@ -170,7 +170,7 @@ export const WEIGHTS = {
   "idle-recovery":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "early-end":                  [  100,    0,   0,    0,      0,        0,        0,       0,   0],
 
-  // Fuzzers of single components (sim/solo). The profile "fuzzers" has only these, as in "swarm".
+  // Fuzzers of single components (sim/fuzzers). The profile "fuzzers" has only these, as in "swarm".
   //                            quick swarm calm disks network unbounded discovery operator long
   "fuzz-state":                 [    0,   44,   0,    0,      0,        0,        0,       0,   0],
   "fuzz-transactions":          [    0,   60,   0,    0,      0,        0,        0,       0,   0],

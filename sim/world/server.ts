@@ -1,6 +1,6 @@
 // A computer of the simulated world: it has a disk, clocks and a place in the network, and can lose
 // its power. It runs one program at a time, a new one after each start. Nodes of Cairn run on it
-// (sim/cluster/computer.ts), and so do protocols of other people (sim/protocol/process-host.ts).
+// (sim/cluster/computer.ts), and so do protocols of other people (sim/tools/protocol/process-host.ts).
 
 import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
 import type { NodeId, WallMs } from "../../src/base/ids.ts";

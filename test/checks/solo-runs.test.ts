@@ -1,11 +1,11 @@
 // The runs of single parts pass, and report a part that breaks a promise.
 
 import { expect, test } from "vitest";
-import { demandSame } from "../../sim/solo/expectations.ts";
-import { demandEven } from "../../sim/solo/groups/shares.ts";
-import type { Entries } from "../../sim/solo/log/log-model.ts";
-import { dueStart } from "../../sim/solo/log/log-searches.ts";
-import { FUZZERS, runSolo } from "../../sim/solo/solo-runs.ts";
+import { demandSame } from "../../sim/fuzzers/expectations.ts";
+import { demandEven } from "../../sim/fuzzers/groups/shares.ts";
+import type { Entries } from "../../sim/fuzzers/log/log-model.ts";
+import { dueStart } from "../../sim/fuzzers/log/log-searches.ts";
+import { FUZZERS, runSolo } from "../../sim/fuzzers/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 
 test("all parts keep their promises", () => {

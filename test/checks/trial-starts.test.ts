@@ -3,12 +3,12 @@
 import { expect, test } from "vitest";
 import { Contradiction, TrialLog } from "../../sim/checks/disk/trial-log.ts";
 import { optionsOf, TrialStarts } from "../../sim/checks/disk/trial-starts.ts";
+import { Copy } from "../../sim/fuzzers/archive/copy.ts";
+import { History } from "../../sim/fuzzers/archive/history.ts";
+import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { Copy } from "../../sim/solo/archive/copy.ts";
-import { History } from "../../sim/solo/archive/history.ts";
-import { pointAt } from "../../sim/solo/log/log-model.ts";
 import type { WallMs } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { Entry } from "../../src/entries/entry.ts";

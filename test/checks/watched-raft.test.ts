@@ -1,8 +1,8 @@
 // The checks around a single Raft report an output that breaks its contract.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { planOf, play } from "../../sim/solo/raft/plans.ts";
-import { WatchedRaft } from "../../sim/solo/raft/watched-raft.ts";
+import { planOf, play } from "../../sim/fuzzers/raft/plans.ts";
+import { WatchedRaft } from "../../sim/fuzzers/raft/watched-raft.ts";
 import type { RaftOutput } from "../../src/raft/protocol.ts";
 import { Raft } from "../../src/raft/raft.ts";
 

@@ -2,8 +2,8 @@
 // process and as a power loss. Each image must open, and have every record.
 
 import { expect, test } from "vitest";
-import { ArchiveRun } from "../../sim/solo/archive/archive-run.ts";
-import { Copy } from "../../sim/solo/archive/copy.ts";
+import { ArchiveRun } from "../../sim/fuzzers/archive/archive-run.ts";
+import { Copy } from "../../sim/fuzzers/archive/copy.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { digestOf } from "../log/fake-disk.ts";
 

@@ -76,7 +76,7 @@ describe("the packed package", () => {
   test("has the pages that its messages name, and the page of the simulator", () => {
     const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
     expect(readdirSync(join(packed, "docs"))).toEqual(expect.arrayContaining(pages));
-    expect(existsSync(join(packed, "dist", "sim", "page", "page.html"))).toBe(true);
+    expect(existsSync(join(packed, "dist", "sim", "tools", "page", "page.html"))).toBe(true);
   });
 
   test("has every file that its pages link to", () => {

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { replayRecording } from "../../sim/commands/replay.ts";
-import { timelineOfRecordings } from "../../sim/page/recorded-run.ts";
+import { timelineOfRecordings } from "../../sim/tools/page/recorded-run.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import {
   createAuthority,

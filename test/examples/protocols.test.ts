@@ -13,8 +13,8 @@ import { twoPhaseCommit } from "../../examples/protocols/two-phase-commit.ts";
 import { simulate } from "../../sim/commands/simulate.ts";
 import { decodePlan } from "../../sim/plan/plan.ts";
 import { plans } from "../../sim/plan/plan-arbitrary.ts";
-import { drawProtocolPlan } from "../../sim/protocol/protocol-plan.ts";
-import { runProtocol } from "../../sim/protocol/protocol-run.ts";
+import { drawProtocolPlan } from "../../sim/tools/protocol/protocol-plan.ts";
+import { runProtocol } from "../../sim/tools/protocol/protocol-run.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-protocols-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,7 +2,7 @@
 // input makes a member flood another one.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { addressOf, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, StreamId } from "../../src/base/ids.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";

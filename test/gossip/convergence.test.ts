@@ -2,7 +2,7 @@
 // have exchanged their tables.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { addressOf } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf } from "../../sim/fuzzers/gossip/fleet.ts";
 import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
 import { sealPacket } from "../../src/gossip/codec/packet-codec.ts";
 import type { PacketMessage, PushPull } from "../../src/gossip/messages.ts";

@@ -1,7 +1,7 @@
 // How a member sends, accepts and refuses coordinates, packet by packet.
 
 import { expect, test } from "vitest";
-import { id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import { millis } from "../../src/base/ids.ts";
 import {

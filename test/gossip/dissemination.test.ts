@@ -1,8 +1,8 @@
-// How far and at what cost user events and queries spread. sim/solo/gossip checks each delivery.
+// How far and at what cost user events and queries spread. sim/fuzzers/gossip checks each delivery.
 import { expect, test } from "vitest";
-import { seconds } from "../../sim/solo/gossip/fleet.ts";
-import { Senders } from "../../sim/solo/gossip/senders.ts";
-import { SerfRun } from "../../sim/solo/gossip/serf-run.ts";
+import { seconds } from "../../sim/fuzzers/gossip/fleet.ts";
+import { Senders } from "../../sim/fuzzers/gossip/senders.ts";
+import { SerfRun } from "../../sim/fuzzers/gossip/serf-run.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { retransmitLimit } from "../../src/gossip/formulas.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";

@@ -1,6 +1,6 @@
 // Push/pulls and pings on streams, and the limit on open streams.
 import { expect, test } from "vitest";
-import { addressOf, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { NEVER, type StreamId } from "../../src/base/ids.ts";
 import {
   acquainted,

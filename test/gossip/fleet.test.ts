@@ -1,7 +1,7 @@
 // Clusters of machines in virtual time whose members join, leave, crash, are partitioned, slow or
 // wrongly suspected.
 import { expect, test } from "vitest";
-import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { type Instant, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { readPacket } from "../../src/gossip/codec/packet-codec.ts";

@@ -1,7 +1,7 @@
 // The rules of the protocol, tested on one machine with single messages. Section numbers refer to
 // the SWIM and Lifeguard papers; the rest follows stock agents.
 import { expect, test } from "vitest";
-import { addressOf, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, NEVER, type StreamId } from "../../src/base/ids.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";

@@ -2,7 +2,7 @@
 // allowance for answers.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { id } from "../../sim/solo/gossip/fleet.ts";
+import { id } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Instant, millis, NEVER } from "../../src/base/ids.ts";
 import { encodeFilter } from "../../src/gossip/codec/query-payloads.ts";

@@ -1,7 +1,7 @@
 // Queries: filters, acks, answers, relays and timeouts, and the limits on what a forged query can
 // cause.
 import { describe, expect, test } from "vitest";
-import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";

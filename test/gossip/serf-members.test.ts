@@ -1,6 +1,6 @@
 // Serf's view: intents before and after the change they announce, statuses, joining and leaving.
 import { expect, test } from "vitest";
-import { addressOf, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";
 import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
 import { LAN_PROFILE } from "../../src/gossip/profiles.ts";

@@ -1,6 +1,6 @@
 // A single gossip machine: tests send it messages and inspect its decoded replies.
 
-import { addressOf, id, optionsOf } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, id, optionsOf } from "../../sim/fuzzers/gossip/fleet.ts";
 import type { Address } from "../../src/base/address.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import type { Instant, Micros, NodeId, StreamId } from "../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // Members are killed, restarted, partitioned, paused and slowed down at random while packets are
 // lost. After the faults, all members agree on which ones are present.
 import { expect, test } from "vitest";
-import { Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import type { Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 

@@ -2,7 +2,7 @@
 // before updating it with `npx vitest run test/gossip/transcripts -u`: each changed line is a
 // change of the protocol.
 import { expect, test } from "vitest";
-import { Fleet, type FleetNode, id, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 
 /** A cluster without rumors, recorded from now on. */
 function quiet(seed: string, count: number): { fleet: Fleet; nodes: FleetNode[] } {

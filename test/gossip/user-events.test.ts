@@ -1,7 +1,7 @@
 // User events: delivered once to every member, ordered by a clock, forwarded unchanged, included in
 // push/pulls, and limited.
 import { describe, expect, test } from "vitest";
-import { addressOf, Fleet, type FleetNode, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { addressOf, Fleet, type FleetNode, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { millis, type StreamId } from "../../src/base/ids.ts";

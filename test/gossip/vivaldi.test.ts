@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { Fleet, seconds } from "../../sim/solo/gossip/fleet.ts";
+import { Fleet, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { freeze } from "../../src/base/encoding/bytes.ts";
 import { type Micros, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";

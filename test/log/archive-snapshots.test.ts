@@ -1,9 +1,9 @@
 // What the summary of a received snapshot says about the entries that have removed records.
 
 import { expect, test } from "vitest";
-import { Copy } from "../../sim/solo/archive/copy.ts";
-import { History } from "../../sim/solo/archive/history.ts";
-import { pointAt } from "../../sim/solo/log/log-model.ts";
+import { Copy } from "../../sim/fuzzers/archive/copy.ts";
+import { History } from "../../sim/fuzzers/archive/history.ts";
+import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
 import { type LogIndex, NO_INDEX } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { decodeCopy } from "../../src/log/archive/manifest.ts";

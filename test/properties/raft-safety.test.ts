@@ -3,7 +3,7 @@
 // every request is answered and all logs are equal.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { addUp, play, type Seen, type Setting, storyOf } from "../../sim/solo/raft/plans.ts";
+import { addUp, play, type Seen, type Setting, storyOf } from "../../sim/fuzzers/raft/plans.ts";
 import { cases } from "../effort.ts";
 
 const plans = fc.array(fc.noBias(fc.nat(0x7fff_ffff)), {

@@ -1,7 +1,7 @@
 // Linearizable reads at servers that do not lead (thesis, 6.4). The leader determines the index;
 // the client determines the deadline.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { type Entry, pointAfter } from "../../src/entries/entry.ts";

@@ -3,7 +3,7 @@
 // would report. Afterwards the cluster must converge.
 
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import { playScript } from "./script.ts";
 
 /** The servers that lead after the script, each with its commit index. */

@@ -1,7 +1,7 @@
 // The steps from one membership to another: tables, and properties of every pair of memberships.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { mayFollow } from "../../sim/solo/raft/oracle.ts";
+import { mayFollow } from "../../sim/fuzzers/raft/oracle.ts";
 import { brokenMembership, isJoint, type Membership } from "../../src/entries/cluster-members.ts";
 import { changeTo, leaveJoint } from "../../src/raft/leader/membership-change.ts";
 import { cases } from "../effort.ts";

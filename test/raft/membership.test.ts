@@ -1,6 +1,6 @@
 // Membership changes (paper, section 6; thesis, chapter 4), one test per claim.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import { type Instant, NEVER } from "../../src/base/ids.ts";
 import { type Membership, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
 import { type Entry, pointAfter } from "../../src/entries/entry.ts";

@@ -1,7 +1,7 @@
 // One test for each claim in section 5 of "In Search of an Understandable Consensus Algorithm"
 // (extended version). The test's name is the claim. claims.md lists all claims.
 import { describe, expect, test } from "vitest";
-import { Cluster, type ClusterNode as Node } from "../../sim/solo/raft/cluster.ts";
+import { Cluster, type ClusterNode as Node } from "../../sim/fuzzers/raft/cluster.ts";
 import type { Instant, Micros } from "../../src/base/ids.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import {

@@ -25,8 +25,8 @@
 //   status                              one line per node
 //   peers NODE                          the leader's progress with each peer
 
-import { Cluster, type ClusterNode } from "../../sim/solo/raft/cluster.ts";
-import { describeStatus } from "../../sim/solo/raft/describe.ts";
+import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
+import { describeStatus } from "../../sim/fuzzers/raft/describe.ts";
 import type { Instant, MemberId } from "../../src/base/ids.ts";
 import { ms } from "./subject.ts";
 

@@ -1,7 +1,7 @@
 // Peers that need trimmed entries get a snapshot (paper, section 7), which never removes anything
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
 import type { Membership } from "../../src/entries/cluster-members.ts";
 import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/entries/entry.ts";

@@ -1,6 +1,14 @@
 // A single Raft under test. The test plays its clock, its disk and its peers.
 
-import { at, draftOf, id, logOf, memberOf, optionsOf, term } from "../../sim/solo/raft/samples.ts";
+import {
+  at,
+  draftOf,
+  id,
+  logOf,
+  memberOf,
+  optionsOf,
+  term,
+} from "../../sim/fuzzers/raft/samples.ts";
 import type {
   Instant,
   LogIndex,
@@ -38,7 +46,7 @@ export {
   optionsOf,
   seal,
   term,
-} from "../../sim/solo/raft/samples.ts";
+} from "../../sim/fuzzers/raft/samples.ts";
 
 export interface Situation {
   readonly voters?: readonly string[];

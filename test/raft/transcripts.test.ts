@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
-import { Cluster, type ClusterNode } from "../../sim/solo/raft/cluster.ts";
+import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
 import { playScript } from "./script.ts";
 
 const SCRIPTS = path.join(import.meta.dirname, "scripts");

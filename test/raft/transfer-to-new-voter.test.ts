@@ -2,8 +2,8 @@
 // new round, so it need not repeat timeout-now.
 
 import { expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
-import { WatchedRaft } from "../../sim/solo/raft/watched-raft.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
+import { WatchedRaft } from "../../sim/fuzzers/raft/watched-raft.ts";
 import { after, millis } from "../../src/base/ids.ts";
 
 test("a successor that was added in this round is told once in it", () => {

@@ -1,6 +1,6 @@
 // Leadership transfers (thesis, 3.10) complete or fail in time, and no proposal is lost.
 import { describe, expect, test } from "vitest";
-import { Cluster } from "../../sim/solo/raft/cluster.ts";
+import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import type { Instant } from "../../src/base/ids.ts";
 import {
   appendRequest,

@@ -12,7 +12,6 @@ import { Kafka, logLevel } from "kafkajs";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { CLIENTS } from "../../examples/classic-bugs/clients.ts";
-import { FAULTS } from "../../sim/app/app-plan.ts";
 import {
   type App,
   type AppFailure,
@@ -22,6 +21,7 @@ import {
   exploreApp,
   simulateApp,
 } from "../../sim/sim.ts";
+import { FAULTS } from "../../sim/tools/app/app-plan.ts";
 import { cases } from "../effort.ts";
 
 const CALM = { seed: "1", faults: [] };

@@ -1,10 +1,10 @@
 // A leader that freezes refuses nothing, so only a timeout tells a client to look for the next one.
 
 import { expect, test } from "vitest";
-import { clusterPlanOf } from "../../sim/app/app-plan.ts";
-import { provideTimers } from "../../sim/app/app-timers.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { outcomeOf, type Program, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
+import { clusterPlanOf } from "../../sim/tools/app/app-plan.ts";
+import { provideTimers } from "../../sim/tools/app/app-timers.ts";
 import { World } from "../../sim/world.ts";
 import type { Instant } from "../../src/base/ids.ts";
 import { type CairnClient, CairnError, type CallOptions } from "../../src/client/client.ts";

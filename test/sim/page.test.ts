@@ -2,12 +2,15 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-
-import { makeTimeline, type RunRequest } from "../../sim/page/engine.ts";
-import type { Timeline } from "../../sim/page/timeline.ts";
-import { decodeActions, encodeActions, type UserAction } from "../../sim/page/user-actions.ts";
 import { decodePlan } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
+import { makeTimeline, type RunRequest } from "../../sim/tools/page/engine.ts";
+import type { Timeline } from "../../sim/tools/page/timeline.ts";
+import {
+  decodeActions,
+  encodeActions,
+  type UserAction,
+} from "../../sim/tools/page/user-actions.ts";
 
 const PLAYGROUND = { kind: "playground", seed: "1", nodes: 3 } as const;
 

@@ -7,9 +7,9 @@ import type {
   ProcessEvent,
   ProcessOutput,
   Protocol,
-} from "../../sim/protocol/protocol.ts";
-import { runProtocol } from "../../sim/protocol/protocol-run.ts";
-import { decodeValues, encodeValue } from "../../sim/protocol/stored-values.ts";
+} from "../../sim/tools/protocol/protocol.ts";
+import { runProtocol } from "../../sim/tools/protocol/protocol-run.ts";
+import { decodeValues, encodeValue } from "../../sim/tools/protocol/stored-values.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 
 type Event = ProcessEvent<unknown, unknown>;

@@ -1,10 +1,10 @@
 // Plans for protocols: the faults, networks and disks of clusters, without the faults that need a
 // node of Cairn. An append in the plan is one request of the protocol's clients.
 
-import { Prng } from "../../src/base/prng.ts";
-import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
-import { drawFaults, drawUnmixedPlan } from "../plan/swarm.ts";
-import { isCommonKind } from "../world/common-mishaps.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
+import { drawFaults, drawUnmixedPlan } from "../../plan/swarm.ts";
+import { isCommonKind } from "../../world/common-mishaps.ts";
 
 const CLIENTS_MAX = 4;
 

@@ -1,11 +1,11 @@
 // Runs plans for the page, in a worker of its own: the simulator and the production code as they
 // are. scripts/page.mjs bundles this file once as it is, and once for each bug of the page.
 
-import { PROPERTIES } from "../checks/violation.ts";
-import { decodePlan, type Plan } from "../plan/plan.ts";
-import type { Profile } from "../plan/profiles.ts";
-import { drawSeed } from "../plan/swarm.ts";
-import { type RunReport, runPlan } from "../run.ts";
+import { PROPERTIES } from "../../checks/violation.ts";
+import { decodePlan, type Plan } from "../../plan/plan.ts";
+import type { Profile } from "../../plan/profiles.ts";
+import { drawSeed } from "../../plan/swarm.ts";
+import { type RunReport, runPlan } from "../../run.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
 import type { Ending, Timeline } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";

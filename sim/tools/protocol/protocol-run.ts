@@ -1,18 +1,18 @@
 // Runs a plan with the processes of a protocol: clients ask, mishaps strike, and after every step
 // the invariant of the protocol must hold.
 
-import type { DiskOperation } from "../../src/base/disk.ts";
-import type { Instant, NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { withDeterminismGuard } from "../observe/determinism-guard.ts";
-import { Digest } from "../observe/digest.ts";
-import type { Plan, PlannedMishap, Target } from "../plan/plan.ts";
-import { ArmedCrashes } from "../world/armed-crashes.ts";
-import { CommonMishaps, isCommon } from "../world/common-mishaps.ts";
-import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
-import { nameOf } from "../world/server.ts";
-import { SimNetwork } from "../world/sim-network.ts";
-import { Timeline } from "../world/timeline.ts";
+import type { DiskOperation } from "../../../src/base/disk.ts";
+import type { Instant, NodeId } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
+import { Digest } from "../../observe/digest.ts";
+import type { Plan, PlannedMishap, Target } from "../../plan/plan.ts";
+import { ArmedCrashes } from "../../world/armed-crashes.ts";
+import { CommonMishaps, isCommon } from "../../world/common-mishaps.ts";
+import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
+import { nameOf } from "../../world/server.ts";
+import { SimNetwork } from "../../world/sim-network.ts";
+import { Timeline } from "../../world/timeline.ts";
 import { type HostParts, ProcessHost, type ProcessWitness } from "./process-host.ts";
 import type { Process, Protocol, ProtocolCall, ProtocolView } from "./protocol.ts";
 

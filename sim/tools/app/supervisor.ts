@@ -1,9 +1,9 @@
 // Runs a user's program and the processes that it spawns, starts those again after a crash, and ends
 // them all with the run.
 
-import type { CairnClient, ConnectOptions } from "../../src/client/client.ts";
-import { type Environment, sleep } from "../programs/program-host.ts";
-import type { World } from "../world.ts";
+import type { CairnClient, ConnectOptions } from "../../../src/client/client.ts";
+import { type Environment, sleep } from "../../programs/program-host.ts";
+import type { World } from "../../world.ts";
 import type { AppFault } from "./app-plan.ts";
 import { type KafkaOptions, kafkaOptionsOf } from "./kafka-sockets.ts";
 import { CURRENT, Process } from "./process.ts";

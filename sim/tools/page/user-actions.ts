@@ -1,7 +1,7 @@
 // The actions of a user on the page, and the plan that follows from them. Actions are part of the
 // plan, so a link with them repeats the run exactly.
 
-import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
+import { type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 
 /** All times are whole simulated milliseconds. */
 export type UserAction =

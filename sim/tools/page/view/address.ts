@@ -1,6 +1,6 @@
 // What the page shows, as the part of its address behind the "#". A link repeats the run exactly.
 
-import { DEFAULT_PROFILE } from "../../plan/profiles.ts";
+import { DEFAULT_PROFILE } from "../../../plan/profiles.ts";
 import type { RunSource } from "../engine.ts";
 import { decodeActions, encodeActions, type UserAction } from "../user-actions.ts";
 

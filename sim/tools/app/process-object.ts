@@ -4,7 +4,7 @@
 import { EventEmitter } from "node:events";
 import { runInThisContext } from "node:vm";
 
-import type { EventLoop } from "../programs/event-loop.ts";
+import type { EventLoop } from "../../programs/event-loop.ts";
 import { CURRENT, type Process } from "./process.ts";
 
 export interface ProcessEvents {

@@ -1,7 +1,7 @@
 // Begins each fault of a plan at its time or at its point, and ends it.
 
-import type { EventLoop } from "../programs/event-loop.ts";
-import type { World } from "../world.ts";
+import type { EventLoop } from "../../programs/event-loop.ts";
+import type { World } from "../../world.ts";
 import {
   type AppFault,
   type AppPoint,

@@ -1,6 +1,6 @@
 // The page: shows a timeline, and requests a new one after each action of the user.
 
-import { DEFAULT_PROFILE } from "../../plan/profiles.ts";
+import { DEFAULT_PROFILE } from "../../../plan/profiles.ts";
 import type { NodeState, Timeline } from "../timeline.ts";
 import type { UserAction } from "../user-actions.ts";
 import { keyOfButtons, makeButtons, type NewAction } from "./action-buttons.ts";

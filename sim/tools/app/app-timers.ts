@@ -8,8 +8,8 @@ import timers from "node:timers/promises";
 import { promisify } from "node:util";
 import FakeTimers from "@sinonjs/fake-timers";
 
-import { TIMER_MS_MAX } from "../../src/client/client-time.ts";
-import type { EventLoop } from "../programs/event-loop.ts";
+import { TIMER_MS_MAX } from "../../../src/client/client-time.ts";
+import type { EventLoop } from "../../programs/event-loop.ts";
 import { CURRENT } from "./process.ts";
 
 type Task = (...args: unknown[]) => void;

@@ -5,8 +5,8 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { EventEmitter } from "node:events";
 
-import type { EventLoop } from "../programs/event-loop.ts";
-import type { Line } from "../programs/sim-channel.ts";
+import type { EventLoop } from "../../programs/event-loop.ts";
+import type { Line } from "../../programs/sim-channel.ts";
 import type { AppPoint } from "./app-plan.ts";
 import { pointBefore } from "./requests.ts";
 

@@ -2,10 +2,10 @@
 
 import { createHook } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
-import type { Answer, ClientRequest } from "../cluster/requests.ts";
-import type { Computer } from "../observe/observer.ts";
-import { type Environment, ProgramHost, sleep } from "../programs/program-host.ts";
-import { World } from "../world.ts";
+import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
+import { World } from "../../world.ts";
 import { provideCrypto } from "./app-crypto.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
 import { provideTimers } from "./app-timers.ts";

@@ -1,10 +1,10 @@
 // The faults of a run with a user's program: drawn from a seed, or generated and shrunk by fast-check.
 
 import { z } from "zod";
-import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { BadPlan, type Plan, planOf } from "../plan/plan.ts";
-import type { Arbitrary, FastCheckModule } from "../plan/plan-arbitrary.ts";
+import { FEATURE_LEVEL_DEFAULT } from "../../../src/base/features.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { BadPlan, type Plan, planOf } from "../../plan/plan.ts";
+import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";
 
 /** What the story says of each kind. Those that begin with `leader` strike the cluster. */
 export const FAULTS = {

@@ -1,6 +1,6 @@
 // A timeline: a run as plain data that the page can show at any moment, forwards and backwards.
 
-import type { Outcome } from "../clients/history.ts";
+import type { Outcome } from "../../clients/history.ts";
 
 /** The state of a node in everyday words. */
 export type Condition =

@@ -1,16 +1,16 @@
 // The timeline of real nodes that were recorded (`cairn agent --record DIR`). Each node is replayed
 // with the events that it had, so what the page shows is its state at that time.
 
-import { concat, equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { Instant, NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { Node } from "../../src/node/node.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import type { NodeEvent, NodeOutput } from "../../src/node/protocol.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
-import { decodeRecording, encodeOutput, type Recording } from "../../src/service/recording.ts";
-import { plural } from "../observe/format.ts";
+import { concat, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import type { Instant, NodeId } from "../../../src/base/ids.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { Node } from "../../../src/node/node.ts";
+import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
+import type { NodeEvent, NodeOutput } from "../../../src/node/protocol.ts";
+import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import { decodeRecording, encodeOutput, type Recording } from "../../../src/service/recording.ts";
+import { plural } from "../../observe/format.ts";
 import type { Ending, Request, Timeline } from "./timeline.ts";
 import { type ShownNode, TimelineRecorder } from "./timeline-recorder.ts";
 

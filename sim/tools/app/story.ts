@@ -1,7 +1,7 @@
 // What happened in a run with a user's program, in lines for people. Routine work between two events
 // of note takes one line for each process and partition.
 
-import type { Stage } from "../observe/observer.ts";
+import type { Stage } from "../../observe/observer.ts";
 import { START_MS } from "./app-plan.ts";
 
 interface Line {
