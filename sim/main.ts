@@ -3,8 +3,8 @@
 
 import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
+import { quoted } from "../src/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
-import { quoted } from "../src/terminal/shell-word.ts";
 import {
   describeEmptyRuns,
   describeExcusedRuns,

@@ -3,8 +3,8 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
+import { quoted } from "../../src/base/encoding/shell-word.ts";
 import { addHelpAll } from "../../src/terminal/help.ts";
-import { quoted } from "../../src/terminal/shell-word.ts";
 import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";

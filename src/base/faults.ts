@@ -70,7 +70,7 @@ export type Fault =
       readonly subject: string;
       readonly action: string;
       readonly object: string;
-      /** Names a smaller right that may be enough. */
+      /** Says how to allow the request. */
       readonly hint?: string;
     }
   | { readonly code: "unauthenticated"; readonly what: string }
@@ -87,6 +87,7 @@ export type Fault =
         | "stopped"
         | "mending"
         | "founded-twice"
+        | "login-ended"
         | "rights-unconfirmed"
         | "rights-suspended";
     }

@@ -5,6 +5,7 @@
 import type { Command } from "commander";
 import { isBucketAddress } from "../adapters/object-store/object-store.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import { watchRepeatedFlags } from "../terminal/repeated-flags.ts";
 
 interface Call {
   /** Such as "backup verify". */
@@ -86,9 +87,6 @@ const RULES: readonly Rule[] = [
   },
 ];
 
-/** A second value looks like an addition, but would replace the first. Other flags may override. */
-const SINGLE = ["--key-file", "--backup-key-file", "--to", "--topic", "--topics", "--partition"];
-
 /** Call it once all commands have been added. */
 export function refuseIgnoredFlags(root: Command): void {
   const typed: string[] = [];
@@ -99,8 +97,17 @@ export function refuseIgnoredFlags(root: Command): void {
     command.commands.forEach(listen);
   };
   listen(root);
+  const repeatedFlags = watchRepeatedFlags(root);
   root.hook("preAction", (_, command) => {
     const problems = problemsOf(command, typed.splice(0));
+    for (const flag of repeatedFlags()) {
+      // Units and images override an agent's flags by appending others, and must still start.
+      if (command.name() === "agent")
+        process.stderr.write(
+          `warning: ${flag} is given more than once; only its last value counts\n`,
+        );
+      else problems.push(`${flag}: can be given only once`);
+    }
     if (problems.length > 0) throw new CommandError(problems, EXIT.usage);
   });
 }
@@ -113,9 +120,6 @@ function problemsOf(command: Command, typed: readonly string[]): string[] {
   return [...new Set(typed)].flatMap((flag) => {
     // The flags of `backup` are also parsed in front of its subcommands.
     if (!options.some(({ long }) => long === flag)) return `${flag}: does not apply to ${name}`;
-    if (SINGLE.includes(flag) && typed.indexOf(flag) !== typed.lastIndexOf(flag)) {
-      return `${flag}: can be given only once`;
-    }
     const rule = RULES.find(({ flags, isIgnored }) => flags.includes(flag) && isIgnored(call));
     return rule === undefined ? [] : `${flag}: ${rule.why}`;
   });

@@ -2,8 +2,8 @@
 // cluster, and quotes for the shell.
 
 import path from "node:path";
+import { quoted } from "../base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { quoted } from "../terminal/shell-word.ts";
 
 export { quoted };
 

@@ -85,8 +85,10 @@ export function changeAccessCall(
         "malformed",
         "changeAccess: a password is one line of 1 to 1024 characters",
       );
+    // The common salt tells the cluster that these credentials must be replaced together.
+    const salt = randomBytes(SALT_BYTES);
     for (const mechanism of MECHANISMS)
-      setCredentials.push(credentialOf(name, mechanism, user.password));
+      setCredentials.push(credentialOf(name, mechanism, user.password, salt));
   }
   const request = { act, removeUsers, setCredentials, removeRules, addRules };
   const call = callOf(RPC.ChangeAccess, request, {
@@ -102,9 +104,13 @@ export function changeAccessCall(
 }
 
 /** It blocks for some milliseconds, so that a later removal of the user cannot overtake this call. */
-function credentialOf(user: string, mechanism: Mechanism, password: string): StoredCredential {
+function credentialOf(
+  user: string,
+  mechanism: Mechanism,
+  password: string,
+  salt: Buffer,
+): StoredCredential {
   const { hash, keyBytes } = SCRAM[mechanism];
-  const salt = randomBytes(SALT_BYTES);
   const salted = pbkdf2Sync(password, salt, ITERATIONS, keyBytes, hash);
   const keyOf = (name: string): Buffer => createHmac(hash, salted).update(name).digest();
   return {

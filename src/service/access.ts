@@ -21,6 +21,7 @@ import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
 import type { AccessView } from "../state/access.ts";
 import type { Caller } from "./caller.ts";
 import { statusOf } from "./fault-status.ts";
+import { hintForDenial, hintForMissingRule, hintForNoRules } from "./rights/commands.ts";
 import type { RightsLease } from "./rights/lease.ts";
 import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
 import { faultOfChoice } from "./rights/validation.ts";
@@ -281,11 +282,12 @@ function whyUnused(object: string, action: string): string | null {
 const DESCRIBE_IS_ENOUGH = "with rules for named topics and groups, describe on * is enough";
 const UNCONFIRMED: Fault = { code: "not-serving", state: "rights-unconfirmed" };
 const SUSPENDED: Fault = { code: "not-serving", state: "rights-suspended" };
-const REVOKED: Fault = {
-  code: "unauthenticated",
-  what: "the user was removed or has a new password",
-};
+/** Clients retry this. Only a new login can tell whether their password is still right. */
+const LOGIN_ENDED: Fault = { code: "not-serving", state: "login-ended" };
 const CREATE_ANY: Use = { type: "cluster", name: CLUSTER_NAME, operation: "create" };
+
+/** A fault means "unknown": this member cannot tell now, and the client must ask again. */
+export type Decision = "allowed" | "denied" | Fault;
 
 /** What decides a request: an action of the policy, or a rule of the log. Null: nothing allows it. */
 type Ground = Action | AccessRule | null;
@@ -329,12 +331,12 @@ export class Access {
       return this.#unauthenticated(caller, { object: method, action: "call" });
     }
     if (need !== undefined) {
-      if (OF_TOPICS.has(method) && this.#verdict(caller, DESCRIBE) !== false)
+      if (OF_TOPICS.has(method) && this.decide(caller, DESCRIBE) !== "denied")
         return this.refusal(caller, DESCRIBE);
-      // A client with rules for its topics lacks only the right to describe, not that to everything.
-      const hasHint =
-        OF_TOPICS.has(method) && this.#authorizer.hasRules?.(this.#subjectOf(caller) ?? "");
-      const refused = this.refusal(caller, hasHint ? { ...need, hint: DESCRIBE_IS_ENOUGH } : need);
+      const refused = this.refusal(
+        caller,
+        OF_TOPICS.has(method) ? this.#ofAnyTopic(caller, need) : need,
+      );
       if (refused === null && need.action === "admin") this.#notice(caller, "admin-act", need);
       return refused;
     }
@@ -342,21 +344,29 @@ export class Access {
     return this.#unauthenticated(caller, unknown) ?? this.#denied(caller, unknown);
   }
 
+  /** For the denial of a client that may not even describe. The topic of its request is not known yet. */
+  #ofAnyTopic(caller: Caller, { object, action }: Need): Need {
+    const need: Need = { object, action, use: "anything" };
+    // A client with rules for its topics lacks only the right to describe, not that to everything.
+    const hasRules = this.#authorizer.hasRules?.(this.#subjectOf(caller) ?? "");
+    return hasRules ? { ...need, hint: DESCRIBE_IS_ENOUGH } : need;
+  }
+
   /** Null if the client has the right; else the fault to answer. */
   refusal(caller: Caller, need: Need): Fault | null {
     const fault = this.#unauthenticated(caller, need);
     if (fault !== null) return fault;
-    const verdict = this.#verdict(caller, need);
-    if (verdict === true) return null;
-    if (verdict === false && this.#lease?.isSure !== false)
-      return this.#denied(caller, this.#withHint(caller, need));
-    caller.doubt = verdict || UNCONFIRMED;
-    return caller.doubt;
+    const decision = this.decide(caller, need);
+    if (decision === "allowed") return null;
+    if (decision !== "denied") return decision;
+    // Clients take a denial as final, so it must not come from a member that may be behind.
+    if (this.#lease?.isSure === false) return UNCONFIRMED;
+    return this.#denied(caller, this.#withHint(caller, need));
   }
 
   /** Null if the client has shown no password, or one that still counts. */
   refusalOfLogin({ login }: Caller): Fault | null {
-    if (login?.isRevoked()) return REVOKED;
+    if (login?.isRevoked()) return LOGIN_ENDED;
     return login?.isFromLog ? this.#refusalOfLog() : null;
   }
 
@@ -373,7 +383,7 @@ export class Access {
    */
   refusalOfCreatingAgain(caller: Caller, topic: string): Fault | null {
     const need = topicNeed(topic, "create");
-    if (this.allows(caller, need) || !this.maySee(caller, topic) || caller.doubt !== null)
+    if (this.decide(caller, need) !== "denied" || !this.mayName(caller, topic))
       return this.refusalOfAct(caller, need);
     return { code: "permission-denied", subject: this.#subjectOf(caller) ?? "", ...shown(need) };
   }
@@ -392,38 +402,47 @@ export class Access {
    */
   refusalOfUnnamed(caller: Caller, topic: string): Fault | null {
     const fault = this.refusal(caller, topicNeed(topic, "read"));
-    if (fault?.code !== "permission-denied" || this.maySee(caller, topic)) return fault;
-    return { ...fault, object: `${TOPICS}(hidden)` };
+    if (fault?.code !== "permission-denied" || this.mayName(caller, topic)) return fault;
+    const { code, subject, action } = fault;
+    return { code, subject, action, object: `${TOPICS}(hidden)` };
   }
 
-  /** The same without a fault, and without a record in the audit log. */
-  maySee(caller: Caller, topic: string): boolean {
-    return this.allows(caller, topicNeed(topic, "describe"));
+  /** Whether an error message may name the topic: only if the client is known to have the right to see it. */
+  mayName(caller: Caller, topic: string): boolean {
+    return this.decide(caller, topicNeed(topic, "describe")) === "allowed";
   }
 
   /**
-   * Whether the client has the right. The audit log does not record the question. A list that is
-   * filtered by it is complete only if `caller.doubt` is null afterwards.
+   * The list that `select` makes of what the client may use. If any right is unknown, the result is a
+   * fault, because the client would take an incomplete list for the whole.
    */
-  allows(caller: Caller, need: Need): boolean {
-    const verdict = this.#verdict(caller, need);
-    if (typeof verdict !== "boolean") caller.doubt = verdict;
-    return verdict === true;
+  filter<Item>(
+    caller: Caller,
+    select: (allows: (need: Need) => boolean) => Item[],
+  ): Item[] | Fault {
+    let unknown: Fault | undefined;
+    const items = select((need) => {
+      const decision = this.decide(caller, need);
+      if (typeof decision !== "string") unknown = decision;
+      return decision === "allowed";
+    });
+    return unknown ?? items;
   }
 
-  /** A fault if this member cannot tell, or the login has ended. */
-  #verdict(caller: Caller, need: Need): boolean | Fault {
+  /** Whether the client has the right. The audit log does not record the question. */
+  decide(caller: Caller, need: Need): Decision {
     const fault = this.refusalOfLogin(caller);
     if (fault !== null) return fault;
     const views = this.#lease?.views ?? null;
     const ground = this.#groundOf(caller, need, views?.committed);
     const isAllowed = isAllowing(ground);
-    if (views === null) return isAllowed;
     // Later entries may be committed without this member's knowledge, as after each restart.
-    const hasChanges = views.latest.summary() !== views.committed.summary();
+    const hasChanges = views !== null && views.latest.summary() !== views.committed.summary();
     if (hasChanges && isAllowing(this.#groundOf(caller, need, views.latest)) !== isAllowed)
       return UNCONFIRMED;
-    return isAllowed && (typeof ground === "string" || (this.#refusalOfLog() ?? true));
+    if (!isAllowed) return "denied";
+    const isByPolicy = typeof ground === "string";
+    return isByPolicy ? "allowed" : (this.#refusalOfLog() ?? "allowed");
   }
 
   #refusalOfLog(): Fault | null {
@@ -476,39 +495,53 @@ export class Access {
 
   /** The decision by what this member has committed, for operators. */
   explain(caller: Caller, need: Need): { isAllowed: boolean; reason: string } {
-    const verdict = this.#verdict(caller, need);
-    const answer = (reason: string) => ({ isAllowed: verdict === true, reason });
-    if (typeof verdict !== "boolean") return answer(statusOf(verdict).message);
+    const decision = this.decide(caller, need);
     const ground = this.#groundOf(caller, need, this.#lease?.views?.committed);
+    const reason = this.#describeGround(caller, need, ground);
+    if (typeof decision === "string") return { isAllowed: decision === "allowed", reason };
+    if (decision !== SUSPENDED) return { isAllowed: false, reason: statusOf(decision).message };
+    const later = isAllowing(ground) ? "allowed" : "denied";
+    return {
+      isAllowed: false,
+      reason: `suspended since a restore; ${later} after \`cairn access resume\`: ${reason}`,
+    };
+  }
+
+  #describeGround(caller: Caller, need: Need, ground: Ground): string {
     if (ground === null) {
       const obstacle = need === GRANT ? this.#obstacleToGrant(caller) : null;
       const log =
         need.use === undefined || need.needsPolicy
           ? "the log cannot allow it"
           : "no rule in the log allows it";
-      return answer(obstacle ?? `${log}, and the policy gives no ${need.action} on ${need.object}`);
+      return obstacle ?? `${log}, and the policy gives no ${need.action} on ${need.object}`;
     }
-    if (typeof ground !== "string") return answer(`the log has the rule: ${describeRule(ground)}`);
-    if (!this.#authorizer.isPolicy) return answer("this member allows everyone");
-    return answer(
+    if (typeof ground !== "string") return `the log has the rule: ${describeRule(ground)}`;
+    if (!this.#authorizer.isPolicy) return "this member allows everyone";
+    return (
       this.#authorizer.ruleFor?.(caller.subject ?? "", need.object, ground) ??
-        `the policy gives ${ground}`,
+      `the policy gives ${ground}`
     );
   }
 
+  /** Adds what an operator can do to allow the request. */
   #withHint(caller: Caller, need: Need): Need {
-    const { use, needsPolicy, action } = need;
+    const { use, needsPolicy, object, action } = need;
+    const subject = this.#subjectOf(caller) ?? "";
+    const addLine = `add this line to the policy of every member: p, ${subject}, ${object}, ${action}`;
     if (action === "grant") {
-      const line = `once the cluster is at feature level 4, add this line to the policy of every member: p, ${caller.subject}, *, grant`;
-      return { ...need, hint: this.#obstacleToGrant(caller) ?? line };
+      const hint =
+        this.#obstacleToGrant(caller) ?? `once the cluster is at feature level 4, ${addLine}`;
+      return { ...need, hint };
     }
     const view = this.#lease?.views?.committed;
-    if (view === undefined || typeof use !== "object") return need;
-    if (this.#groundOf(caller, need, view) !== null)
-      return { ...need, hint: `a rule in the log denies the operation ${use.operation}` };
-    return needsPolicy
-      ? need
-      : { ...need, hint: `no rule in the log allows the operation ${use.operation}` };
+    if (view === undefined) return need;
+    if (use === "anything") return { ...need, hint: need.hint ?? hintForNoRules(subject) };
+    const ground = this.#groundOf(caller, need, view);
+    if (use !== undefined && ground !== null && typeof ground !== "string")
+      return { ...need, hint: hintForDenial(ground, use) };
+    if (use === undefined || needsPolicy) return { ...need, hint: `to allow it, ${addLine}` };
+    return { ...need, hint: hintForMissingRule(subject, use) };
   }
 
   /** Whether the log has a password for this name, as far as this member knows. */

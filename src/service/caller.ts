@@ -1,7 +1,6 @@
 // A call as the service knows it: the client's subject, where the call came from, how long the
 // client waits, and whether it has gone away. The gRPC and REST servers create one for each call.
 
-import type { Fault } from "../base/faults.ts";
 import type { Micros } from "../base/ids.ts";
 import type { Responses } from "./memory/responses.ts";
 
@@ -53,8 +52,6 @@ export class Caller {
   responses: Responses | null = null;
   /** Null unless the subject comes from a password. */
   login: Login | null = null;
-  /** Set when this member could not tell whether the client has a right. The call must be repeated. */
-  doubt: Fault | null = null;
   #gone = false;
   #onDisconnect: (() => void) | null = null;
 

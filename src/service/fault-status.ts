@@ -52,6 +52,7 @@ const OPENING_RETRY_MS = 250;
 const NOT_SERVING: Readonly<Record<string, string>> = {
   "founded-twice":
     "the node bootstrapped a cluster of its own and is a member of another one: ask another node",
+  "login-ended": "the user was removed or has a new password: log in again",
   "rights-unconfirmed":
     "the node cannot confirm that its users and rules are current: ask another one, or try again",
   "rights-suspended":

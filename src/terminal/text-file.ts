@@ -4,8 +4,8 @@
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
+import { quoted } from "../base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { quoted } from "./shell-word.ts";
 
 /** Throws a CommandError that begins with `setting`. */
 export function readBytes(file: string, setting: string): Buffer {
@@ -19,10 +19,14 @@ export function readBytes(file: string, setting: string): Buffer {
 
 /** The text without a byte order mark. Throws a CommandError that begins with `setting`. */
 export function readText(file: string, setting: string): string {
-  const bytes = readBytes(file, setting);
+  return decodeText(readBytes(file, setting), `${setting}: ${file}`);
+}
+
+/** The text without a byte order mark. Throws a CommandError that begins with `source`. */
+export function decodeText(bytes: Buffer, source: string): string {
   const encoding = otherEncodingOf(bytes);
   if (encoding !== null) {
-    throw new CommandError(`${setting}: ${file}: is in ${encoding}: save it as UTF-8`, EXIT.usage);
+    throw new CommandError(`${source}: is in ${encoding}: save it as UTF-8`, EXIT.usage);
   }
   return bytes.toString("utf8").replace(/^\ufeff/, "");
 }

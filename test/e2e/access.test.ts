@@ -93,7 +93,6 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     expect(errorsIn(await kafkaAt(0).send(CreateAcls, { creations: [{}] }))).toEqual([54]);
     expect((await ask("access add-user shop")).stderr).toContain("cairn access enable");
     await access("enable");
-    expect((await ask("access add-user filed")).stderr).toContain("kafka-users-file");
   });
 
   test("one command gives a producer or a worker all that it needs", async () => {
@@ -193,6 +192,68 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     for (const nth of rests.keys()) expect(await finalAt(nth, user)).toBe(status);
   });
 
+  test("a worker outlives its user's move into the log, a repeated add-user and the end of another worker", async () => {
+    await access("allow filed --worker --topic orders --group kept --group retired");
+    await using filed = clientOf("filed");
+    await using shop = clientOf("shop");
+    const [seen, stop] = [new Set<string | null>(), new AbortController()];
+    const working = filed
+      .group("kept")
+      .work("orders", (record) => void seen.add(record.text()), { signal: stop.signal });
+    const handles = async (value: string) => {
+      await shop.topic("orders").append([{ value }]);
+      await Promise.race([working, until(() => seen.has(value), 60_000)]);
+    };
+    await handles("in the file");
+    expect(await ask("access add-user filed")).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("cairn users remove filed"),
+    });
+    await run("users remove filed");
+    await using admin = clientOf();
+    await until(async () => (await admin.listAccess()).fileUsers.length === 0, 60_000);
+    await handles("in the log");
+    await access("add-user filed");
+    const { code, stderr } = await ask(
+      "access revoke filed --worker --topic orders --group retired",
+    );
+    expect(code).toBe(1);
+    await access(/revoke filed .*--group retired/.exec(stderr)?.[0] ?? stderr);
+    await handles("at the end");
+    stop.abort();
+    await working;
+  });
+
+  test("--like copies grants and denials, may be repeated, and mixes no rights", async () => {
+    await access("deny filed --operation read --operation write --topic wages");
+    await access("add-user next --like filed");
+    expect((await access("add-user next --like filed")).trim().split("\n").slice(1).sort()).toEqual(
+      [
+        "allow next read group/kept",
+        "allow next read topic/orders",
+        "deny next read topic/wages",
+        "deny next write topic/wages",
+      ],
+    );
+    expect((await ask("access add-user shop --like filed")).stderr).toContain(
+      "rules that filed lacks",
+    );
+    expect(await finalAt(0, "next")).toBe(200);
+  });
+
+  test("a password that Kafka's API replaces or deletes for one mechanism opens nothing", async () => {
+    const change = {
+      upsertions: [
+        { name: "next", mechanism: 2, iterations: 4096, salt, saltedPassword: Buffer.alloc(64) },
+      ],
+      deletions: [{ name: "filed", mechanism: 2 }],
+    };
+    expect(errorsIn(await kafkaAt(0).send(AlterUserScramCredentials, change))).toEqual([]);
+    expect([await finalAt(0, "next"), await finalAt(0, "filed")]).toEqual([401, 401]);
+    await using admin = clientOf();
+    await admin.changeAccess({ removeUsers: ["next", "filed"] });
+  });
+
   test("a wiped member refuses no user while it catches up", async () => {
     await kill(2);
     rmSync(path.join(cwd, "n2"), { recursive: true });
@@ -248,6 +309,9 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     expect(await finalAt(0)).toBe(200);
     expect(await access("enable")).toContain("suspended");
     expect([await readAt(0, "billing"), await readAt(0, "k2")]).toEqual([503, 503]);
+    expect((await ask("access explain billing read topic/orders")).stdout).toContain(
+      "allowed after `cairn access resume`",
+    );
     await using client = clientOf();
     await client.changeAccess({ removeRules: [rule("allow billing read topic/orders")] });
     await access("resume");

@@ -109,9 +109,9 @@ test.each([
 
 test("any rule that allows lets its subject find the members", async () => {
   const { access } = await memberWith("allow ann read group/g", "deny bob read group/g");
-  expect(["ann", "bob"].map((name) => access.allows(overTls(name), DESCRIBE))).toEqual([
-    true,
-    false,
+  expect(["ann", "bob"].map((name) => access.decide(overTls(name), DESCRIBE))).toEqual([
+    "allowed",
+    "denied",
   ]);
 });
 
@@ -125,7 +125,7 @@ test("grant needs a line in a real policy, TLS, and no password from the log", a
   expect(why(caller)).toBe("null");
   caller.login = { ...caller.login, isFromLog: true };
   expect(why(caller)).toContain("needs a certificate");
-  expect(access.allows(caller, needOf("read", "topic/a") as Need)).toBe(true);
+  expect(access.decide(caller, needOf("read", "topic/a") as Need)).toBe("allowed");
   policy.isPolicy = false;
   expect(why(overTls("root"))).toContain("allow-everyone");
 });
@@ -217,17 +217,16 @@ test("a lagging member refuses no new user, and a removal ends the login", async
   world.ms = 0;
   append({ removeUsers: ["ann"] });
   commit();
-  expect(access.refusal(caller, DESCRIBE)?.code).toBe("unauthenticated");
+  expect(access.refusal(caller, DESCRIBE)).toEqual({ code: "not-serving", state: "login-ended" });
   expect(ask("ann read topic/a")).toBe("permission-denied");
 });
 
-test("names that the files could mean, and rules that could never match, are refused", async () => {
+test("names that the policy could mean, and rules that could never match, are refused", async () => {
   const { access } = await memberWith();
-  access.fileUsers = new Map([["filed", {}]]);
   expect(faultOfCredential(ANN, access)).toBeNull();
-  const names = ["root", "anonymous", "ANONYMOUS", "role:reader", "staff", "filed", "*", ""].map(
-    (user) => ({ user }),
-  );
+  const names = ["root", "anonymous", "ANONYMOUS", "role:reader", "staff", "*", ""].map((user) => ({
+    user,
+  }));
   for (const wrong of [
     ...names,
     { iterations: 4095 },
@@ -261,4 +260,39 @@ test("a checkpoint keeps a full table, which takes repetitions and removals but 
   expect(access.check(more)).toMatchObject({ code: "change-refused" });
   expect(access.check({ ...more, removeUsers: ["u2"] })).toBeNull();
   expect(access.check({ ...more, addRules: rules.slice(0, 5) })).toBeNull();
+});
+
+test("a list is refused, not shortened, while a right is unknown", async () => {
+  const { access, world } = await memberWith("allow ann read topic/a");
+  const list = () =>
+    access.filter(overTls("ann"), (allows) =>
+      ["topic/a", "topic/b"].filter((name) => allows(needOf("read", name) as Need)),
+    );
+  expect(list()).toEqual(["topic/a"]);
+  world.ms = 10_000;
+  expect(list()).toMatchObject({ code: "not-serving" });
+});
+
+test.each([
+  ["write", "topic/a", "cairn access allow ann --operation write --topic a"],
+  ["read", "group/a; b", "--group 'a; b'"],
+  ["read", "group/*", "allows the operation read"],
+  ["write", "transaction/cairn/17", "--transaction 'cairn/*'"],
+  ["alter", "cluster", "--operation alter --whole-cluster"],
+  ["read", "topic/secret", "cairn access revoke '*' --operation all --topic 'sec*' --denial"],
+  ["read", "cursor/c", "p, ann, cursor/c, consume"],
+])("the denial of %s on %s ends with: %s", async (operation, object, end) => {
+  const { access } = await memberWith("deny * all topic/sec*");
+  const { hint } = access.refusal(overTls("ann"), needOf(operation, object) as Need) as {
+    hint: string;
+  };
+  expect(hint.slice(-end.length)).toBe(end);
+});
+
+test("a denial names no topic that the client did not ask for", async () => {
+  const { access } = await memberWith();
+  expect(JSON.stringify(access.refusalOfUnnamed(overTls("ann"), "wages"))).not.toContain("wages");
+  expect(access.refusalOfMethod(overTls("ann"), "POST /topics/{topic}/records")).toMatchObject({
+    hint: expect.stringContaining("--topic TOPIC"),
+  });
 });

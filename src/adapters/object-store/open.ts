@@ -3,8 +3,8 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { quoted } from "../../base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { quoted } from "../../terminal/shell-word.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { FolderStore } from "./folder-store.ts";
 import { ObjectKey } from "./object-cipher.ts";

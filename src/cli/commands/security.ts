@@ -107,7 +107,9 @@ export function addAccess(root: Command): void {
     "add-user <NAME>",
     "Add a user, or change the password. It is read from standard input.",
     "add-user shop",
-  ).action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
+  )
+    .option("--like <OLD>", "also copy the rules that the log has for OLD")
+    .action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
   add(
     "remove-user <NAME>",
     "Remove a user and its rights. Its denials stay.",
@@ -135,12 +137,14 @@ function addRuleCommands(access: Command): void {
   const repeated = (value: string, before: string[] = []): string[] => [...before, value];
   const add = (usage: string, what: string, example: string): Command =>
     adderTo(access)(usage, what, example, "one JSON object per rule")
-      .option("--operation <LIST>", "such as read,write,describe or all")
+      .option("--operation <LIST>", "such as read,write,describe or all", repeated)
       .option("--topic <NAME>", "a topic, or PREFIX*; may be repeated", repeated)
       .option("--group <NAME>", "the same for consumer groups", repeated)
       .addOption(rare("--transaction <ID>", "the same for transactional ids").argParser(repeated))
       .addOption(rare("--whole-cluster", "the cluster itself, without its topics"))
-      .addOption(rare("--host <IP>", "only for clients with this address"));
+      .addOption(
+        rare("--host <IP>", "only for this client address; may be repeated").argParser(repeated),
+      );
   const withPrograms = (command: Command): Command =>
     command
       .option("--producer", "all that a producer of --topic needs")

@@ -7,28 +7,29 @@ import {
   describeRule,
   EVERY,
   NOT_ENABLED,
+  PRINCIPAL_PREFIX,
   subjectOfRule,
 } from "../../entries/access.ts";
+import { revokeCommand } from "../../service/rights/commands.ts";
 import { inFile } from "../../service/rights/validation.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
-import type { OutputFlags } from "../hints.ts";
-import { type RuleFlags, rulesOf } from "./rule-flags.ts";
+import { hintOf, type OutputFlags } from "../hints.ts";
+import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
 import { readNewPassword } from "./users.ts";
 
 const SUSPENDED =
   "warning: since a restore, only the denials count; check `cairn access list`, then run `cairn access resume`";
 
-/** Returns what the log had before. */
+/** Makes the changes that `plan` derives from what the log has. Returns what the log had before. */
 function change(
   flags: OutputFlags,
-  changes: AccessChanges,
-  check?: (before: AccessList) => void,
+  plan: (before: AccessList) => AccessChanges,
 ): Promise<AccessList> {
   return withClient(findTarget(flags), {}, async (client) => {
     const before = await client.listAccess();
-    check?.(before);
+    const changes = plan(before);
     await client.changeAccess(changes);
     if (before.mode === "suspended" && changes.act !== "resume") printNote(SUSPENDED);
     return before;
@@ -36,28 +37,65 @@ function change(
 }
 
 export async function runAct(act: "enable" | "resume", flags: OutputFlags): Promise<void> {
-  const before = await change(flags, { act });
+  const before = await change(flags, () => ({ act }));
   const mode = act === "enable" && before.mode === "suspended" ? "suspended" : "on";
   await printResult(flags, { mode }, `users and rules in the log are ${mode}`);
 }
 
-export async function runAddUser(name: string, flags: OutputFlags): Promise<void> {
-  const { users } = await change(flags, {
-    setUsers: [{ name, password: await readNewPassword() }],
+export async function runAddUser(
+  name: string,
+  flags: OutputFlags & { readonly like?: string },
+): Promise<void> {
+  const { like } = flags;
+  if (like === name) throw new CommandError("--like: expected another user", EXIT.usage);
+  const setUsers = [{ name, password: await readNewPassword() }];
+  let addRules: AccessRule[] = [];
+  const { users, fileUsers } = await change(flags, (before) => {
+    if (like !== undefined) addRules = copyRules(before, like, name);
+    return { setUsers, addRules };
   });
+  if (like !== undefined)
+    printNote(`lines and roles that a policy file has for ${like} are not copied`);
+  if (fileUsers.includes(name))
+    printNote(
+      `warning: the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${name}\` on every member`,
+    );
   const isNew = !users.includes(name);
   await printResult(
     flags,
-    { user: name, isNew },
-    `${isNew ? "added" : "changed the password of"} ${name}`,
+    like === undefined ? { user: name, isNew } : { user: name, isNew, rules: addRules },
+    [`${isNew ? "added" : "changed the password of"} ${name}`, ...addRules.map(describeRule)],
   );
+}
+
+/** The grants and denials of `from`, for `to`. Throws unless both then have the same rules. */
+function copyRules(
+  { users, fileUsers, rules }: AccessList,
+  from: string,
+  to: string,
+): AccessRule[] {
+  const copies = rules
+    .filter((rule) => subjectOfRule(rule) === from)
+    .map((rule) => ({ ...rule, principal: PRINCIPAL_PREFIX + to }));
+  if (copies.length === 0 && !users.includes(from) && !fileUsers.includes(from))
+    throw new CommandError(`--like: the log has neither a user ${from} nor rules for that name`);
+  const others = rules.filter((rule) => subjectOfRule(rule) === to && !isAmong(copies, rule));
+  if (others.length === 0) return copies;
+  throw new CommandError([
+    `--like: ${to} has rules that ${from} lacks; revoke them, or choose another name`,
+    ...others.map(describeRule),
+  ]);
+}
+
+function isAmong(rules: readonly AccessRule[], rule: AccessRule): boolean {
+  return rules.some((each) => compareRules(each, rule) === 0);
 }
 
 export async function runRemoveUser(name: string, flags: OutputFlags): Promise<void> {
   const isOwn = (rule: AccessRule): boolean =>
     subjectOfRule(rule) === name && rule.permission === "allow";
-  const before = await change(flags, { removeUsers: [name] }, ({ users, fileUsers, rules }) => {
-    if (users.includes(name) || rules.some(isOwn)) return;
+  const before = await change(flags, ({ users, fileUsers, rules }) => {
+    if (users.includes(name) || rules.some(isOwn)) return { removeUsers: [name] };
     throw new CommandError(fileUsers.includes(name) ? inFile(name) : `the log has no user ${name}`);
   });
   if (before.fileUsers.includes(name)) printNote(`warning: ${inFile(name)}`);
@@ -73,7 +111,7 @@ export async function runAddRules(
   flags: OutputFlags & RuleFlags,
 ): Promise<void> {
   const addRules = rulesOf(subject, permission, flags);
-  const { users, fileUsers } = await change(flags, { addRules });
+  const { users, fileUsers } = await change(flags, () => ({ addRules }));
   if (![EVERY, "anonymous", ...users, ...fileUsers].includes(subject))
     printNote(`${subject} has no password; the rules apply to a certificate with that name`);
   await printResult(flags, addRules, addRules.map(describeRule));
@@ -84,14 +122,35 @@ export async function runRevoke(
   flags: OutputFlags & RuleFlags & { readonly denial?: boolean },
 ): Promise<void> {
   const removeRules = rulesOf(subject, flags.denial ? "deny" : "allow", flags);
-  const isNamed = (rule: AccessRule): boolean =>
-    removeRules.some((each) => compareRules(each, rule) === 0);
-  const before = await change(flags, { removeRules }, ({ rules }) => {
-    if (!rules.some(isNamed))
+  const isNamed = (rule: AccessRule): boolean => isAmong(removeRules, rule);
+  const before = await change(flags, ({ rules }) => {
+    const named = rules.filter(isNamed);
+    if (named.length === 0)
       throw new CommandError("the log has no such rule; `cairn access list` shows them");
+    if (flags.producer || flags.worker)
+      refuseShared(
+        named,
+        rules.filter((rule) => !isNamed(rule)),
+        flags,
+      );
+    return { removeRules };
   });
   const rules = before.rules.filter(isNamed);
   await printResult(flags, rules, rules.map(removed));
+}
+
+/** Throws if another program of the same subject may need one of the `named` rules. */
+function refuseShared(
+  named: readonly AccessRule[],
+  kept: readonly AccessRule[],
+  flags: OutputFlags,
+): void {
+  const other = kept.find((each) => named.some((rule) => mayDependOn(each, rule)));
+  if (other === undefined) return;
+  throw new CommandError([
+    `nothing was revoked: the program with the rule "${describeRule(other)}" may share these rules. Revoke those that it does not need:`,
+    ...named.map((rule) => `  ${hintOf(revokeCommand(rule), flags)}`),
+  ]);
 }
 
 export async function runList(subject: string | undefined, flags: OutputFlags): Promise<void> {
@@ -109,7 +168,7 @@ export async function runList(subject: string | undefined, flags: OutputFlags): 
 
 export async function runExplain(
   [subject, operation, object]: readonly [string, string, string],
-  flags: OutputFlags & Pick<RuleFlags, "host">,
+  flags: OutputFlags & { readonly host?: string },
 ): Promise<void> {
   const question = { subject, operation, object, host: flags.host ?? "" };
   const answer = await withClient(findTarget(flags), {}, (client) =>

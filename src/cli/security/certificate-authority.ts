@@ -21,8 +21,8 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { readKey } from "../../agent/security/tls-files.ts";
+import { quoted } from "../../base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
-import { quoted } from "../../terminal/shell-word.ts";
 
 type CryptoKey = webcrypto.CryptoKey;
 

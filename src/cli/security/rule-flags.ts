@@ -17,14 +17,14 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 export interface RuleFlags {
   readonly producer?: boolean;
   readonly worker?: boolean;
-  readonly operation?: string;
+  readonly operation?: readonly string[];
   readonly topic?: readonly string[];
   readonly group?: readonly string[];
   readonly transaction?: readonly string[];
   readonly wholeCluster?: boolean;
   readonly deadLetter?: string;
   readonly retries?: boolean;
-  readonly host?: string;
+  readonly host?: readonly string[];
 }
 
 type Grant = readonly [ResourceType, patterns: readonly string[], operations: readonly Operation[]];
@@ -42,10 +42,10 @@ export function rulesOf(
     wrong(`a subject is the name alone, without ${PRINCIPAL_PREFIX}`);
   if (!flags.worker && (flags.retries || flags.deadLetter !== undefined))
     wrong("--retries and --dead-letter need --worker");
-  const common = { principal: PRINCIPAL_PREFIX + subject, permission, host: flags.host ?? EVERY };
+  const common = { principal: PRINCIPAL_PREFIX + subject, permission };
   const grants =
     flags.producer || flags.worker ? grantsOfProgram(flags) : grantsOfOperations(flags);
-  return grants.flatMap(([resourceType, patterns, operations]) =>
+  const rules = grants.flatMap(([resourceType, patterns, operations]) =>
     patterns.flatMap((pattern) =>
       operations.map((operation) => ({
         ...common,
@@ -55,6 +55,7 @@ export function rulesOf(
       })),
     ),
   );
+  return (flags.host ?? [EVERY]).flatMap((host) => rules.map((rule) => ({ ...rule, host })));
 }
 
 function grantsOfProgram(flags: RuleFlags): Grant[] {
@@ -91,7 +92,9 @@ function grantsOfOperations({
   transaction = [],
   wholeCluster,
 }: RuleFlags): Grant[] {
-  const operations = (operation ?? wrong("--operation: missing")).split(",") as Operation[];
+  const operations = (operation ?? wrong("--operation: missing")).flatMap((list) =>
+    list.split(","),
+  ) as Operation[];
   const all: Grant[] = [
     ["topic", topic, operations],
     ["group", group, operations],
@@ -116,4 +119,22 @@ function patternOf(type: ResourceType, pattern: string): Pick<AccessRule, "name"
   const fault = type === "topic" ? faultOfTopicName(pattern.replace("*", "x")) : null;
   if (fault !== null) wrong(`--topic: ${fault}`);
   return { name, patternType: name === pattern ? "literal" : "prefixed" };
+}
+
+/**
+ * Whether the program that has the rule `kept` may also need `removed`. The log does not record which
+ * rules were granted together, so any group may belong to any topic.
+ */
+export function mayDependOn(kept: AccessRule, removed: AccessRule): boolean {
+  if (kept.principal !== removed.principal || kept.permission !== "allow") return false;
+  if (kept.host !== removed.host && kept.host !== EVERY && removed.host !== EVERY) return false;
+  const keeps = (type: ResourceType, operation: Operation): boolean =>
+    kept.resourceType === type && [operation, "all"].includes(kept.operation);
+  if (removed.resourceType === "transaction") return keeps("topic", "write");
+  if (removed.resourceType === "group") return keeps("topic", "read");
+  // A worker reads its topics, and writes its dead letters.
+  return (
+    keeps("group", "read") &&
+    (removed.operation === "read" || kept.name === waitingGroupOf(removed.name))
+  );
 }

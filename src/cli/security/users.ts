@@ -2,13 +2,14 @@
 
 import { existsSync, statSync } from "node:fs";
 import { createInterface } from "node:readline/promises";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { credentialsOf, formatUsers, USER_NAME, type Users } from "../../adapters/kafka/users.ts";
 import { readUsers } from "../../agent/security/users-file.ts";
 import { ROLE_PREFIX } from "../../service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { Output, printNote } from "../../terminal/terminal.ts";
+import { decodeText } from "../../terminal/text-file.ts";
 
 export interface UsersFlags {
   readonly file: string;
@@ -34,7 +35,7 @@ export async function runUsersRemove(name: string, { file }: UsersFlags): Promis
   const users = new Map(readUsers(file, "--file"));
   if (!users.delete(name)) throw new CommandError(`${file} has no user ${name}`);
   await writeUsers(file, users);
-  printNote(`removed ${name} from ${file}`);
+  printNote(`removed ${name} from ${file}; if the log has this user too, that password now counts`);
 }
 
 export async function runUsersList({ file, json }: UsersFlags): Promise<void> {
@@ -55,7 +56,7 @@ async function writeUsers(file: string, users: Users): Promise<void> {
 export async function readNewPassword(): Promise<string> {
   const password = process.stdin.isTTY
     ? await askPassword()
-    : (await text(process.stdin)).replace(/\r?\n$/, "");
+    : decodeText(await buffer(process.stdin), "the password").replace(/\r?\n$/, "");
   if (!/^[^\0\r\n]{1,1024}$/.test(password)) {
     throw new CommandError(
       "expected a password on standard input: one line of 1 to 1024 characters",

@@ -7,10 +7,10 @@ import { openOffloadStore, readObjectKeys } from "../../adapters/object-store/op
 import type { NewerRecords } from "../../backup/newer-records.ts";
 import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
 import { describeGap } from "../../backup/rewind/losses.ts";
+import { quoted } from "../../base/encoding/shell-word.ts";
 import { mebibytes } from "../../offline/log-files.ts";
 import { awaited } from "../../offline/procedure.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { quoted } from "../../terminal/shell-word.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
 
 export interface StoreFlags {

@@ -132,6 +132,9 @@ export const UNSENT = { sent: "no" } as const;
 
 const asIs = (bytes: Buffer) => bytes;
 
+/** The header with the password that each failed call carried. */
+const authorizationOfError = new WeakMap<Error, string>();
+
 export class Channel {
   readonly address: string;
   readonly appends: AppendCalls = new AppendCalls(this);
@@ -141,7 +144,6 @@ export class Channel {
   #credentials: Credentials | null = null;
   /** The header with the password, if there is one. */
   #authorization: string | null = null;
-  #newPasswordAtMs = Number.NEGATIVE_INFINITY;
   /** Null until there are usable credentials. */
   #client: Client | null = null;
   /** All of the client's, also those that are still being made. */
@@ -195,6 +197,7 @@ export class Channel {
     if (isAborted(signal)) throw aborted(signal as AbortSignal, UNSENT);
     const sent = typeof request === "function" ? request() : request;
     const { metadata, ended } = this.#begin(path);
+    const authorization = this.#authorization;
     // gRPC's own deadline would also pass while the program is busy and the answer has arrived.
     const time = this.#time?.alarm === undefined ? null : this.#time;
     const options: CallOptions = time === null ? { deadline } : {};
@@ -215,8 +218,9 @@ export class Channel {
           settled?.();
           stopAlarm?.();
           ended(error?.code ?? Status.OK);
-          if (error !== null) reject(isLate ? this.#late(timeoutMs) : this.errorOf(error));
-          else resolve(got ?? Buffer.alloc(0));
+          if (error === null) return resolve(got ?? Buffer.alloc(0));
+          if (authorization !== null) authorizationOfError.set(error, authorization);
+          reject(isLate ? this.#late(timeoutMs) : this.errorOf(error));
         },
       );
       call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
@@ -328,6 +332,9 @@ export class Channel {
   }
 
   #follow(call: ClientReadableStream<Buffer> | AppendCall, ended: CallSpan["ended"]): void {
+    const authorization = this.#authorization;
+    if (authorization !== null)
+      call.on("error", (error: Error) => authorizationOfError.set(error, authorization));
     this.#calls.add(call);
     call.on("metadata", (metadata: Metadata) => this.#identify(metadata));
     call.on("status", ({ code }) => {
@@ -368,19 +375,18 @@ export class Channel {
     // If a call is refused at once, its trailers are the only metadata.
     if (error.metadata !== undefined) this.#identify(error.metadata);
     const known = errorOfCall(error, this.address);
-    if (known.code === "unauthenticated" && this.#hasNewPassword())
+    if (known.code === "unauthenticated" && this.#hasNewPassword(error))
       return this.#unsent(known.message);
     if (known.code !== "other-cluster" || this.#check === null) return known;
     return this.#check.refused(this.address, known);
   }
 
-  /** Whether a refused call may have carried an older password than the source has now. */
-  #hasNewPassword(): boolean {
-    const old = this.#authorization;
-    if (old === null) return false;
+  /** Whether the refused call carried another password than the source has now. */
+  #hasNewPassword(error: ServiceError): boolean {
+    const carried = authorizationOfError.get(error);
+    if (carried === undefined) return false;
     this.#renew();
-    if (this.#authorization !== old) this.#newPasswordAtMs = performance.now();
-    return performance.now() - this.#newPasswordAtMs <= CLOSE_TIMEOUT_MS;
+    return this.#authorization !== carried;
   }
 
   #begin(path: string): CallSpan {

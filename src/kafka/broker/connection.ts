@@ -18,6 +18,7 @@ import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
 import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
 import { UnstoredBatches } from "./records/unstored-batches.ts";
+import { RightUnknown } from "./rights.ts";
 import { Session, versionsOf } from "./session.ts";
 import type { StatusHistory } from "./status-history.ts";
 import type { RequestUploads, Upload } from "./uploads.ts";
@@ -342,11 +343,10 @@ export class Connection {
         caller,
         ...this.#shared.context,
       });
-      // Clients take a denial as final, and not every response has a code that they retry.
-      if (caller.doubt !== null) return this.#refuse(statusOf(caller.doubt).message);
       if (reply instanceof Disconnect) return reply;
       return reply === null ? [] : encodeResponse(api, header, reply);
     } catch (error) {
+      if (error instanceof RightUnknown) return this.#refuse(error.message);
       if (!(error instanceof MalformedMessage)) throw error;
       return this.#refuse(`a request is malformed: ${error.message}`);
     } finally {

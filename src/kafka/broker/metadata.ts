@@ -35,7 +35,13 @@ import {
   topicsById,
 } from "./cluster.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "./handler.ts";
-import { authorizedOperations, denialOfTopic, forAnyone, forTopicsFound } from "./rights.ts";
+import {
+  authorizedOperations,
+  denialOfTopic,
+  forAnyone,
+  forTopicsFound,
+  maySee,
+} from "./rights.ts";
 
 type TopicMetadata = Item<ResponseOf<typeof Metadata>["topics"]>;
 
@@ -66,10 +72,6 @@ async function metadata(
   request: RequestOf<typeof Metadata>,
   call: Call,
 ): Promise<Reply<typeof Metadata>> {
-  const {
-    service: { access },
-    caller,
-  } = call;
   // In version 0 an empty list means all topics.
   const asked = call.version === 0 && request.topics?.length === 0 ? null : request.topics;
   const ids = new Set(asked?.map(({ topicId }) => topicId).filter((id) => id !== NO_UUID));
@@ -92,7 +94,7 @@ async function metadata(
       : undefined,
   });
   const byName = (name: string): Visible | TopicMetadata => {
-    if (access.refusalOfTopic(caller, name) !== null)
+    if (denialOfTopic(call, name, "describe") !== null)
       return { name, errorCode: ERROR.topicAuthorizationFailed };
     if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
     const errorCode = coming.has(name) ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
@@ -106,13 +108,13 @@ async function metadata(
     await inTurns(call, [...ids], (topicId) => {
       const topic = byId.get(topicId);
       const errorCode = topic ? ERROR.topicAuthorizationFailed : ERROR.unknownTopicId;
-      if (topic && access.refusalOfTopic(caller, topic.name) === null)
+      if (topic && denialOfTopic(call, topic.name, "describe") === null)
         results.push(describe(topic));
       else results.push({ name: null, topicId, errorCode });
     });
   } else {
     await inTurns(call, [...known.values()], (topic) => {
-      if (access.maySee(caller, topic.name)) results.push(describe(topic));
+      if (maySee(call, topic.name)) results.push(describe(topic));
     });
   }
   const topics = new EncodedList();
@@ -184,7 +186,7 @@ async function describePage(
   let nextCursor: { topicName: string; partitionIndex?: number } | null = null;
   await inTurns(call, names, (name) => {
     if (nextCursor !== null || name < (cursor?.topicName ?? "")) return;
-    if (asked.length === 0 && !call.service.access.maySee(call.caller, name)) return;
+    if (asked.length === 0 && !maySee(call, name)) return;
     const topic = denialOfTopic(call, name, "describe") ??
       known.get(name) ?? {
         errorCode:

@@ -22,7 +22,29 @@ import { type Answer, type Call, Disconnect, type Right } from "./handler.ts";
 /** Null if the client has the right. The audit log records a denial. */
 export type Denial = Result | null;
 
+/**
+ * Ends a request for which this member cannot tell the client's rights. The connection then closes,
+ * because clients take a denial as final, and not every response has a code that they retry.
+ */
+export class RightUnknown extends Error {
+  constructor(fault: Fault) {
+    super(statusOf(fault).message);
+  }
+}
+
+/** Whether the client has the right, without a record in the audit log. Throws RightUnknown. */
+export function allows({ service, caller }: Call, need: Need): boolean {
+  const decision = service.access.decide(caller, need);
+  if (typeof decision !== "string") throw new RightUnknown(decision);
+  return decision === "allowed";
+}
+
+export function maySee(call: Call, topic: string): boolean {
+  return allows(call, topicNeed(topic, "describe"));
+}
+
 function denial(errorCode: number, fault: Fault | null): Denial {
+  if (fault?.code === "not-serving") throw new RightUnknown(fault);
   return fault && refused(errorCode, statusOf(fault).message);
 }
 
@@ -77,12 +99,12 @@ export function denialOfCluster(
 
 /** The operations that the client may do, as the bits of Kafka's codes. */
 export function authorizedOperations<Type extends "topic" | "group" | "cluster">(
-  { service, caller }: Call,
+  call: Call,
   type: Type,
   needOf: (operation: OperationOn<Type>) => Need,
 ): number {
   return operationsOn(type)
-    .filter((operation) => service.access.allows(caller, needOf(operation)))
+    .filter((operation) => allows(call, needOf(operation)))
     .reduce((bits, operation) => bits | (1 << (2 + OPERATIONS.indexOf(operation))), 0);
 }
 

@@ -72,8 +72,10 @@ export class CursorRequests {
     const answer = await this.#node.ask(caller, { kind: "read-cursors", names: null });
     if (answer.kind !== "cursors") return { kind: "fault", fault: faultOf(answer) };
     const begins = answer.cursors.filter(({ name }) => name.startsWith(prefix));
-    const cursors = begins.filter(({ name }) => this.#access.allows(caller, cursorNeed(name)));
-    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
+    const cursors = this.#access.filter(caller, (allows) =>
+      begins.filter(({ name }) => allows(cursorNeed(name))),
+    );
+    if ("code" in cursors) return { kind: "fault", fault: cursors };
     return { kind: "cursors", cursors };
   }
 

@@ -20,7 +20,7 @@ import type {
   LeaveGroupRequest,
   ListGroupsRequest,
 } from "../../proto/generated/messages.ts";
-import { type Access, groupNeed, type OperationOn, topicNeed } from "../access.ts";
+import { type Access, groupNeed, type Need, type OperationOn, topicNeed } from "../access.ts";
 import type { Caller } from "../caller.ts";
 import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
 
@@ -223,10 +223,13 @@ export class GroupRequests {
         from: next,
       });
       if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
-      groups.push(...answer.groups.flatMap((group) => this.#visiblePart(caller, group) ?? []));
+      const visible = this.#access.filter(caller, (allows) =>
+        answer.groups.flatMap((group) => this.#visiblePart(group, allows) ?? []),
+      );
+      if ("code" in visible) return { kind: "fault", fault: visible };
+      groups.push(...visible);
       next = answer.next;
     } while (next !== undefined && (from === null || groups.length === 0));
-    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
     if (name !== "" && groups.length === 0) {
       return { kind: "fault", fault: { code: "group-not-found", group: name } };
     }
@@ -234,11 +237,11 @@ export class GroupRequests {
     return { kind: "groups", groups, next: next === undefined ? "" : `${groups.at(-1)?.name}\0` };
   }
 
-  #visiblePart(caller: Caller, group: GroupInfo): GroupInfo | null {
-    if (!this.#access.allows(caller, groupNeed(group.name, "describe"))) return null;
+  #visiblePart(group: GroupInfo, allows: (need: Need) => boolean): GroupInfo | null {
+    if (!allows(groupNeed(group.name, "describe"))) return null;
     const known = new Map<string, boolean>();
     const maySee = (topic: string) => {
-      if (!known.has(topic)) known.set(topic, this.#access.maySee(caller, topic));
+      if (!known.has(topic)) known.set(topic, allows(topicNeed(topic, "describe")));
       return known.get(topic);
     };
     const members = group.members.map((member) => {

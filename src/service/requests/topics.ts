@@ -164,13 +164,16 @@ export class TopicRequests {
     if ("code" in all) return { kind: "fault", fault: all };
     // A topic that no entry has created is as old as the cluster.
     const createdAt = (this.#node.status()?.founding?.at ?? 0) as WallMs;
-    const visible = await inSlices(all, pause, (slice) =>
-      slice.filter((topic) => this.#access.maySee(caller, topic.name)),
+    const slices = await inSlices(all, pause, (slice) =>
+      this.#access.filter(caller, (allows) =>
+        slice.filter((topic) => allows(topicNeed(topic.name, "describe"))),
+      ),
     );
-    if (caller.doubt !== null) return { kind: "fault", fault: caller.doubt };
-    const topics = ([] as TopicInfo[])
-      .concat(...visible)
-      .map((topic) => (topic.id === 0 ? { ...topic, createdAt } : topic));
+    const topics: TopicInfo[] = [];
+    for (const visible of slices) {
+      if ("code" in visible) return { kind: "fault", fault: visible };
+      for (const topic of visible) topics.push(topic.id === 0 ? { ...topic, createdAt } : topic);
+    }
     if (name !== "" && topics.length === 0) {
       return { kind: "fault", fault: { code: "unknown-topic", topic: name } };
     }
@@ -235,7 +238,7 @@ export class TopicRequests {
     const result = await this.#node.change(caller, { kind: "topic", change }, conditions);
     if (result.kind !== "fault" || result.fault.code !== "topic-exists") return result;
     // The other topic may differ by case, and so have other rules.
-    if (this.#access.maySee(caller, result.fault.existing)) return result;
+    if (this.#access.mayName(caller, result.fault.existing)) return result;
     return { kind: "fault", fault: { ...result.fault, existing: change.name } };
   }
 

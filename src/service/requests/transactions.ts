@@ -59,22 +59,22 @@ export class TransactionRequests {
   async list(caller: Caller): Promise<{ transactions: OpenTransaction[] } | Faulted> {
     const open = await this.#readOpen(caller, null);
     if ("code" in open) return refused(open);
-    const access = this.#access;
-    // In the policy, an administrator of the cluster sees all of them.
-    const maySee = (need: Need): boolean =>
-      access.allows(caller, need) ||
-      access.allows(caller, { ...need, object: WHOLE_LOG, anyOf: ["admin"] });
-    const transactions = open
-      .filter(({ id }) => maySee(transactionNeed(id, "describe")))
-      .map(({ id, timestamp: startedMs, timeoutMs, partitions }) => {
-        const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
-          firstOffset !== null && maySee(topicNeed(topic, "describe"))
-            ? [{ topic, partition, firstOffset }]
-            : [],
-        );
-        return { id, startedMs, timeoutMs, partitions: held };
-      });
-    if (caller.doubt !== null) return refused(caller.doubt);
+    const transactions = this.#access.filter(caller, (allows) => {
+      // In the policy, an administrator of the cluster sees all of them.
+      const maySee = (need: Need): boolean =>
+        allows(need) || allows({ ...need, object: WHOLE_LOG, anyOf: ["admin"] });
+      return open
+        .filter(({ id }) => maySee(transactionNeed(id, "describe")))
+        .map(({ id, timestamp: startedMs, timeoutMs, partitions }) => {
+          const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
+            firstOffset !== null && maySee(topicNeed(topic, "describe"))
+              ? [{ topic, partition, firstOffset }]
+              : [],
+          );
+          return { id, startedMs, timeoutMs, partitions: held };
+        });
+    });
+    if ("code" in transactions) return refused(transactions);
     return { transactions: transactions.sort((a, b) => a.startedMs - b.startedMs) };
   }
 

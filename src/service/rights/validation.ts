@@ -24,10 +24,9 @@ import { canonicalHost } from "./matching.ts";
 
 const TEXT_BYTES_MAX = 300;
 
-/** The names that this member's files have taken. */
+/** The names that this member's policy has taken. */
 export interface TakenNames {
   isRole(name: string): boolean;
-  readonly fileUsers: { has(name: string): boolean };
 }
 
 export function faultOfChoice(
@@ -79,8 +78,12 @@ export function faultOfNewRule(rule: AccessRule, taken: TakenNames): string | nu
 export function faultOfUser(user: string, taken: TakenNames): string | null {
   if (!USER_NAME.test(user)) return "a user's name has 1 to 255 letters, digits or _@.:/+=-";
   if (/^(root|anonymous)$/i.test(user)) return `the name ${user} is reserved`;
-  if (taken.isRole(user)) return `${user} is the name of a role`;
-  return taken.fileUsers.has(user) ? inFile(user) : null;
+  return taken.isRole(user) ? `${user} is the name of a role` : null;
+}
+
+/** Whether a user's credentials are known to come from one password. A common salt marks that. */
+export function isOnePassword(credentials: readonly StoredCredential[]): boolean {
+  return credentials.every(({ salt }) => salt === credentials[0]?.salt);
 }
 
 export function inFile(user: string): string {

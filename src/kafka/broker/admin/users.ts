@@ -4,7 +4,7 @@
 import { hexOf } from "../../../base/encoding/bytes.ts";
 import { type CredentialName, MECHANISMS, type StoredCredential } from "../../../entries/access.ts";
 import { GRANT, LIST_RIGHTS } from "../../../service/access.ts";
-import { faultOfCredential, inFile } from "../../../service/rights/validation.ts";
+import { faultOfCredential, inFile, isOnePassword } from "../../../service/rights/validation.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import {
   AlterUserScramCredentials,
@@ -90,7 +90,21 @@ function alter(own: readonly Alteration[], call: Call): Result | Promise<Result>
     if ("salt" in checked) setCredentials.push(checked);
     else removeCredentials.push(checked);
   }
+  removeCredentials.push(...unnamedTwins(own, call));
   return changeRights(call, { removeCredentials, setCredentials });
+}
+
+/**
+ * `cairn access add-user` stores one password for both mechanisms. If a request replaces or deletes
+ * only one, the other must go too, or the old password would still log in.
+ */
+function unnamedTwins(own: readonly Alteration[], { service }: Call): CredentialName[] {
+  const user = own[0]?.name ?? "";
+  const stored = service.rights.lease.views?.committed.credentialsOf(user) ?? [];
+  if (!isOnePassword(stored)) return [];
+  const named = own.map(({ mechanism }) => MECHANISMS[mechanism - 1]);
+  if (!stored.some(({ mechanism }) => named.includes(mechanism))) return [];
+  return stored.flatMap(({ mechanism }) => (named.includes(mechanism) ? [] : { user, mechanism }));
 }
 
 function check(
@@ -99,12 +113,16 @@ function check(
 ): CredentialName | StoredCredential | Result {
   const [user, mechanism] = [given.name, MECHANISMS[given.mechanism - 1]];
   if (mechanism === undefined || scramKeys === undefined) return NO_MECHANISM;
+  // The file's password would stay valid, and this API cannot warn of that.
+  if (service.access.fileUsers.has(user))
+    return refused(
+      "salt" in given ? ERROR.unacceptableCredential : ERROR.policyViolation,
+      inFile(user),
+    );
   if (!("salt" in given)) {
     const stored = service.rights.lease.views?.committed.credentialsOf(user);
     if (stored?.some((each) => each.mechanism === mechanism)) return { user, mechanism };
-    return service.access.fileUsers.has(user)
-      ? refused(ERROR.policyViolation, inFile(user))
-      : NO_CREDENTIAL;
+    return NO_CREDENTIAL;
   }
   const { iterations, salt, saltedPassword } = given;
   if (saltedPassword.length === 0 || salt.length > 128)

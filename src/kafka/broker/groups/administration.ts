@@ -11,7 +11,15 @@ import { DeleteGroups, DescribeGroups, ListGroups } from "../../protocol/group-a
 import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Result, resultOf } from "../errors.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
-import { authorizedOperations, type Denial, denialOfGroup, forEach, forListed } from "../rights.ts";
+import {
+  allows,
+  authorizedOperations,
+  type Denial,
+  denialOfGroup,
+  forEach,
+  forListed,
+  maySee,
+} from "../rights.ts";
 import {
   codeOf,
   type GroupPage,
@@ -28,8 +36,8 @@ export const GROUP_ADMIN_HANDLERS: readonly Handler[] = [
   serve(DescribeGroups, forEach(["groups", "groups"], denialOfNamed, refusalOfNamed), describe),
   serve(
     ListGroups,
-    forListed("groups", ({ groupId = "" }, { service, caller }) =>
-      service.access.allows(caller, groupNeed(storedNameOf(groupId), "describe")),
+    forListed("groups", ({ groupId = "" }, call) =>
+      allows(call, groupNeed(storedNameOf(groupId), "describe")),
     ),
     (request, call) => listAtLeader(call, () => list(request, call)),
   ),
@@ -93,7 +101,7 @@ async function describe(
 function descriptionOf(
   stored: GroupInfo | undefined,
   live: GroupDescription | undefined,
-  { service, caller }: Call,
+  call: Call,
 ): Described {
   if (live === undefined)
     return { groupState: stored ? "Empty" : "Dead", protocolType: stored?.type };
@@ -109,7 +117,7 @@ function descriptionOf(
       ...(decodeTopicLists("subscription", metadata) ?? []),
       ...(decodeTopicLists("assignment", assignment) ?? []),
     ];
-    if (!named.every(([topic]) => service.access.maySee(caller, topic))) return who;
+    if (!named.every(([topic]) => maySee(call, topic))) return who;
     return {
       ...who,
       memberMetadata: isStable ? metadata : undefined,

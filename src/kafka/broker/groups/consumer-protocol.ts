@@ -29,6 +29,7 @@ import {
   denialOfSubscription,
   forEach,
   forRequest,
+  maySee,
   ofGroup,
 } from "../rights.ts";
 import { denialOfNamed, groupOperations, refusalOfNamed, standingOf } from "./administration.ts";
@@ -256,9 +257,10 @@ async function descriptionOf(
   live: GroupDescription,
   call: Call,
 ): Promise<Described> {
-  const maySee = (name: string) => call.service.access.maySee(call.caller, name);
   const logged = new Map(stored?.members.map(({ id, topics }) => [id, topics]));
-  const visible = new Set([...new Set([...new Set(logged.values())].flat())].filter(maySee));
+  const visible = new Set(
+    [...new Set([...new Set(logged.values())].flat())].filter((name) => maySee(call, name)),
+  );
   const known = await currentTopics(call, [...visible]);
   if (known instanceof Disconnect) return { errorCode: ERROR.coordinatorNotAvailable };
   const places = new Map(

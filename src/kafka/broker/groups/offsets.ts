@@ -29,6 +29,7 @@ import {
   failedTopics,
   forEach,
   forRequest,
+  maySee,
 } from "../rights.ts";
 import {
   codeOf,
@@ -294,7 +295,7 @@ function withoutPending(
 function offsetsIn(
   group: GroupInfo | undefined,
   wanted: Wanted,
-  { service: { access }, caller }: Call,
+  call: Call,
   refused: number = ERROR.none,
 ): Fetched["topics"] {
   const stored = new Map<string, Map<number, GroupInfo["offsets"][number]>>();
@@ -304,9 +305,9 @@ function offsetsIn(
     name,
     partitionIndexes: [...offsets.keys()],
   }));
-  return (wanted ?? all.filter(({ name }) => access.maySee(caller, name))).map(
+  return (wanted ?? all.filter(({ name }) => maySee(call, name))).map(
     ({ name, partitionIndexes }) => {
-      const isDenied = access.refusalOfTopic(caller, name) !== null;
+      const isDenied = denialOfTopic(call, name, "describe") !== null;
       const errorCode = refused || (isDenied ? ERROR.topicAuthorizationFailed : ERROR.none);
       const offsets = isDenied ? undefined : stored.get(name);
       const partitions = partitionIndexes.map((partitionIndex) => {

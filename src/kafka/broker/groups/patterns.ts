@@ -7,6 +7,7 @@ import { MEMBER_TOPICS_MAX } from "../../../entries/groups.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { pauseOf } from "../cluster.ts";
 import type { Call } from "../handler.ts";
+import { allows } from "../rights.ts";
 
 /** Characters of a pattern, with its repetitions written out. */
 export const PATTERN_COST_MAX = 2000;
@@ -73,8 +74,10 @@ export class Patterns {
       expression ??= compileExpression(pattern, PATTERN_COST_MAX);
       const end = after(call.clock.now(), SLICE);
       while (untested.length > 0 && call.clock.now() < end) {
-        const name = untested.pop() as string;
+        const name = untested.at(-1) as string;
         if (expression?.matches(name) && isConsumable(call, name)) matched.add(name);
+        // Only now, so that a name whose right was unknown is tested again.
+        untested.pop();
       }
     }
   }
@@ -91,8 +94,8 @@ export class Patterns {
   }
 }
 
-function isConsumable({ service, caller }: Call, name: string): boolean {
-  const found = service.node.partition({ name, partition: 0 });
+function isConsumable(call: Call, name: string): boolean {
+  const found = call.service.node.partition({ name, partition: 0 });
   const isDeleted = "code" in found && found.code === "unknown-topic";
-  return !isDeleted && service.access.allows(caller, topicNeed(name, "read"));
+  return !isDeleted && allows(call, topicNeed(name, "read"));
 }

@@ -21,13 +21,21 @@ import {
 } from "../groups/coordinator.ts";
 import { type Call, type Handler, type Reply, serve } from "../handler.ts";
 import { isCurrentLeader, partitionFinder } from "../records/partitions.ts";
-import { denialOfTopic, denialOfTransaction, forCluster, forEach, forListed } from "../rights.ts";
+import {
+  allows,
+  denialOfTopic,
+  denialOfTransaction,
+  forCluster,
+  forEach,
+  forListed,
+  maySee,
+} from "../rights.ts";
 
 export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
   serve(
     ListTransactions,
-    forListed("transactionStates", ({ transactionalId = "" }, { service, caller }) =>
-      service.access.allows(caller, transactionNeed(transactionalId, "describe")),
+    forListed("transactionStates", ({ transactionalId = "" }, call) =>
+      allows(call, transactionNeed(transactionalId, "describe")),
     ),
     (request, call) => listAtLeader(call, () => listTransactions(request, call)),
   ),
@@ -123,7 +131,7 @@ async function describeTransactions(
       producerId: found.producerId,
       producerEpoch: found.epoch,
       topics: [...topics]
-        .filter(([topic]) => call.service.access.maySee(call.caller, topic))
+        .filter(([topic]) => maySee(call, topic))
         .map(([topic, partitions]) => ({ topic, partitions })),
     };
   });

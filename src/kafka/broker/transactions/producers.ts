@@ -39,6 +39,7 @@ import {
   serve,
 } from "../handler.ts";
 import {
+  allows,
   asIs,
   both,
   type Denial,
@@ -127,11 +128,10 @@ function denialOfAdding(request: Adding, call: Call): Denial {
 }
 
 /** Producers report the topics that have the code of the denial. */
-function refusalOfAdding(request: Adding, { errorCode }: Result, { service, caller }: Call): Added {
+function refusalOfAdding(request: Adding, { errorCode }: Result, call: Call): Added {
   const topicResults = request.topics.map(({ name, partitions }) => {
     const isInnocent =
-      errorCode === ERROR.topicAuthorizationFailed &&
-      service.access.allows(caller, topicNeed(name, "write"));
+      errorCode === ERROR.topicAuthorizationFailed && allows(call, topicNeed(name, "write"));
     const partitionErrorCode = isInnocent ? ERROR.operationNotAttempted : errorCode;
     return {
       name,
