@@ -51,9 +51,14 @@ export interface PreparedPrograms {
   run(world: World, until: Instant): Promise<Verdict | null>;
 }
 
-export function preparePrograms(plan: Plan, values = PLAIN_VALUES): PreparedPrograms {
+/** `others` run beside the programs of the plan. */
+export function preparePrograms(
+  plan: Plan,
+  values = PLAIN_VALUES,
+  others: ReadonlyMap<string, Program> = new Map(),
+): PreparedPrograms {
   const served = new ServedRecords(values);
-  const programs = new Map<string, Program>();
+  const programs = new Map(others);
   const groups = new Map<string, ConsumerGroup>();
   for (const [nth, planned] of (plan.programs ?? []).entries()) {
     const name = `${planned.kind} ${nth}`;

@@ -75,12 +75,13 @@ export function runPlan<M extends StateMachine>(
   });
 }
 
-/** The world of a plan with all checkers. It has not begun. */
+/** The world of a plan with its checkers. It has not begun. */
 export function prepareRun<M extends StateMachine>(
   plan: Plan,
   observers: readonly Observer[],
   own: OwnMachine<M> | null,
   tape: DigestTape | null,
+  checkersOf: typeof checkersFor = checkersFor,
 ): { readonly world: World; readonly reportOf: (verdict: Verdict) => RunReport } {
   const tally = new EventCounter();
   const marks = new CoverageMarks();
@@ -100,7 +101,7 @@ export function prepareRun<M extends StateMachine>(
     ...(machines === null ? [] : [machines]),
   ];
   // The fuzzers come last, so that a violation in the cluster is the one that is reported.
-  const all = [...watchers, ...checkersFor(plan, values), new SoloRuns()];
+  const all = [...watchers, ...checkersOf(plan, values), new SoloRuns()];
   const world = new World(plan, all, machineOf, values, tape);
   const reportOf = (verdict: Verdict): RunReport => {
     const { counts } = tally;

@@ -18,6 +18,7 @@ export type { Counts } from "./observe/event-counter.ts";
 export type { OwnMachine } from "./observe/machine-watch.ts";
 export type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
 export { Trace } from "./observe/trace.ts";
+export type { FaultKind, PlanChoices } from "./plan/fault-kinds.ts";
 export {
   BadPlan,
   decodePlan,
@@ -34,8 +35,16 @@ export type { PlannedProgram } from "./plan/programs.ts";
 export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
 export { type RunReport, runPlan, type VerdictName } from "./run.ts";
 export { runPlanAsync } from "./run-async.ts";
+export type { SimulatedCluster, SimulatedStatus } from "./scripts/scripted-cluster.ts";
+export type { Until, UntilOptions } from "./scripts/waits.ts";
 export { AppFailure } from "./tools/app/app-failure.ts";
-export { type AppFault, type AppPlan, type AppPoint, appPlans } from "./tools/app/app-plan.ts";
+export {
+  type AppChoices,
+  type AppFault,
+  type AppPlan,
+  type AppPoint,
+  appPlans,
+} from "./tools/app/app-plan.ts";
 export { type ExploreOptions, type ExploreReport, exploreApp } from "./tools/app/explore-app.ts";
 export { type AppOptions, type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
 export type { App, AppTools } from "./tools/app/supervisor.ts";

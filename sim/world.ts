@@ -60,6 +60,7 @@ export class World implements Stage {
   /** Why the cluster did not have to recover. */
   #excuse: string | null = null;
   #hasBegun = false;
+  #isHealed = false;
 
   constructor(
     plan: Plan,
@@ -87,6 +88,11 @@ export class World implements Stage {
 
   get observers(): Observers {
     return this.#datacenter.observers;
+  }
+
+  /** For scripts, which strike the computers themselves. */
+  get datacenter(): Datacenter {
+    return this.#datacenter;
   }
 
   // ---- running ----
@@ -124,6 +130,11 @@ export class World implements Stage {
     this.#verdict ??= { kind: "pass" };
   }
 
+  /** Ends all faults before the plan does, after the current event. */
+  healSoon(): void {
+    this.#timeline.after(0, () => this.#play(this.#recover()));
+  }
+
   /** Begins a fault that the plan does not have, after the current event. */
   strike(fault: PlannedMishap): void {
     this.#datacenter.faults.beginSoon(fault);
@@ -146,6 +157,8 @@ export class World implements Stage {
   // ---- liveness: after the last fault ----
 
   *#recover(): Script {
+    if (this.#isHealed) return;
+    this.#isHealed = true;
     this.#datacenter.heal();
     for (const step of recoverySteps(this.#datacenter)) {
       if ("idleMicros" in step) yield step.idleMicros;

@@ -48,21 +48,22 @@ export function checkersFor(plan: Plan, values: RecordValues = PLAIN_VALUES): Ob
   return [...checkersOfNodes(plan), ...(mayFoundAgain(plan) ? [new EachLog(ofLog)] : ofLog())];
 }
 
+/**
+ * The checkers for a run with a user's program. Its calls are not in the history of the clients, and
+ * it may end before the cluster has recovered.
+ */
+export function safetyCheckersFor(plan: Plan): Observer[] {
+  const truth = new GroundTruth(plan);
+  return [...checkersOfNodes(plan), truth, ...safetyCheckersOfLog(plan, truth)];
+}
+
 /** These compare with the committed log, which the first of them follows. */
 function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
   const truth = new GroundTruth(plan);
   return [
     // Safety: at every event of every run.
     truth,
-    new Answers(truth),
-    new RetriedAppends(truth),
-    new ClassicGroups(truth.groups),
-    ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
-    new Trims(truth, plan),
-    ...(plan.store ? [new StoredObjects(truth)] : []),
-    new FeatureLevels(truth),
-    new Limits(truth),
-    new Expiries(truth),
+    ...safetyCheckersOfLog(plan, truth),
     new ClientHistory(truth, values),
     // Outcomes: after the faults have stopped.
     new Progress(truth),
@@ -72,6 +73,20 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new BoundedAborts(truth),
     new IdleWork(truth),
     new StableTerm(truth),
+  ];
+}
+
+function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
+  return [
+    new Answers(truth),
+    new RetriedAppends(truth),
+    new ClassicGroups(truth.groups),
+    ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
+    new Trims(truth, plan),
+    ...(plan.store ? [new StoredObjects(truth)] : []),
+    new FeatureLevels(truth),
+    new Limits(truth),
+    new Expiries(truth),
   ];
 }
 

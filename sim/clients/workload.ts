@@ -57,8 +57,8 @@ export class Workload {
   readonly #probe: number;
   #tailReaders = 0;
   readonly #backups: Call[] = [];
-  readonly #hasCursors: boolean;
-  readonly #hasTopics: boolean;
+  #hasCursors = false;
+  #hasTopics = false;
   /** Nodes whose cursors have not been read yet. */
   readonly #unread = new Set<SimComputer>();
 
@@ -66,8 +66,21 @@ export class Workload {
     this.#context = context;
     this.#probe = PROBE + (context.computers[0]?.place ?? 0);
     this.#prng = prng;
-    this.#hasTopics = operations.some(isTopicTask);
-    this.#hasCursors = operations.some(({ kind }) => kind === "commit-cursor");
+    this.#makeClients(operations);
+  }
+
+  /** Starts more clients during a run. The returned function tells whether they are done. */
+  add(operations: readonly PlannedOperation[]): () => boolean {
+    const [clients, operators] = [this.#clients.length, this.#operators.length];
+    this.#makeClients(operations);
+    const added = [...this.#clients.slice(clients), ...this.#operators.slice(operators)];
+    for (const each of added) each.begin();
+    return () => added.every(({ isDone }) => isDone);
+  }
+
+  #makeClients(operations: readonly PlannedOperation[]): void {
+    this.#hasTopics ||= operations.some(isTopicTask);
+    this.#hasCursors ||= operations.some(({ kind }) => kind === "commit-cursor");
     const scripts = new Map<number, PlannedOperation[]>();
     for (const planned of operations) {
       const script = scripts.get(planned.client);
@@ -82,7 +95,7 @@ export class Workload {
       const ordered = script.sort((a, b) => a.atMs - b.atMs);
       const tasks = ordered.filter(isOperatorTask);
       if (tasks.length > 0)
-        this.#operators.push(new Operator(tasks, context, prng.fork(`operator ${id}`)));
+        this.#operators.push(new Operator(tasks, this.#context, this.#prng.fork(`operator ${id}`)));
       const calls = ordered.filter((planned) => !isOperatorTask(planned));
       if (calls.length > 0) this.#clients.push(this.#client(id, calls));
       for (const planned of ordered) if (planned.kind === "stream") this.#follow(planned);

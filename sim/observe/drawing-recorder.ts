@@ -111,7 +111,11 @@ export class DrawingRecorder implements Observer {
   }
 
   returned({ question, outcome }: Call): void {
-    if (question.kind === "append") this.answers.push({ at: this.#now, outcome });
+    if (question.kind === "append") this.appendEnded(outcome);
+  }
+
+  protected appendEnded(outcome: Outcome): void {
+    this.answers.push({ at: this.#now, outcome });
   }
 
   healed(): void {

@@ -32,8 +32,13 @@ const SHADES: Readonly<Record<LaneRole, string>> = {
 
 type Scale = (at: Instant) => number;
 
-/** `name` is the title, for example "seed 42". */
-export function drawingOf(sketch: DrawingRecorder, report: RunReport, name: string): string {
+/** `name` is for example "seed 42". */
+export function drawingOf(
+  sketch: DrawingRecorder,
+  report: RunReport,
+  name: string,
+  title: string = titleOf(report, name),
+): string {
   const end = Math.max(report.simulatedMs * 1000, 1) as Instant;
   const x: Scale = (at) => round(LEFT + ((RIGHT - LEFT) * Math.min(at, end)) / end);
   const lanes = sketch.lanes.map((lane, nth) =>
@@ -44,7 +49,7 @@ export function drawingOf(sketch: DrawingRecorder, report: RunReport, name: stri
   const bottom = answersTop + PANEL / 2;
   const facts = report.violation?.facts ?? [];
   const height = bottom + 74 + facts.length * 17;
-  return documentOf({ title: titleOf(report, name), width: WIDTH, height, left: LEFT }, [
+  return documentOf({ title, width: WIDTH, height, left: LEFT }, [
     mishapsOf(sketch, x),
     ...ticksOf(end, x, bottom),
     ...lanes,

@@ -5,6 +5,7 @@
 
 import type * as FastCheck from "fast-check";
 import { type ShrinkSteps, shrinkSteps } from "../shrink/shrink.ts";
+import type { PlanChoices } from "./fault-kinds.ts";
 import { BadPlan, type Plan, planOf } from "./plan.ts";
 import { encodeBriefly } from "./plan-draft.ts";
 import type { Profile } from "./profiles.ts";
@@ -32,12 +33,13 @@ const HOW = [
 ];
 
 /**
- * An arbitrary for the plans of a profile, or for those that a function of yours makes of seeds.
+ * An arbitrary for the plans with some kinds of faults, for those of a profile, or for those that a
+ * function of yours makes of seeds.
  * `fc` is fast-check itself. The seed of fast-check determines which plans are drawn.
  */
 export function plans(
   fc: ArbitraryParts,
-  drawn: Profile | ((seed: string) => Plan) = "swarm",
+  drawn: Profile | PlanChoices | ((seed: string) => Plan) = "swarm",
 ): Arbitrary<Plan> {
   const draw = typeof drawn === "function" ? drawn : (seed: string) => drawUnmixedPlan(seed, drawn);
   class PlanArbitrary extends fc.Arbitrary<Plan> {

@@ -7,6 +7,7 @@
 
 import { Prng } from "../../src/base/prng.ts";
 import { drawConfiguration, drawLogSizes } from "./configuration.ts";
+import { type FaultKind, type PlanChoices, ROWS_BY_KIND, validateChoices } from "./fault-kinds.ts";
 import { FUZZER_NAMES, type Plan, type PlanDraft, planOf } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { ENDINGS } from "./rows/endings.ts";
@@ -22,7 +23,7 @@ import type { Trait } from "./traits.ts";
 
 const BOOTSTRAP_MS = 600;
 /** Before a scene, the members catch up and leadership is transferred. */
-const CASTING_MS = 250;
+const SCENE_SETUP_MS = 250;
 /** After the random faults, nodes start and elect a leader. */
 const RECOVERY_MS = 700;
 const LIBRARY_MS_MAX = 6000;
@@ -42,7 +43,11 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
  * one log, so that an invariant may compare the state machines of all nodes. No plan ends early,
  * because the caller's observers may have outcomes.
  */
-export function drawUnmixedPlan(seed: string, profile: Profile = "swarm"): Plan {
+export function drawUnmixedPlan(seed: string, profile: Profile | PlanChoices = "swarm"): Plan {
+  if (typeof profile === "object") {
+    validateChoices(profile);
+    return new Planner(seed, "quick", [], profile.nodes).drawKinds(profile.kinds);
+  }
   const mixed: Trait[] = profile === "quick" || profile === "swarm" ? ["several logs"] : [];
   return new Planner(seed, profile, ["client library", "early end", ...mixed]).draw();
 }
@@ -90,7 +95,7 @@ class Planner {
     const hasEnding = endings.length > 0;
     let randomAtMs = BOOTSTRAP_MS;
     for (const scene of this.#drawRows("faults", SCENES, this.#mix(SCENES), ["scene"]))
-      randomAtMs = this.#stage(scene, randomAtMs, CASTING_MS);
+      randomAtMs = this.#stage(scene, randomAtMs, SCENE_SETUP_MS);
     if (randomAtMs > BOOTSTRAP_MS) this.#faults.push({ kind: "respite", atMs: randomAtMs });
 
     // A cluster that is down most of the time compacts nothing and completes no change of members.
@@ -109,7 +114,7 @@ class Planner {
     this.drawFaults(randomAtMs, calmAtMs, isStormy ? 3 : hasEnding ? 0.2 : 0.6);
     let healAtMs = calmAtMs;
     for (const ending of endings)
-      healAtMs = this.#stage(ending, healAtMs - 1, RECOVERY_MS + CASTING_MS);
+      healAtMs = this.#stage(ending, healAtMs - 1, RECOVERY_MS + SCENE_SETUP_MS);
     this.#drawRows("faults", AFTER_HEALING, this.#choose(AFTER_HEALING));
     const libraryMs = Math.min(calmAtMs - earlyMs, LIBRARY_MS_MAX);
     for (const library of this.#drawRows(
@@ -124,6 +129,33 @@ class Planner {
     for (const row of this.#drawRows("setup", OFFLOADING, offloading, [], calmAtMs - earlyMs))
       this.#place(row, earlyMs, calmAtMs);
     return this.#finish({ healAtMs, ...(hasEnding ? { calmAtMs } : {}) });
+  }
+
+  /** Two clients append and two read, while faults of each kind strike once or twice. */
+  drawKinds(kinds: readonly FaultKind[]): Plan {
+    const forMs = LENGTH_MS[this.#profile];
+    const healAtMs = BOOTSTRAP_MS + forMs;
+    const scriptOf = (name: string) =>
+      new Script(this.#prng.fork(name), this.#decisions, forMs, this.#follower);
+    const work = scriptOf("clients");
+    work.send(0, { kind: "append", ...work.spread(8), records: work.pick(1, 3), bytes: 200 });
+    work.send(0, { kind: "append", ...work.spread(4), producer: false });
+    work.send(0, { kind: "read", ...work.spread(3), node: work.target() });
+    work.send(0, { kind: "check-tail", ...work.spread(4) });
+    this.#place(work, BOOTSTRAP_MS);
+    for (const kind of new Set(kinds)) {
+      for (let attempt = 0, left = this.#prng.between(1, 2); left > 0; attempt++) {
+        const row = scriptOf(`${kind} ${attempt}`);
+        FAULTS[row.prng.pick(ROWS_BY_KIND[kind])](row);
+        // Some rows add a fault of another kind, or draw one instead.
+        const faults = row.faults.filter((fault) => fault.kind === kind);
+        if (faults.length === 0 || row.merged() === null) continue;
+        const atMs = BOOTSTRAP_MS + row.prng.below(forMs - (forMs >> 2));
+        this.#place({ operations: [], programs: [], faults }, atMs, healAtMs);
+        left--;
+      }
+    }
+    return this.#finish({ healAtMs });
   }
 
   /** Every plan has a cluster, so this one has the smallest. */
@@ -191,7 +223,7 @@ class Planner {
   }
 
   #place(
-    { operations, programs, faults }: Script,
+    { operations, programs, faults }: Pick<Script, "operations" | "programs" | "faults">,
     atMs: number,
     endMs = Number.POSITIVE_INFINITY,
   ): void {

@@ -32,6 +32,7 @@ export class EventLoop {
   readonly #timeline: Timeline;
   readonly #prng: Prng;
   readonly #tasks: (() => void)[] = [];
+  readonly #checks: (() => void)[] = [];
   /** What undoes `install`, latest first. */
   readonly #restores: (() => void)[] = [];
   /** False while nodes and checkers run. The globals throw then, as in any other run. */
@@ -59,6 +60,19 @@ export class EventLoop {
   after(micros: number, task: () => void): void {
     const bound = this.bind(task);
     this.#timeline.after(micros, () => void this.#tasks.push(bound));
+  }
+
+  /** Calls `check` when an event and its promises have next ended. It must settle no promise itself. */
+  afterNextEvent(check: () => void): void {
+    this.#checks.push(check);
+  }
+
+  /** Calls those checks. They may add tasks. */
+  runChecks(): void {
+    if (this.#checks.length === 0) return;
+    this.#isRunning = true;
+    for (const check of this.#checks.splice(0)) check();
+    this.#isRunning = false;
   }
 
   /** Ends the run as a crash. */

@@ -74,7 +74,10 @@ export class ProgramHost implements Observer {
       while (world.next <= until) {
         const verdict = world.step();
         if (verdict !== null) return verdict;
-        while (loop.hasTasks) await loop.drain();
+        do {
+          while (loop.hasTasks) await loop.drain();
+          loop.runChecks();
+        } while (loop.hasTasks);
       }
       return null;
     } finally {

@@ -4,6 +4,7 @@ import assert from "node:assert";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash, randomBytes, randomFillSync, randomInt, randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { createRequire } from "node:module";
 import timers from "node:timers";
 import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -23,6 +24,11 @@ import {
 } from "../../sim/sim.ts";
 import { FAULTS } from "../../sim/tools/app/app-plan.ts";
 import { cases } from "../effort.ts";
+
+/** What a CommonJS module holds that was loaded before the run. */
+const required: typeof import("node:timers/promises") = {
+  ...createRequire(import.meta.url)("node:timers/promises"),
+};
 
 const CALM = { seed: "1", faults: [] };
 const only = (kind: AppFault["kind"]) => ({
@@ -83,6 +89,8 @@ test("timers can be refreshed, and cleared at the last moment", async () => {
 test.each<[string, () => Promise<unknown>]>([
   ["node:timers", () => new Promise((resolve) => timers.setTimeout(resolve, 1000))],
   ["promisify", () => promisify(setTimeout)(1000)],
+  ["CommonJS", () => required.setTimeout(1000)],
+  ["an iterator of CommonJS", () => required.setInterval(1000)[Symbol.asyncIterator]().next()],
   ["an iterator", () => every(1000)[Symbol.asyncIterator]().next()],
 ])("a timer from %s waits while its process is paused", async (_, wait) => {
   await simulateApp(only("pause"), async ({ spawn }) => {
@@ -90,6 +98,28 @@ test.each<[string, () => Promise<unknown>]>([
     await spawn("worker", async () => void (await wait()));
     expect(Date.now() - began).toBe(3500);
   });
+});
+
+test("a timer from CommonJS has its value and its signal, and does not outlive the run", async () => {
+  let hasOutlived = false;
+  await simulateApp(CALM, async () => {
+    expect(await required.setTimeout(60_000, "late")).toBe("late");
+    expect(await required.setImmediate("soon")).toBe("soon");
+    const signal = AbortSignal.timeout(10);
+    await expect(required.setTimeout(20, null, { signal })).rejects.toThrow("aborted");
+    await sleep(50);
+    void required.setTimeout(1).then(() => {
+      hasOutlived = true;
+    });
+  });
+  await sleep(5);
+  expect(hasOutlived).toBe(false);
+});
+
+test("a run that waits for another real timer names it", async () => {
+  const copy = setTimeout;
+  const app: App = () => new Promise((resolve) => copy(resolve, 60_000).unref());
+  await expect(simulateApp(CALM, app, { limitMs: 1000 })).rejects.toThrow("A real timer was set");
 });
 
 test.each(

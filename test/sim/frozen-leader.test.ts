@@ -39,7 +39,9 @@ test.each(CASES)(
     };
     const host = new ProgramHost(new Map([["the program", program]]));
     const mishaps = [{ kind: "pause", node: "leader", atMs: 2000, forMs: 25_000 }];
-    const world = new World(planOf({ ...clusterPlanOf("1"), mishaps }), [host]);
+    const world = new World(planOf({ ...clusterPlanOf({ seed: "1", faults: [] }), mishaps }), [
+      host,
+    ]);
     await host.run(world, 25_000_000 as Instant);
     expect([successes[0], ...successes.slice(3)]).toEqual([false, true, true, true]);
   },

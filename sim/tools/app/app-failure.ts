@@ -7,11 +7,12 @@ import type { Outcome } from "./app-run.ts";
 /** Of a long story, the message has this many lines from each end, and the faults in between. */
 const END_LINES = 60;
 const HEADLINES_MAX = 30;
+const HOW_TO_DRAW = 'To draw it, replay it with the option { draw: "run.svg" }.';
 
 /** `cause` is what the program has thrown. */
 export class AppFailure extends Error {
   override readonly name = "AppFailure";
-  readonly code: "threw" | "never-ends" | "not-deterministic";
+  readonly code: "threw" | "never-ends" | "never-reached" | "violation" | "not-deterministic";
   readonly story: readonly string[];
   /** Pass it to `simulateApp` to get the same run. Null if the error was made by other code. */
   readonly plan: AppPlan | null;
@@ -23,7 +24,7 @@ export class AppFailure extends Error {
     cause: unknown,
     replay?: { readonly plan: AppPlan; readonly call: string; readonly lines: readonly string[] },
   ) {
-    const how = replay === undefined ? [] : [`To replay it: ${replay.call}`];
+    const how = replay === undefined ? [] : [HOW_TO_DRAW, `To replay it: ${replay.call}`];
     const what = cause instanceof Error || typeof cause === "string" ? `${cause}` : inspect(cause);
     super([`seed ${seed}:`, ...(replay?.lines ?? story), what, ...how].join("\n"), { cause });
     this.code = code;

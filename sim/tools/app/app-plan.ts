@@ -3,10 +3,11 @@
 import { z } from "zod";
 import { FEATURE_LEVEL_DEFAULT } from "../../../src/base/features.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { BadPlan, type Plan, planOf } from "../../plan/plan.ts";
+import { validateKinds } from "../../plan/fault-kinds.ts";
+import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";
 
-/** What the story says of each kind. Those that begin with `leader` strike the cluster. */
+/** What the story says of each kind. Those from `leader-crash` on strike the cluster. */
 export const FAULTS = {
   crash: "crashes, and is down",
   deploy: "gets SIGTERM, and is then down",
@@ -16,7 +17,13 @@ export const FAULTS = {
   "no-answers": "gets no answers",
   "leader-crash": "loses power, and is down",
   "leader-isolated": "cannot reach the other nodes",
+  "node-crash": "crashes, and is down",
+  "power-loss": "loses power, and is down",
+  partition: "cannot reach the other nodes",
 } as const;
+
+/** These strike the nodes that the fault names. They are drawn only if `kinds` asks for them. */
+const NODE_KINDS: readonly AppFault["kind"][] = ["node-crash", "power-loss", "partition"];
 
 /** The points in the life of a process at which a fault can be aimed, and how the story names them. */
 export const POINTS = {
@@ -41,6 +48,8 @@ export interface AppFault {
   readonly outlastsTimeouts?: boolean;
   /** Without `at`: which spawned process it strikes, modulo their number. Default 0. */
   readonly process?: number;
+  /** The nodes that `node-crash`, `power-loss` or `partition` strikes; 0 is n0. Default: the leader. */
+  readonly nodes?: readonly number[];
   /** It strikes the process that reaches this point. */
   readonly at?: AppPoint;
   /** With `at`: the point is reached for the nth time since `atMs`. Default 1. */
@@ -53,6 +62,18 @@ export interface AppPlan {
   /** Determines delays and all other random choices. */
   readonly seed: string;
   readonly faults: readonly AppFault[];
+  /** 1 to 7. Default 3. */
+  readonly nodes?: number;
+  /** Options of the nodes, such as `segmentBytesMax`, as in a plan file. */
+  readonly options?: PlanDraft["options"];
+}
+
+/** What plans are drawn. */
+export interface AppChoices {
+  /** Only faults of these kinds. By default, those of the program's processes and of the leader. */
+  readonly kinds?: readonly AppFault["kind"][] | undefined;
+  /** 1 to 7. Default 3. */
+  readonly nodes?: number | undefined;
 }
 
 /** The cluster has a leader by then, and the program starts. */
@@ -67,6 +88,10 @@ const SHORT_MS_MAX = Math.max(...SHORT_DURATIONS_MS);
 const PAUSE_EXTRAS_MS = [5000, 15_000, 25_000];
 /** Most of them wait for a point that the program never reaches. */
 const FAULTS_MAX = 20;
+/** With `kinds`, most faults strike. So many outages in a row still end before a call times out. */
+const CHOSEN_FAULTS_MAX = 6;
+const OUTAGES_MS = [100, 1000, 3000];
+const NODES = 3;
 const DEPLOYMENTS_MAX = 3;
 const AT_MS_MAX = 5000;
 const PROCESSES_MAX = 60;
@@ -97,22 +122,22 @@ const AIMS = Object.entries(WEIGHTS).flatMap(([at, kinds]) =>
   Object.entries(kinds).flatMap(([kind, weight]) => Array(weight).fill({ at, kind })),
 ) as { readonly at: AppPoint | "time"; readonly kind: AppFault["kind"] }[];
 
-export function strikesLeader({ kind }: Pick<AppFault, "kind">): boolean {
-  return kind.startsWith("leader");
+export function strikesCluster({ kind }: Pick<AppFault, "kind">): boolean {
+  return kind.startsWith("leader") || NODE_KINDS.includes(kind);
 }
 
 function durationOf(prng: Prng, at: AppPoint | "time", kind: AppFault["kind"], drawnMs: number) {
   // Two faults of leaders may leave no majority, which must not last until calls time out. A crash
   // has done its harm at once, and the process is needed to take over from a frozen one.
-  const isShort = strikesLeader({ kind }) || (kind === "crash" && at !== "time");
+  const isShort = strikesCluster({ kind }) || (kind === "crash" && at !== "time");
   if (isShort || drawnMs < LONG_MS) return { forMs: Math.min(drawnMs, SHORT_MS_MAX) };
   // A frozen process does harm if another one has done its work, so they must not wake together.
   const extraMs = kind === "pause" ? prng.pick(PAUSE_EXTRAS_MS) : 0;
   return { forMs: LONG_MS + extraMs, outlastsTimeouts: true };
 }
 
-function drawFault(prng: Prng, drawnMs: number): AppFault {
-  const { at, kind } = prng.pick(AIMS);
+function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
+  const { at, kind } = prng.pick(aims);
   const what = { kind, ...durationOf(prng, at, kind, drawnMs) };
   const atMs = prng.below(AT_MS_MAX);
   if (at === "time") return { ...what, atMs, process: prng.below(PROCESSES_MAX) };
@@ -127,28 +152,86 @@ function drawDeployment(prng: Prng): AppFault {
   return { kind: "deploy", forMs: prng.pick(SHORT_DURATIONS_MS), atMs: 0, at, nth };
 }
 
-export function drawAppPlan(seed: string): AppPlan {
+/** Most of these wait for one of the first appends, because a short program is over in milliseconds. */
+function drawClusterFault(
+  prng: Prng,
+  kind: AppFault["kind"],
+  forMs: number,
+  count: number,
+): AppFault {
+  const at = prng.pick(["before-append", "after-append", null] as const);
+  const nth = prng.between(1, prng.pick([2, 4, 16]));
+  const when =
+    at === null ? { atMs: prng.below(prng.pick([50, AT_MS_MAX])) } : { atMs: 0, at, nth };
+  if (!NODE_KINDS.includes(kind) || prng.chance(1, 2)) return { kind, forMs, ...when };
+  const struckMax = kind === "partition" ? Math.max(1, count >> 1) : count;
+  const nodes = prng.shuffled([...Array(count).keys()]).slice(0, prng.between(1, struckMax));
+  return { kind, forMs, ...when, nodes: nodes.sort() };
+}
+
+/** `size` indexes DURATIONS_MS, so that a smaller size gives a shorter fault of any kind. */
+function drawChosenFault(
+  prng: Prng,
+  size: number,
+  { kinds = [], nodes = NODES }: AppChoices,
+): AppFault {
+  const kind = prng.pick(kinds);
+  if (kind === "deploy") return drawDeployment(prng);
+  const outageMs = OUTAGES_MS[
+    Math.floor((size * OUTAGES_MS.length) / DURATIONS_MS.length)
+  ] as number;
+  if (strikesCluster({ kind })) return drawClusterFault(prng, kind, outageMs, nodes);
+  const aims = AIMS.filter((aim) => aim.kind === kind);
+  return drawFault(prng, DURATIONS_MS[size] as number, aims);
+}
+
+/** A plan of these choices, without faults. Throws BadPlan. */
+function emptyPlanOf(seed: string, { kinds = [], nodes, ...others }: AppChoices): AppPlan {
+  const [other] = Object.keys(others);
+  if (other !== undefined) throw new BadPlan(`${other}: the options are kinds and nodes`);
+  validateKinds(kinds, Object.keys(FAULTS));
+  return appPlanOf({ seed, ...(nodes !== undefined && { nodes }), faults: [] });
+}
+
+export function drawAppPlan(seed: string, choices: AppChoices = {}): AppPlan {
+  const empty = emptyPlanOf(seed, choices);
   const prng = new Prng(seed).fork("sim.app");
+  if (choices.kinds !== undefined) {
+    const length = choices.kinds.length === 0 ? 0 : prng.between(2, CHOSEN_FAULTS_MAX);
+    const draw = () => drawChosenFault(prng, prng.below(DURATIONS_MS.length), choices);
+    return { ...empty, faults: Array.from({ length }, draw) };
+  }
   const length = prng.between(4, FAULTS_MAX);
   const faults = Array.from({ length }, () => drawFault(prng, prng.pick(DURATIONS_MS)));
   const deployments = Array.from({ length: prng.between(0, DEPLOYMENTS_MAX) }, () =>
     drawDeployment(prng),
   );
-  return { seed, faults: [...faults, ...deployments] };
+  return { ...empty, faults: [...faults, ...deployments] };
 }
 
 /** An arbitrary that shrinks towards few, short faults. `fc` is fast-check itself. */
 export function appPlans(
   fc: Pick<FastCheckModule, "record" | "array" | "nat" | "constantFrom" | "noShrink" | "noBias">,
+  choices: AppChoices = {},
 ): Arbitrary<AppPlan> {
+  const empty = emptyPlanOf("1", choices);
   const seeds = fc.noShrink(fc.nat()).map(String);
   const fault = fc
     .record({ seed: seeds, forMs: fc.constantFrom(...DURATIONS_MS) })
     .map(({ seed, forMs }) =>
       Number(seed) % 8 === 0 ? drawDeployment(new Prng(seed)) : drawFault(new Prng(seed), forMs),
     );
-  const faults = fc.array(fault, { maxLength: FAULTS_MAX, size: "max" });
-  return fc.noBias(fc.record({ seed: seeds, faults }));
+  const chosenFault = fc
+    .record({ seed: seeds, size: fc.nat(DURATIONS_MS.length - 1) })
+    .map(({ seed, size }) => drawChosenFault(new Prng(seed), size, choices));
+  const faults =
+    choices.kinds === undefined
+      ? fc.array(fault, { maxLength: FAULTS_MAX, size: "max" })
+      : fc.array(chosenFault, {
+          maxLength: choices.kinds.length && CHOSEN_FAULTS_MAX,
+          size: "max",
+        });
+  return fc.noBias(fc.record({ seed: seeds, faults })).map((drawn) => ({ ...empty, ...drawn }));
 }
 
 const FAULT = z
@@ -158,23 +241,35 @@ const FAULT = z
     forMs: z.number().min(0),
     outlastsTimeouts: z.boolean().optional(),
     process: z.int().min(0).optional(),
+    nodes: z.array(z.int().min(0)).min(1).optional(),
     at: z.enum(Object.keys(POINTS)).optional(),
     nth: z.int().min(1).optional(),
     mark: z.string().optional(),
   })
-  .refine(({ at, mark }) => mark === undefined || at === "mark", '`mark` needs `at: "mark"`');
+  .refine(({ at, mark }) => mark === undefined || at === "mark", '`mark` needs `at: "mark"`')
+  .refine(
+    ({ kind, nodes }) => nodes === undefined || NODE_KINDS.some((each) => each === kind),
+    `only ${NODE_KINDS.join(", ")} take \`nodes\``,
+  );
+
+const PLAN = z
+  .object({ seed: z.string(), faults: z.array(FAULT), nodes: z.int().min(1).max(7).default(NODES) })
+  .refine(
+    ({ faults, nodes }) => faults.every((fault) => Math.max(0, ...(fault.nodes ?? [])) < nodes),
+    "a fault names a node that the plan does not have; the first node is 0",
+  );
 
 /** Throws BadPlan. A misspelt fault would otherwise never strike, and the run would pass. */
 export function appPlanOf(seedOrPlan: string | number | AppPlan): AppPlan {
   if (["string", "number"].includes(typeof seedOrPlan)) return drawAppPlan(String(seedOrPlan));
-  const { error } = z.object({ seed: z.string(), faults: z.array(FAULT) }).safeParse(seedOrPlan);
+  const { error } = PLAN.safeParse(seedOrPlan);
   if (error !== undefined) throw new BadPlan(z.prettifyError(error));
   return seedOrPlan as AppPlan;
 }
 
-/** Three nodes without other clients. The run ends before the simulator's own final checks begin. */
-export function clusterPlanOf(seed: string): Plan {
-  const options = {
+/** A cluster without other clients. It is never healed, because the run ends with the program. */
+export function clusterPlanOf({ seed, nodes = NODES, options }: AppPlan): Plan {
+  const defaults = {
     // PERF: heartbeats are most of the work in a long run. These are as rare as in production.
     heartbeatIntervalMs: 200,
     electionTimeoutMinMs: 400,
@@ -188,9 +283,9 @@ export function clusterPlanOf(seed: string): Plan {
     format: 1,
     settleMs: 1,
     seed,
-    nodes: 3,
+    nodes,
     hasKafka: true,
-    options,
+    options: { ...defaults, ...options },
     operations: [],
     mishaps: [],
     healAtMs: 2 ** 42,

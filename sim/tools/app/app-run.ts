@@ -1,16 +1,20 @@
 // One run of a user's program against a simulated cluster, in virtual time.
 
-import { createHook } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
+import { assert } from "../../../src/base/assert.ts";
+import type { Notice } from "../../../src/base/notice.ts";
+import { safetyCheckersFor } from "../../checks/checkers.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
-import type { Computer } from "../../observe/observer.ts";
+import type { Computer, Observer } from "../../observe/observer.ts";
+import { describeViolation } from "../../observe/report.ts";
 import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
-import { World } from "../../world.ts";
+import { prepareRun, type RunReport } from "../../run.ts";
 import { provideCrypto } from "./app-crypto.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
 import { provideTimers } from "./app-timers.ts";
 import { CURRENT } from "./process.ts";
 import { provideProcess } from "./process-object.ts";
+import { watchRealResources } from "./real-resources.ts";
 import { Story } from "./story.ts";
 import { type App, type Failure, Supervisor } from "./supervisor.ts";
 import { Traffic } from "./traffic.ts";
@@ -18,20 +22,18 @@ import { Traffic } from "./traffic.ts";
 export interface RunLimits {
   readonly limitMs: number;
   readonly longestTimeoutMs: number;
+  readonly checksCluster: boolean;
 }
 
 export interface Outcome {
   readonly plan: AppPlan;
   readonly story: Story;
-  readonly digest: string;
+  readonly report: RunReport;
   readonly struck: readonly AppFault[];
   /** How many the program has spawned. */
   readonly processes: number;
   readonly failure: Failure | null;
 }
-
-/** The resources of async_hooks that wait for the system or for another thread. */
-const REAL_IO = /^(FS|FILEHANDLE|TCP|UDP|GETADDRINFO|ZLIB|PROCESS|WORKER|PBKDF2|SCRYPT)/;
 
 /** Lets the nodes' services work in the context of the process that has asked. */
 class AppHost extends ProgramHost {
@@ -46,11 +48,15 @@ class AppHost extends ProgramHost {
   }
 }
 
-export async function runApp(plan: AppPlan, app: App, limits: RunLimits): Promise<Outcome> {
+export async function runApp(
+  plan: AppPlan,
+  app: App,
+  limits: RunLimits,
+  observers: readonly Observer[] = [],
+): Promise<Outcome> {
   let failure: Failure | null = null;
   let struck: ReadonlySet<AppFault> = new Set();
   let processes = 0;
-  const realIo = new Set<string>();
   const program = async (environment: Environment): Promise<void> => {
     const { loop, prng } = environment;
     const supervisor = new Supervisor(world, environment, story);
@@ -66,38 +72,41 @@ export async function runApp(plan: AppPlan, app: App, limits: RunLimits): Promis
     provideCrypto(loop, prng);
     provideProcess(loop, supervisor);
     syncBuiltinESMExports();
-    const init = (_: number, type: string) => {
-      if (type !== "PROMISE" && REAL_IO.test(type)) realIo.add(type);
-    };
-    const hook = createHook({ init }).enable();
-    loop.atEnd(() => hook.disable());
+    const describeRealResources = watchRealResources(loop);
     await sleep(START_MS);
-    failure = await supervisor.run(app, plan.faults, limits.limitMs);
+    failure = await supervisor.run(app, plan.faults, limits.limitMs, describeRealResources);
     processes = supervisor.spawned;
-    if (failure?.code === "never-ends" && realIo.size > 0) {
-      const why = `Real files, sockets and threads never answer, and it has used ${[...realIo].join(", ")}.`;
-      failure = { ...failure, cause: `${failure.cause} ${why}` };
-    }
+    world.observers.notify("atEnd");
     world.finish();
   };
+  const noticed = ({ name }: Computer, { what }: Notice): void => {
+    if (what === "became-leader" && world.now > START_MS * 1000)
+      story.event(`${name} becomes the leader`);
+  };
   const host = new AppHost(new Map([["the program", program]]));
-  const world: World = new World(clusterPlanOf(plan.seed), [host]);
+  const all = [host, { noticed }, ...observers];
+  const checkersOf = limits.checksCluster ? safetyCheckersFor : () => [];
+  const { world, reportOf } = prepareRun(clusterPlanOf(plan), all, null, null, checkersOf);
   const story = new Story(world);
-  try {
-    const verdict = await host.run(world);
-    // A node has thrown, or a timer that belongs to no process.
-    if (verdict !== null && verdict.kind !== "pass")
-      failure = { code: "threw", cause: verdict.violation.facts.join("\n") };
-  } finally {
-    CURRENT.disable();
-  }
-  const { digest } = world;
+  const verdict = await host.run(world).finally(() => CURRENT.disable());
+  assert(verdict !== null, "a run ends with a verdict");
+  const report = reportOf(verdict);
   return {
     plan,
     story,
-    digest,
-    failure,
+    report,
+    failure: failureOfCluster(report) ?? failure,
     processes,
     struck: plan.faults.filter((one) => struck.has(one)),
   };
+}
+
+function failureOfCluster(report: RunReport): Failure | null {
+  if (report.violation === null) return null;
+  // A node has thrown, or a timer that belongs to no process.
+  if (report.verdict === "crash")
+    return { code: "threw", cause: report.violation.facts.join("\n") };
+  const blame =
+    "This is a bug in Cairn or in its simulator, not in your program. Please report it.";
+  return { code: "violation", cause: [...describeViolation(report), blame].join("\n") };
 }

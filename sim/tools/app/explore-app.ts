@@ -1,11 +1,13 @@
 // Runs a user's own program under one seed after the other, and shrinks the first plan that fails.
 
-import { type AppFault, drawAppPlan, SHORT_DURATIONS_MS } from "./app-plan.ts";
+import { type AppChoices, type AppFault, drawAppPlan, SHORT_DURATIONS_MS } from "./app-plan.ts";
 import { type Outcome, runApp } from "./app-run.ts";
-import { type AppOptions, judge, limitsOf } from "./simulate-app.ts";
+import { type AppOptions, judge, limitsOf, simulateApp } from "./simulate-app.ts";
 import type { App } from "./supervisor.ts";
 
-export interface ExploreOptions extends AppOptions {
+export interface ExploreOptions extends AppOptions, AppChoices {
+  /** An SVG file into which a run that fails is drawn. */
+  readonly draw?: string;
   /** The real time after which no further seed begins. Default 10 s, unless `seeds` is given. */
   readonly forMs?: number;
   /** The most seeds to run. */
@@ -29,18 +31,20 @@ const FOR_MS = 10_000;
  */
 export async function exploreApp(app: App, options: ExploreOptions = {}): Promise<ExploreReport> {
   const { seeds = Infinity, forMs = seeds < Infinity ? Infinity : FOR_MS, ...rest } = options;
-  const { firstSeed = 1, ...ofRun } = rest;
+  const { firstSeed = 1, kinds, nodes, ...ofRun } = rest;
   if (!(seeds >= 1 && forMs >= 0 && Number.isSafeInteger(firstSeed)))
     throw new RangeError("seeds must be 1 or more, forMs 0 or more, and firstSeed a whole number");
   const limits = limitsOf(ofRun);
   const end = performance.now() + forMs;
   const report = { seeds: 0, faults: 0 };
   do {
-    const plan = drawAppPlan(String(firstSeed + report.seeds));
+    const plan = drawAppPlan(String(firstSeed + report.seeds), { kinds, nodes });
     const outcome = await runApp(plan, app, limits);
     if (outcome.failure !== null) {
       const run = (faults: readonly AppFault[]) => runApp({ ...plan, faults }, app, limits);
-      await judge(await shrink(outcome, run), app, ofRun);
+      const smallest = await shrink(outcome, run);
+      if (ofRun.draw !== undefined) await simulateApp(smallest.plan, app, ofRun);
+      await judge(smallest, app, ofRun);
     }
     if (report.seeds === 0) await judge(outcome, app, ofRun);
     report.seeds++;
@@ -54,7 +58,6 @@ async function shrink(
   failed: Outcome,
   run: (faults: readonly AppFault[]) => Promise<Outcome>,
 ): Promise<Outcome> {
-  const kindOf = ({ failure }: Outcome) => `${failure?.code} ${Object(failure?.cause).name}`;
   let best = failed;
   const takesFirst = async (candidates: readonly (readonly AppFault[])[]): Promise<boolean> => {
     for (const faults of candidates) {
@@ -79,4 +82,10 @@ async function shrink(
   if (plan.faults.some((fault) => renumber(fault).process !== fault.process))
     await takesFirst([plan.faults.map(renumber)]);
   return best;
+}
+
+/** Without some fault, a script may wait in vain for another state. That is not the same failure. */
+function kindOf({ failure, report }: Outcome): string {
+  if (failure?.code === "never-reached") return `${failure.code} ${failure.cause.what}`;
+  return `${failure?.code} ${report.violation?.property ?? Object(failure?.cause).name}`;
 }

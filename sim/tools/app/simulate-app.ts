@@ -1,5 +1,7 @@
 // Runs a user's own program under one plan, and checks that the plan determines the run.
 
+import type { MarkCounts } from "../../observe/coverage-marks.ts";
+import { AppDrawing } from "./app-drawing.ts";
 import { failureOf } from "./app-failure.ts";
 import { type AppPlan, appPlanOf } from "./app-plan.ts";
 import { type Outcome, type RunLimits, runApp } from "./app-run.ts";
@@ -12,6 +14,10 @@ export interface AppOptions {
   readonly longestTimeoutMs?: number;
   /** False leaves out the second run, which checks that the plan determines the run. */
   readonly runsTwice?: boolean;
+  /** False leaves out the checkers of Cairn's own safety, which saves time and memory. */
+  readonly checksCluster?: boolean;
+  /** An SVG file into which the run is drawn, whether it passes or fails. */
+  readonly draw?: string;
 }
 
 export interface AppReport {
@@ -19,6 +25,8 @@ export interface AppReport {
   readonly story: readonly string[];
   /** Equal for equal runs. */
   readonly digest: string;
+  /** How often the cluster has reached each rare situation, such as `snapshot-installed`. */
+  readonly marks: MarkCounts;
 }
 
 const LIMIT_MS = 300_000;
@@ -35,16 +43,25 @@ export async function simulateApp(
   app: App,
   options: AppOptions = {},
 ): Promise<AppReport> {
-  const outcome = await runApp(appPlanOf(seedOrPlan), app, limitsOf(options));
+  const { draw } = options;
+  const drawing = new AppDrawing();
+  const observers = draw === undefined ? [] : drawing.observers;
+  const outcome = await runApp(appPlanOf(seedOrPlan), app, limitsOf(options), observers);
+  if (draw !== undefined) drawing.write(draw, outcome);
   await judge(outcome, app, options);
-  return { story: outcome.story.headlines, digest: outcome.digest };
+  const { digest, marks } = outcome.report;
+  return { story: outcome.story.headlines, digest, marks };
 }
 
-export function limitsOf({ limitMs = LIMIT_MS, longestTimeoutMs = 0 }: AppOptions): RunLimits {
+export function limitsOf({
+  limitMs = LIMIT_MS,
+  longestTimeoutMs = 0,
+  checksCluster = true,
+}: AppOptions): RunLimits {
   for (const [name, ms] of Object.entries({ limitMs, longestTimeoutMs }))
     if (!Number.isFinite(ms) || ms < 0)
       throw new RangeError(`${name} must be 0 or more, not ${ms}`);
-  return { limitMs, longestTimeoutMs };
+  return { limitMs, longestTimeoutMs, checksCluster };
 }
 
 /** Throws an AppFailure if the run has failed, or if a second one differs. */
@@ -64,5 +81,5 @@ function firstDifference(first: Outcome, second: Outcome): string | null {
   ]);
   const at = one.findIndex((step, nth) => step !== other[nth]);
   if (at >= 0) return `first differ here:\n  first run:  ${one[at]}\n  second run: ${other[at]}`;
-  return first.digest === second.digest ? null : "differ in when or what they read.";
+  return first.report.digest === second.report.digest ? null : "differ in when or what they read.";
 }

@@ -1,6 +1,8 @@
 // Begins each fault of a plan at its time or at its point, and ends it.
 
+import type { Target } from "../../plan/plan.ts";
 import type { EventLoop } from "../../programs/event-loop.ts";
+import { nameOf } from "../../world/server.ts";
 import type { World } from "../../world.ts";
 import {
   type AppFault,
@@ -8,7 +10,7 @@ import {
   FAULTS,
   OUTLAST_FACTOR,
   POINTS,
-  strikesLeader,
+  strikesCluster,
 } from "./app-plan.ts";
 import { CURRENT, type Process } from "./process.ts";
 import type { Story } from "./story.ts";
@@ -85,14 +87,14 @@ export class Strikes {
       if (fault.at !== point || (fault.mark ?? mark) !== mark) return false;
       // For any other process it would be one more crash.
       if (fault.kind === "deploy" && process.events.listenerCount("SIGTERM") === 0) return false;
-      return strikesLeader(fault) || this.#targets.has(process);
+      return strikesCluster(fault) || this.#targets.has(process);
     });
     for (const aimed of waiting) aimed.left--;
     const due = waiting.find(({ left }) => left <= 0);
     if (due === undefined) return;
     this.#aimed.delete(due);
     const where = mark === undefined ? POINTS[point] : `${POINTS[point]} "${mark}"`;
-    const whose = strikesLeader(due.fault) ? ` of ${process.name}` : "";
+    const whose = strikesCluster(due.fault) ? ` of ${process.name}` : "";
     CURRENT.run(undefined, () => this.#begin(due.fault, process, `, ${where}${whose}`));
   }
 
@@ -100,25 +102,13 @@ export class Strikes {
     const { kind, outlastsTimeouts = false } = fault;
     const leastMs = outlastsTimeouts ? this.#timeoutMs * OUTLAST_FACTOR : 0;
     const forMs = Math.ceil(Math.max(fault.forMs, leastMs));
-    const target = strikesLeader(fault) ? "the cluster's leader" : process?.name;
     let end = (): void => undefined;
-    if (target !== undefined) {
+    for (const target of targetsOf(fault, process)) {
       this.struck.add(fault);
       this.#story.headline(`${target} ${FAULTS[kind]} for ${forMs / 1000} s${where}`);
     }
-    if (kind === "leader-crash") {
-      const how = "power";
-      this.#world.strike({
-        kind: "crash",
-        node: "leader",
-        how,
-        effect: null,
-        atMs: 0,
-        downMs: forMs,
-      });
-    } else if (kind === "leader-isolated") {
-      this.#world.strike({ kind: "partition", side: ["leader"], atMs: 0, forMs });
-    } else if (process !== null && kind === "deploy") {
+    if (strikesCluster(fault)) this.#strikeCluster(fault, forMs);
+    else if (process !== null && kind === "deploy") {
       this.#targets.deploy(process, (start) => this.#endAfter(forMs, start));
       return;
     } else if (process !== null) {
@@ -126,6 +116,17 @@ export class Strikes {
       end = this.#strike(process, kind, forMs);
     }
     this.#endAfter(forMs, end);
+  }
+
+  #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {
+    const side: Target[] = nodes === undefined ? ["leader"] : [...nodes];
+    if (kind === "leader-isolated" || kind === "partition") {
+      this.#world.strike({ kind: "partition", side, atMs: 0, forMs });
+      return;
+    }
+    const how = kind === "node-crash" ? "process" : "power";
+    for (const node of side)
+      this.#world.strike({ kind: "crash", node, how, effect: null, atMs: 0, downMs: forMs });
   }
 
   #endAfter(forMs: number, end: () => void): void {
@@ -157,4 +158,11 @@ export class Strikes {
   #after(ms: number, task: () => void): void {
     this.#loop.after(Math.ceil(ms * 1000), task);
   }
+}
+
+/** The subject of each line that the story gets for a fault. */
+function targetsOf(fault: AppFault, process: Process | null): string[] {
+  if (!strikesCluster(fault)) return process === null ? [] : [process.name];
+  const names = fault.nodes?.map(nameOf) ?? ["the cluster's leader"];
+  return fault.kind === "partition" ? [names.join(", ")] : names;
 }

@@ -3,6 +3,12 @@
 
 import type { CairnClient, ConnectOptions } from "../../../src/client/client.ts";
 import { type Environment, sleep } from "../../programs/program-host.ts";
+import {
+  describeStatuses,
+  ScriptedCluster,
+  type SimulatedCluster,
+} from "../../scripts/scripted-cluster.ts";
+import { NeverReached, type Until, Waits } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
 import type { AppFault } from "./app-plan.ts";
 import { type KafkaOptions, kafkaOptionsOf } from "./kafka-sockets.ts";
@@ -14,6 +20,10 @@ import { Strikes } from "./strikes.ts";
 export interface AppTools {
   /** A client of the simulated cluster. It belongs to the process that calls this. */
   connect(options?: Omit<ConnectOptions, "addresses" | "credentials">): CairnClient;
+  /** Finds the leader, and kills, restarts and partitions nodes. */
+  readonly cluster: SimulatedCluster;
+  /** Waits until a condition holds. It is checked after every event, or every 100 ms if it is async. */
+  readonly until: Until;
   /** For kafkajs: `new Kafka({ ...kafka })`. A connection belongs to the process that opens it. */
   readonly kafka: KafkaOptions;
   /**
@@ -32,7 +42,7 @@ export interface AppTools {
   onCrash(hook: () => unknown): () => void;
   /** Adds a line to the story of the run. */
   log(text: string): void;
-  /** Resolves when the last fault is over. */
+  /** Resolves when the last fault of the plan is over. */
   readonly healed: Promise<void>;
 }
 
@@ -41,7 +51,8 @@ export type App = (tools: AppTools) => Promise<void>;
 
 export type Failure =
   | { readonly code: "threw"; readonly cause: unknown }
-  | { readonly code: "never-ends"; readonly cause: string };
+  | { readonly code: "never-reached"; readonly cause: NeverReached }
+  | { readonly code: "never-ends" | "violation"; readonly cause: string };
 
 interface Service {
   readonly name: string;
@@ -64,6 +75,8 @@ export class Supervisor implements ProcessEvents {
   readonly strikes: Strikes;
   readonly #environment: Environment;
   readonly #story: Story;
+  readonly #waits: Waits;
+  readonly #cluster: SimulatedCluster;
   readonly #services: Service[] = [];
   readonly #processes: Process[] = [];
   readonly #hooks: Promise<void>[] = [];
@@ -74,6 +87,10 @@ export class Supervisor implements ProcessEvents {
   constructor(world: World, environment: Environment, story: Story) {
     this.#environment = environment;
     this.#story = story;
+    const describeState = () => describeStatuses(world.nodes);
+    this.#waits = new Waits(environment.loop, describeState, () => CURRENT.getStore());
+    const tell = (line: string) => story.headline(line);
+    this.#cluster = new ScriptedCluster(world.datacenter, this.#waits.until, tell);
     this.strikes = new Strikes(world, environment.loop, story, {
       nth: (nth) => this.#services[nth % this.#services.length]?.process ?? null,
       has: (process) => this.#serviceOf(process) !== undefined,
@@ -86,14 +103,19 @@ export class Supervisor implements ProcessEvents {
     return this.#services.length;
   }
 
-  /** Ends with the program, or with the first failure of any process. */
-  async run(app: App, faults: readonly AppFault[], limitMs: number): Promise<Failure | null> {
+  /** Ends with the program, or with the first failure of any process. `hints` may explain a hang. */
+  async run(
+    app: App,
+    faults: readonly AppFault[],
+    limitMs: number,
+    hints: () => string[],
+  ): Promise<Failure | null> {
     const { loop } = this.#environment;
     await new Promise<void>((stop) => {
       this.#stop = stop;
       this.strikes.arm(faults);
       void this.strikes.healed.then(() =>
-        loop.after(Math.ceil(limitMs * 1000), () => this.#timeIsUp(limitMs)),
+        loop.after(Math.ceil(limitMs * 1000), () => this.#timeIsUp(limitMs, hints())),
       );
       this.#launch("main", () => app(this.#tools()), stop);
     });
@@ -108,6 +130,8 @@ export class Supervisor implements ProcessEvents {
   #tools(): AppTools {
     const { connect } = this.#environment;
     return {
+      cluster: this.#cluster,
+      until: this.#waits.until,
       healed: this.strikes.healed,
       kafka: kafkaOptionsOf(this.#environment, (text) => this.#warn(CURRENT.getStore(), text)),
       connect: (options) => {
@@ -237,17 +261,22 @@ export class Supervisor implements ProcessEvents {
 
   #fail(what: string, cause: unknown): void {
     if (this.#failure === null) this.#story.event(what);
-    this.#failure ??= { code: "threw", cause };
+    this.#failure ??=
+      cause instanceof NeverReached ? { code: "never-reached", cause } : { code: "threw", cause };
     this.#stop();
   }
 
-  #timeIsUp(limitMs: number): void {
+  #timeIsUp(limitMs: number, hints: readonly string[]): void {
     if (this.#isOver) return;
     const names = this.#services.flatMap(({ process }) => process?.name ?? []);
-    const cause =
-      `The program has not ended within ${limitMs / 1000} s without faults (limitMs). ` +
-      `Still running: ${["main", ...names].join(", ")}.`;
-    this.#failure ??= { code: "never-ends", cause };
+    const why = [
+      `The program has not ended within ${limitMs / 1000} s after the plan's last fault (limitMs).`,
+      `Still running: ${["main", ...names].join(", ")}.`,
+      ...hints,
+    ].join(" ");
+    const cause = this.#waits.unfinished(why);
+    this.#failure ??=
+      cause === null ? { code: "never-ends", cause: why } : { code: "never-reached", cause };
     this.#stop();
   }
 
