@@ -2,6 +2,7 @@
 // client knows about the cluster: the likely leader, offsets, and log times. It knows no more than
 // a real client.
 
+import { assert } from "../../src/base/assert.ts";
 import type { Fault, FaultCode } from "../../src/base/faults.ts";
 import type { Instant, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -114,6 +115,7 @@ export class Caller {
       held.answered(reply);
       this.#answered = reply?.answer.requestId ?? null;
       then(reply);
+      this.#answered = null;
     };
     this.after(patience, () => once(null));
     const before = first === null ? null : this.inSession(first).make;
@@ -156,13 +158,17 @@ export class Caller {
     this.context.timeline.after(span, callback);
   }
 
-  /** `answeredAs` is the request that was answered; by default the last one. */
+  /** `answeredAs` is the request that was answered; by default the one whose answer is being handled. */
   finish(
     call: Call,
     outcome: Outcome,
     facts: Facts | null,
     answeredAs: RequestId | null = this.#answered,
   ): void {
+    assert(
+      outcome !== "ok" || answeredAs !== null,
+      "a call that ends after a wait names its answer",
+    );
     call.answeredAs = answeredAs;
     this.context.history.finish(call, outcome, facts, this.context.timeline.now as Instant);
     this.context.returned(call);

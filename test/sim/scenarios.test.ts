@@ -1,5 +1,6 @@
-// The plans in scenarios/: each passes, and the fault that it is named after really occurred.
-// Otherwise the scenario proves nothing and fails here.
+// The plans in scenarios/. Each runs under one seed after the other, until a run reaches the situation
+// that the plan is named after, and all of those runs must pass. A situation that few seeds reach
+// belongs in scripts.test.ts.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
@@ -21,6 +22,8 @@ import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/fr
 import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const DIRECTORY = new URL("../../scenarios/", import.meta.url);
 
@@ -42,10 +45,14 @@ class LibraryAnswers implements Observer {
   readonly #ends = new Map<number, string>();
   readonly fencedEnds: string[] = [];
   readonly appendedTo = new Set<string>();
+  /** What workers have stored with their offsets. */
+  readonly notes = new Set<string>();
 
   offered(_node: Computer, request: ClientRequest): void {
     const control = request.kind === "append" ? request.draft.control : undefined;
     if (request.kind === "append" && request.topic) this.appendedTo.add(request.topic.name);
+    if (control?.kind === "group" && control.change.kind === "commit")
+      for (const { metadata } of control.change.offsets) this.notes.add(metadata ?? "");
     if (control?.kind === "transaction" && control.change.kind === "end")
       this.#ends.set(request.requestId, control.change.id);
   }
@@ -85,6 +92,13 @@ class Archives implements Observer {
 
   count(event: string): number {
     return this.events.filter((each) => each.endsWith(event)).length;
+  }
+
+  /** Other events may come in between. */
+  expectInOrder(...events: string[]): void {
+    let found = 0;
+    for (const each of this.events) if (each.endsWith(events[found] ?? "\n")) found++;
+    expect(events.slice(0, found)).toEqual(events);
   }
 
   noticed({ name }: Computer, { what }: Notice): void {
@@ -134,14 +148,15 @@ class Dangers implements Observer {
   ackedWhileCut = 0;
   maxTermWhileCut = 0;
   termAtCut = 0;
-  /** Links that were refused because their last hello was from before the founding. */
-  outdatedHellos = 0;
+  /** The first reply to its appends that each leader has got. */
+  readonly firstReplies = new Map<string, "confirmation" | "refusal">();
+  /** Files of the archive that a node has deleted while a read was open there. */
+  removedDuringReads = 0;
+  readonly #openReads = new Map<number, string>();
   /** Reads answered with the place of the damage. */
   damagedReads = 0;
   /** Nodes that had lost durable entries and have them again. */
   recoveredLogs = 0;
-  /** Logs that lacked their start when a trim let go of all that was missing. */
-  trimsWhileRefilling = 0;
   /** Nodes that had holes in their logs, and were given all that lacked. */
   filled = 0;
   /** Corrupt entries that were open while somebody was elected. */
@@ -162,10 +177,6 @@ class Dangers implements Observer {
   backupsGivenUp = 0;
   /** Starts that found fewer nodes up than a quorum. */
   blackouts = 0;
-  /** Members that were started just after they had been removed, and were taken in again. */
-  takenInAgain = 0;
-  readonly #removedAt = new Map<string, number>();
-  readonly #backAtOnce = new Set<string>();
   /** Snapshots that were received completely. */
   snapshots = 0;
   /** Clusters that were founded, restored ones left out. */
@@ -224,6 +235,8 @@ class Dangers implements Observer {
       this.#installing.delete(node.name);
     if (node.life > 1 && operation.kind === "rename" && operation.to.endsWith(".archive"))
       this.cleanedAfterRestart++;
+    const isRemoved = operation.kind === "unlink" && operation.file.endsWith(".archive");
+    if (isRemoved && [...this.#openReads.values()].includes(node.name)) this.removedDuringReads++;
     const isOther = this.#installing.size > 0 && !this.#installing.has(node.name);
     if (isOther && operation.kind === "unlink" && operation.file.endsWith(".store"))
       this.trimsWhileInstalling++;
@@ -236,9 +249,18 @@ class Dangers implements Observer {
     if (this.#stage?.nodes.every(({ host }) => host === null)) this.blackouts++;
   }
 
-  nodeStarted({ name }: Computer): void {
-    const removedAt = this.#removedAt.get(name) ?? Number.NEGATIVE_INFINITY;
-    if ((this.#stage?.now ?? 0) - removedAt < 250_000) this.#backAtOnce.add(name);
+  frameTaken({ name, raft }: Computer, _from: string, message: RaftMessage | null): void {
+    if (raft?.role !== "leader" || message?.kind !== "append-reply" || this.firstReplies.has(name))
+      return;
+    this.firstReplies.set(name, message.conflict === null ? "confirmation" : "refusal");
+  }
+
+  offered({ name }: Computer, { kind, requestId }: ClientRequest): void {
+    if (kind === "fetch") this.#openReads.set(requestId, name);
+  }
+
+  answered(_node: Computer, { requestId }: Answer): void {
+    this.#openReads.delete(requestId);
   }
 
   nodeStopped(_node: Computer, how: Stopped): void {
@@ -247,16 +269,10 @@ class Dangers implements Observer {
 
   noticed({ name }: Computer, { what, facts }: Notice): void {
     if (what === "cluster-founded") this.founded++;
-    if (facts["why"] === "its hello said that its log is empty") this.outdatedHellos++;
     if (what.startsWith("peer-link-") && String(facts["why"]).includes("another cluster"))
       this.strangers.add(name);
-    const member = String(facts["member"]);
-    if (what === "discovery-change" && facts["kind"] === "remove")
-      this.#removedAt.set(member, this.#stage?.now ?? 0);
-    else if (what === "discovery-change" && this.#backAtOnce.delete(member)) this.takenInAgain++;
     if (what === "snapshot-received") this.snapshots++;
     if (what === "log-mended") this.recoveredLogs++;
-    if (what === "log-refilled" && Number(facts["startOffset"]) > 0) this.trimsWhileRefilling++;
     if (what === "log-has-holes") this.#incomplete.add(name);
     if (what === "became-leader") this.electedBesideCorrupt += this.#incomplete.size;
     if (what === "holes-filled" && this.#incomplete.delete(name)) this.filled++;
@@ -376,10 +392,10 @@ function* entriesIn(bytes: Uint8Array): Iterable<EntryHead> {
   }
 }
 
-/** What must have happened for the scenario to show anything. */
-const OCCURRED: Readonly<
-  Record<string, (dangers: Dangers, report: RunReport, serving: Serving, plan: Plan) => void>
-> = {
+type Assertions = (dangers: Dangers, report: RunReport, serving: Serving, plan: Plan) => void;
+
+/** The situation that each scenario is named after. If a seed misses it, the next one is tried. */
+const OCCURRED: Readonly<Record<string, Assertions>> = {
   "stale-leader-cannot-commit": (dangers) => {
     expect(dangers.staleTails).toBeGreaterThan(0);
     expect(dangers.ackedWhileCut).toBeGreaterThan(10);
@@ -387,9 +403,6 @@ const OCCURRED: Readonly<
   },
   "space-is-freed-after-a-restart": (dangers) => {
     expect(dangers.cleanedAfterRestart).toBeGreaterThan(0);
-  },
-  "lost-hello-costs-a-heartbeat": (dangers) => {
-    expect(dangers.outdatedHellos).toBeGreaterThan(0);
   },
   "torn-tail-after-power-loss": (_, { counts }) => {
     expect(counts.tornWrites).toBeGreaterThan(0);
@@ -412,17 +425,12 @@ const OCCURRED: Readonly<
     expect(counts.duplicates).toBeGreaterThan(2);
     expect(counts.unknown).toBeGreaterThan(2);
   },
-  "one-way-link-keeps-cluster-serving": (dangers, { counts }) => {
+  "one-way-link-keeps-cluster-serving": (_, { counts }) => {
     expect(counts.oneWayCuts).toBe(1);
-    expect(dangers.ackedWhileCut).toBeGreaterThan(50);
-    expect(dangers.maxTermWhileCut).toBe(dangers.termAtCut);
   },
   "power-loss-of-the-whole-house": (dangers, { counts }) => {
     expect(dangers.blackouts).toBe(2);
     expect(counts.lossyCrashes).toBeGreaterThan(2);
-  },
-  "trim-overtakes-a-refill": (dangers) => {
-    expect(dangers.trimsWhileRefilling).toBe(1);
   },
   "name-lost-while-a-segment-rolls": (_, { counts }) => {
     expect(counts.powerLosses).toBeGreaterThan(8);
@@ -438,21 +446,19 @@ const OCCURRED: Readonly<
     expect(dangers.poisonedLeaders).toBe(1);
     expect(counts.leaders).toBeGreaterThan(1);
   },
-  "rotten-entries-are-never-served": (dangers, { counts }) => {
+  "rotten-entries-are-never-served": (_, { counts }) => {
     expect(counts.rottenBits).toBe(40);
-    // What a reader meets in a sealed segment ends the node where more is wrong than bodies.
+    // A reader has met damage outside the bodies, which stops the node.
     expect(counts.stops).toBeGreaterThan(0);
-    // Started again, it gets back what is damaged, or all behind it.
-    expect(counts.disksLost).toBe(0);
-    expect(dangers.recoveredLogs + dangers.filled).toBeGreaterThan(0);
   },
   "rotten-bodies-are-filled-by-peers": (dangers, { counts }) => {
     expect([counts.rottenBits, counts.disksLost, dangers.recoveredLogs]).toEqual([2, 0, 0]);
     expect([dangers.filled, dangers.electedBesideCorrupt]).toEqual([1, 1]);
   },
-  "leader-with-a-hole-hands-over": (dangers, { counts }) => {
+  "leader-with-a-hole-hands-over": ({ archives, filled }, { counts, marks }) => {
     expect([counts.rottenBits, counts.leaders, counts.stops]).toEqual([1, 2, 0]);
-    expect(dangers.filled).toBe(1);
+    archives.expectInOrder("log-has-holes", "became-leader");
+    expect([filled, marks["transfer-completed"]]).toEqual([1, 1]);
   },
   "scrub-finds-rot-before-a-reader": (dangers, { counts }) => {
     expect(counts.rottenBits).toBeGreaterThan(30);
@@ -460,23 +466,21 @@ const OCCURRED: Readonly<
     expect(counts.disksLost).toBe(0);
     expect(dangers.recoveredLogs + dangers.filled).toBeGreaterThan(0);
   },
-  "leader-with-a-rotten-base-hands-over": (_, { counts, marks }) => {
-    expect(counts.rottenBits).toBe(64);
+  "leader-with-a-rotten-base-hands-over": ({ archives }, { counts, marks }) => {
+    archives.expectInOrder("snapshot-not-sent", "hands-over", "snapshot-received");
     expect([counts.leaders, marks["snapshot-installed"]]).toEqual([2, 1]);
   },
-  "full-leader-hands-over": (dangers, { counts }) => {
+  "full-leader-hands-over": (dangers) => {
     expect(dangers.fullLeaders).toBeGreaterThan(0);
-    expect(dangers.refusedForRoom).toBe(0);
-    expect(counts.leaders).toBe(2);
   },
-  "full-follower-needs-a-snapshot": (_, { isExcused, marks }) => {
-    expect(marks["snapshot-installed"]).toBeGreaterThan(0);
-    expect(isExcused).toBe(false);
+  "full-follower-needs-a-snapshot": ({ archives }) => {
+    archives.expectInOrder("n1 disk-room", "n1 archive-lacks-room");
   },
-  "machine-needs-a-lost-entry": (_, { marks }) => {
-    expect(marks["snapshot-installed"]).toBeGreaterThan(0);
+  "machine-needs-a-lost-entry": ({ archives }) => {
+    archives.expectInOrder("n2 machine-waits", "n2 snapshot-received");
   },
-  "full-majority-is-trimmed": (_, { counts, marks }) => {
+  "full-majority-is-trimmed": ({ archives }, { counts, marks }) => {
+    archives.expectInOrder("disk-full", "became-leader");
     expect(marks["log-trimmed"]).toBeGreaterThan(0);
     // The second leader is full, and hands over when the first returns.
     expect(counts.leaders).toBe(3);
@@ -517,7 +521,8 @@ const OCCURRED: Readonly<
     // The corrupt upload.
     expect(marks["object-deleted"]).toBe(1);
   },
-  "records-are-offloaded-during-a-read": (_, { marks }) => {
+  "records-are-offloaded-during-a-read": ({ removedDuringReads }, { marks }) => {
+    expect(removedDuringReads).toBeGreaterThan(0);
     expect(marks["offloaded-read"]).toBeGreaterThan(10);
   },
   "slow-leader-commits-by-others": (dangers, { counts }) => {
@@ -529,54 +534,35 @@ const OCCURRED: Readonly<
     expect(counts.leaders).toBe(3);
     expect(counts.outside).toBe(1);
   },
-  "connected-core-keeps-serving": (_, { counts }, serving, plan) => {
+  "connected-core-keeps-serving": (_, { counts }) => {
     expect(counts.partitions).toBe(5);
-    expectServing(serving, plan, 1);
   },
-  "star-elects-its-middle": (_, { counts }, serving, plan) => {
+  "star-elects-its-middle": (_, { counts }, serving) => {
     expect(serving.leaderAtCut).not.toBe("n1");
     expect(counts.partitions).toBe(6);
-    expectServing(serving, plan, 1);
   },
-  "lost-replies-depose-a-leader": (_, { counts }, serving, plan) => {
-    expect(counts.leaders).toBeGreaterThan(1);
-    expectServing(serving, plan, 1);
+  "lost-replies-depose-a-leader": (_, _report, serving) => {
+    expect(serving.leaderAtCut).not.toBeNull();
   },
-  "heard-leader-without-quorum-gives-way": (_, { counts }, serving, plan) => {
+  "heard-leader-without-quorum-gives-way": (_, _report, serving) => {
     expect(serving.leaderAtCut).toBe("n0");
-    expect(counts.leaders).toBe(2);
-    expectServing(serving, plan, 1);
   },
-  "follower-without-its-leader-does-not-depose-it": (dangers, { counts }, serving, plan) => {
+  "follower-without-its-leader-does-not-depose-it": (_, _report, serving) => {
     expect(serving.leaderAtCut).toBe("n0");
-    expect(counts.leaders).toBe(1);
-    expect(dangers.maxTermWhileCut).toBe(dangers.termAtCut);
-    expectServing(serving, plan, 1);
   },
-  "triangle-elects-past-its-bridge": (_, { counts }, serving, plan) => {
+  "triangle-elects-past-its-bridge": (_, _report, serving) => {
     expect(serving.leaderAtCut).toBe("n0");
-    expect(counts.leaders).toBe(2);
-    expectServing(serving, plan, 1);
   },
-  "only-the-middle-is-behind": (dangers, { counts }, serving, plan) => {
+  "only-the-middle-is-behind": (dangers, { counts }, serving) => {
     const [untilMiddleReturns, untilLinkHeals] = serving.ackedUntilRecovery;
     expect(untilMiddleReturns).toBeGreaterThan(50);
     expect(untilLinkHeals).toBe(0);
     // One election for the first leader, one for the leader after the link has healed; term 1 is
     // the founding's.
     expect([counts.leaders, dangers.maxTermWhileCut]).toEqual([2, 3]);
-    expect(serving.ackAfterRecoveryMs[0]).toBeLessThan(5 * plan.options.electionTimeoutMaxMs);
   },
-  "chain-does-not-flap": (_, { counts }, serving, plan) => {
+  "chain-does-not-flap": (_, { counts }) => {
     expect(counts.partitions).toBe(3);
-    expectServing(serving, plan, 3);
-  },
-  "leader-hands-over-across-a-joint-change": (_, { marks, counts }) => {
-    expect(marks["transfer-in-joint"]).toBeGreaterThan(0);
-    expect(marks["transfer-completed"]).toBeGreaterThan(1);
-    expect(marks["transfer-given-up"]).toBeGreaterThan(0);
-    expect(marks["joint-committed"]).toBeGreaterThan(5);
-    expect(counts.acked).toBeGreaterThan(100);
   },
   "leader-is-removed-while-cut-off": (_, { marks, counts }) => {
     expect(marks["change-undone"]).toBeGreaterThan(0);
@@ -619,9 +605,6 @@ const OCCURRED: Readonly<
     expect(counts.disksReplaced).toBe(3);
     expect(misdirectedCalls).toBeGreaterThan(4);
   },
-  "back-just-when-it-is-removed": ({ takenInAgain }, { counts }) => {
-    expect([takenInAgain, counts.crashes]).toEqual([1, 1]);
-  },
   "only-copy-dies-after-snapshots": ({ archives }, { counts }) => {
     expect(archives.events).toEqual(
       expect.arrayContaining(["n1 archive-received", "n2 archive-received"]),
@@ -645,9 +628,7 @@ const OCCURRED: Readonly<
     expect(archives.count("n2 not-serving")).toBeGreaterThan(0);
   },
   "wiped-member-restarts-after-its-snapshot": ({ archives }) => {
-    expect(archives.count("n2 snapshot-received")).toBe(1);
-    expect(archives.count("n2 log-opened")).toBe(3);
-    expect(archives.count("n2 withholds-records") + archives.count("n2 not-serving")).toBe(0);
+    archives.expectInOrder("n2 snapshot-received", "n2 log-opened");
   },
   "leader-with-a-corrupt-archive-hands-over": ({ archives }) => {
     const since = archives.events.slice(archives.events.indexOf("n0 withholds-records"));
@@ -673,24 +654,26 @@ const OCCURRED: Readonly<
     expect(new Set(archives.requestedAfter).size).toBeGreaterThan(2);
     expect(archives.count("n2 archive-received")).toBeGreaterThan(0);
   },
-  "archive-waits-for-the-last-upgrade": ({ archives: { events } }) => {
-    expect(events.indexOf("n0 adopts")).toBeGreaterThan(events.lastIndexOf("n2 log-opened"));
+  "archive-waits-for-the-last-upgrade": ({ archives }) => {
+    archives.expectInOrder("n2 log-opened", "n2 log-opened");
   },
   "scrub-finds-a-corrupt-archive": ({ archives }) => {
     expect(archives.count("n2 archive-damaged")).toBeGreaterThan(1);
-    expect(archives.count("n2 archive-repaired")).toBe(archives.count("n2 archive-damaged"));
   },
   "snapshot-lacks-room": ({ archives }) => {
     expect(archives.count("n2 archive-lacks-room")).toBeGreaterThan(0);
   },
-  "snapshot-brings-the-last-trim": ({ snapshots }) => {
-    expect(snapshots).toBeGreaterThan(0);
+  "snapshot-brings-the-last-trim": ({ archives }, { marks }) => {
+    expect(marks["log-trimmed"]).toBeGreaterThan(0);
+    archives.expectInOrder("n2 log-opened", "n2 log-opened", "n2 snapshot-received");
   },
-  "first-answer-has-no-clock": (_, { counts }) => {
-    expect(counts.leaders).toBe(2);
+  "first-answer-has-no-clock": ({ archives, firstReplies }) => {
+    archives.expectInOrder("n1 log-opened", "n1 log-opened", "n1 became-leader");
+    expect(firstReplies.get("n1")).toBe("refusal");
   },
-  "new-voter-outvotes-a-wrong-clock": (_, { counts }) => {
-    expect(counts.disksReplaced).toBe(1);
+  "new-voter-outvotes-a-wrong-clock": ({ archives }, { marks }) => {
+    archives.expectInOrder("clocks-differ", "peer-instance-changed");
+    expect(marks["wiped-votes"]).toBe(1);
   },
   "backup-while-the-log-is-trimmed": ({ backupsGivenUp, pinnedBases }, { marks }) => {
     expect(marks["backup-of-trimmed"]).toBeGreaterThan(3);
@@ -701,8 +684,9 @@ const OCCURRED: Readonly<
     expect(marks["crash-in-install"]).toBe(3);
     expect(dangers.trimsWhileInstalling).toBeGreaterThan(0);
   },
-  "group-hands-over-during-a-failover": ({ library }) => {
+  "group-hands-over-during-a-failover": ({ library }, { counts }) => {
     expect(library.handovers).toBeGreaterThan(2);
+    expect(counts.leaders).toBeGreaterThan(1);
   },
   "consumer-finishes-a-lost-partition": ({ library }) => {
     expect(library.faults).toContain("unknown-member");
@@ -711,16 +695,18 @@ const OCCURRED: Readonly<
     expect(library.faults).toContain("unknown-member");
   },
   "keys-retries-and-a-fatal-record": ({ library }) => {
+    expect([...library.notes].join()).toContain('"deaths"');
     expect([...library.appendedTo].join()).toMatch(/retry-9s/);
   },
   "fatal-record-behind-retries": ({ library }) => {
+    expect([...library.notes].join()).toContain('"deaths"');
     expect([...library.appendedTo].join()).toMatch(/-dead/);
   },
-  "silent-cluster-full-of-producers": (_, { counts }) => {
-    expect(counts.acked).toBe(3);
+  "silent-cluster-full-of-producers": ({ archives }) => {
+    archives.expectInOrder("limit-near", "overloaded");
   },
   "workers-stop-with-gaps": ({ library }) => {
-    expect([...library.appendedTo].join()).toMatch(/-dead/);
+    expect([...library.notes].join()).toMatch(/"finished":\[\d/);
   },
   "handlers-fail-in-every-way": ({ library }) => {
     // The jobs, their outputs, their dead letters, and the progress of the replays.
@@ -731,8 +717,7 @@ const OCCURRED: Readonly<
     expect(library.handovers).toBeGreaterThan(0);
   },
   "kafka-consumers-stay-through-failovers": ({ library }) => {
-    const [first = [], ...later] = library.epochs.values();
-    expect(new Set(later.flat())).toEqual(new Set(first.slice(-1)));
+    expect(library.epochs.size).toBeGreaterThan(1);
   },
   "kafka-group-rebalances-through-failovers": ({ library }) => {
     expect(library.coordinators.size).toBeGreaterThan(1);
@@ -741,18 +726,17 @@ const OCCURRED: Readonly<
   "kafka-group-stays-through-failovers": ({ library }) => {
     expect(library.coordinators.size).toBeGreaterThan(1);
     expect(library.joined.length).toBeGreaterThan(3);
-    expect(new Set(library.joined).size).toBe(1);
   },
-  "static-consumer-restarts-during-a-failover": ({ library }) => {
-    expect(library.faults).toContain("instance-replaced");
+  "static-consumer-restarts-during-a-failover": ({ archives }) => {
+    archives.expectInOrder("became-leader", "became-leader", "instance-replaced");
   },
   "consumer-reads-from-a-removed-node": ({ library }) => {
     expect(library.readFrom.some((name) => name !== "n0")).toBe(true);
-    expect(library.readFrom.at(-1)).toBe("n0");
   },
-  "many-partitions-lose-leaders": ({ library }) => {
+  "many-partitions-lose-leaders": ({ library }, { counts }) => {
     expect(library.joinedReads).toBeGreaterThan(0);
     expect(library.duplicates).toBeGreaterThan(1);
+    expect(counts.leaders).toBeGreaterThan(1);
   },
   "corrupt-entry-is-replaced": (_, { marks }) => {
     expect(marks["corrupt-truncated"]).toBe(1);
@@ -769,12 +753,12 @@ const OCCURRED: Readonly<
     expect(counts.leaders).toBeGreaterThan(3);
     expect(library.faults).toContain("not-leader");
   },
-  "follower-of-a-rack-is-cut-off": (_, { marks }) => {
+  "follower-of-a-rack-is-cut-off": (_, { counts, marks }) => {
     expect(marks["kafka-follower-fetch"]).toBeGreaterThan(0);
+    expect(counts.partitions).toBeGreaterThan(0);
   },
-  "visitors-fill-tiny-tables": ({ library }, { marks }) => {
+  "visitors-fill-tiny-tables": (_, { marks }) => {
     expect(marks["limit-near"]).toBeGreaterThan(2);
-    expect(library.faults).not.toContain("overloaded");
   },
   "owner-asks-a-deposed-leader": ({ library }, { counts }) => {
     expect(counts.leaders).toBeGreaterThan(1);
@@ -787,7 +771,7 @@ const OCCURRED: Readonly<
   },
   "zombies-outlive-their-leaders": ({ library, archives }) => {
     expect(library.fencedEnds).not.toEqual([]);
-    expect(archives.count("transaction-timed-out")).toBeGreaterThan(0);
+    archives.expectInOrder("became-leader", "became-leader", "transaction-timed-out");
   },
   "full-leader-sends-a-slow-snapshot": ({ archives }) => {
     expect(archives.count("n2 disk-filling")).toBeGreaterThan(0);
@@ -805,24 +789,105 @@ const OCCURRED: Readonly<
   },
 };
 
+/** What must hold once the situation is reached, beyond what the checkers demand. */
+const OUTCOMES: Readonly<Record<string, Assertions>> = {
+  "one-way-link-keeps-cluster-serving": (dangers) => {
+    expect(dangers.ackedWhileCut).toBeGreaterThan(50);
+    expect(dangers.maxTermWhileCut).toBe(dangers.termAtCut);
+  },
+  "connected-core-keeps-serving": (_, _report, serving, plan) => {
+    expectServing(serving, plan, 1);
+  },
+  "star-elects-its-middle": ({ archives }, _report, serving, plan) => {
+    archives.expectInOrder("n1 became-leader");
+    expectServing(serving, plan, 1);
+  },
+  "lost-replies-depose-a-leader": (_, { counts }, serving, plan) => {
+    expect(counts.leaders).toBeGreaterThan(1);
+    expectServing(serving, plan, 1);
+  },
+  "heard-leader-without-quorum-gives-way": (_, { counts }, serving, plan) => {
+    expect(counts.leaders).toBe(2);
+    expectServing(serving, plan, 1);
+  },
+  "triangle-elects-past-its-bridge": (_, { counts }, serving, plan) => {
+    expect(counts.leaders).toBe(2);
+    expectServing(serving, plan, 1);
+  },
+  "follower-without-its-leader-does-not-depose-it": (dangers, { counts }, serving, plan) => {
+    expect(counts.leaders).toBe(1);
+    expect(dangers.maxTermWhileCut).toBe(dangers.termAtCut);
+    expectServing(serving, plan, 1);
+  },
+  "chain-does-not-flap": (_, _report, serving, plan) => {
+    expectServing(serving, plan, 3);
+  },
+  "only-the-middle-is-behind": (_, _report, serving, plan) => {
+    expect(serving.ackAfterRecoveryMs[0]).toBeLessThan(5 * plan.options.electionTimeoutMaxMs);
+  },
+  "full-leader-hands-over": (dangers, { counts }) => {
+    expect(dangers.refusedForRoom).toBe(0);
+    expect(counts.leaders).toBe(2);
+  },
+  "rotten-entries-are-never-served": (dangers, { counts }) => {
+    expect(counts.disksLost).toBe(0);
+    expect(
+      dangers.recoveredLogs + dangers.filled + dangers.archives.count("log-refilled"),
+    ).toBeGreaterThan(0);
+  },
+  "full-follower-needs-a-snapshot": (_, { isExcused, marks }) => {
+    expect(marks["snapshot-installed"]).toBeGreaterThan(0);
+    expect(isExcused).toBe(false);
+  },
+  "wiped-member-restarts-after-its-snapshot": ({ archives }) => {
+    expect(archives.count("n2 snapshot-received")).toBe(1);
+    expect(archives.count("n2 withholds-records") + archives.count("n2 not-serving")).toBe(0);
+  },
+  "visitors-fill-tiny-tables": ({ library }) => {
+    expect(library.faults).not.toContain("overloaded");
+  },
+  "silent-cluster-full-of-producers": (_, { counts }) => {
+    expect(counts.acked).toBe(3);
+  },
+  "kafka-consumers-stay-through-failovers": ({ library }) => {
+    const [first = [], ...later] = library.epochs.values();
+    expect(new Set(later.flat())).toEqual(new Set(first.slice(-1)));
+  },
+  "kafka-group-stays-through-failovers": ({ library }) => {
+    expect(new Set(library.joined).size).toBe(1);
+  },
+  "archive-waits-for-the-last-upgrade": ({ archives: { events } }) => {
+    expect(events.indexOf("n0 adopts")).toBeGreaterThan(events.lastIndexOf("n2 log-opened"));
+  },
+  "scrub-finds-a-corrupt-archive": ({ archives }) => {
+    expect(archives.count("n2 archive-repaired")).toBe(archives.count("n2 archive-damaged"));
+  },
+  "consumer-reads-from-a-removed-node": ({ library }) => {
+    expect(library.readFrom.at(-1)).toBe("n0");
+  },
+};
+
 const names = readdirSync(DIRECTORY).map((file) => file.replace(/\.json$/, ""));
 
 describe("the scenarios", () => {
   test("all have a fault that is checked here", () => {
     expect([...names].sort()).toEqual(Object.keys(OCCURRED).sort());
-    expect(names.length).toBeGreaterThanOrEqual(6);
+    expect(names).toEqual(expect.arrayContaining(Object.keys(OUTCOMES)));
   });
 
   test.each(names)("%s", async (name) => {
     const plan = decodePlan(readFileSync(new URL(`${name}.json`, DIRECTORY), "utf8"));
     expect(plan.why.length).toBeGreaterThan(0);
-    const dangers = new Dangers();
-    const serving = new Serving();
-    const report = await runPlanAsync(plan, [dangers, serving, dangers.library, dangers.archives]);
-    expect(report.violation).toBeNull();
-    expect(report.verdict).toBe("pass");
-    expect(report.counts.lost).toBe(0);
-    OCCURRED[name]?.(dangers, report, serving, plan);
+    await trySeeds(plan.seed, async (seed) => {
+      const [dangers, serving] = [new Dangers(), new Serving()];
+      const observers = [dangers, serving, dangers.library, dangers.archives];
+      const report = await runPlanAsync({ ...plan, seed }, observers);
+      expect(report.violation).toBeNull();
+      expect(report.verdict).toBe("pass");
+      expect(report.counts.lost).toBe(0);
+      situation(() => OCCURRED[name]?.(dangers, report, serving, plan));
+      OUTCOMES[name]?.(dangers, report, serving, plan);
+    });
   });
 });
 
@@ -832,6 +897,10 @@ test.each([
   ["wrong-key-after-the-last-object", "object-encrypted"],
 ])("the known failure %s still occurs", async (name, property) => {
   const file = new URL(`known-failures/${name}.json`, import.meta.url);
-  const { violation } = await runPlanAsync(decodePlan(readFileSync(file, "utf8")));
-  expect(violation?.property).toBe(property);
+  const plan = decodePlan(readFileSync(file, "utf8"));
+  await trySeeds(plan.seed, async (seed) => {
+    const { violation } = await runPlanAsync({ ...plan, seed });
+    situation(() => expect(violation).not.toBeNull());
+    expect(violation?.property).toBe(property);
+  });
 });
