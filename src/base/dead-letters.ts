@@ -13,7 +13,28 @@ export function waitingGroupOf(topic: string): string {
 }
 
 /** GROUP.retry-DELAY.TOPIC holds the records of TOPIC that GROUP will try again after DELAY. */
-export const RETRY_TOPIC: RegExp = /^([a-z0-9_-]+)\.retry-(\d+)(ms|s|m|h)\.(.+)$/;
+const RETRY_TOPIC = /^([a-z0-9_-]+)\.retry-(\d+)(ms|s|m|h)\.(.+)$/;
+
+export const DELAY_UNITS_MS: Readonly<Record<string, number>> = {
+  h: 3_600_000,
+  m: 60_000,
+  s: 1000,
+  ms: 1,
+};
+
+export interface RetryTopic {
+  /** The group's name, with a hash if a topic cannot have that name. */
+  readonly owner: string;
+  readonly delayMs: number;
+  readonly source: string;
+}
+
+/** Null for any other topic. */
+export function parseRetryTopic(name: string): RetryTopic | null {
+  const [, owner, count, unit = "", source = ""] = RETRY_TOPIC.exec(name) ?? [];
+  if (owner === undefined) return null;
+  return { owner, delayMs: Number(count) * (DELAY_UNITS_MS[unit] ?? 1), source };
+}
 
 /** What the records are that a group has not passed in a topic. */
 export function kindOfLag(group: string, topic: string): "records" | "retries" | "dead-letters" {

@@ -144,6 +144,7 @@ export class CairnClient extends AdminClient {
       time,
       call,
       lock,
+      transactions: this.#transactions,
       reads: this.#reads,
       topics: this.#topics,
       closers: new Set(),
@@ -267,7 +268,7 @@ export class CairnClient extends AdminClient {
    * it is called or interrupted. It leaves letters that arrive meanwhile for the next call.
    */
   async replayDeadLetters(topic: TopicName, options: ReplayOptions = {}): Promise<ReplayResult> {
-    return new Replay(this.#groups, this.#transactions, "replayDeadLetters", topic, options).run();
+    return new Replay(this.#groups, "replayDeadLetters", topic, options).run();
   }
 
   /** Replays one dead letter. False if it was replayed or discarded before. */
@@ -275,9 +276,7 @@ export class CairnClient extends AdminClient {
     topic: TopicName,
     options: LetterOptions & Pick<ReplayOptions, "to">,
   ): Promise<boolean> {
-    return new Replay(this.#groups, this.#transactions, "retryDeadLetter", topic, options).settle(
-      options,
-    );
+    return new Replay(this.#groups, "retryDeadLetter", topic, options).settle(options);
   }
 
   /**
@@ -285,9 +284,7 @@ export class CairnClient extends AdminClient {
    * or discarded before.
    */
   async discardDeadLetter(topic: TopicName, options: LetterOptions): Promise<boolean> {
-    return new Replay(this.#groups, this.#transactions, "discardDeadLetter", topic, options).settle(
-      options,
-    );
+    return new Replay(this.#groups, "discardDeadLetter", topic, options).settle(options);
   }
 
   /** The consumer groups that this client may use, sorted by name. */

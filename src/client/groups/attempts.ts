@@ -29,7 +29,7 @@ export interface AttemptParts {
   readonly lock: CallLock;
   readonly stop: AbortSignal;
   fail(error: unknown): void;
-  warn(what: string): void;
+  warn(code: string, what: string): void;
 }
 
 type Outcome = Parameters<Lane["settle"]>[1];
@@ -52,12 +52,18 @@ interface Attempt {
   readonly delivery: Delivery;
 }
 
+const HANDLER_FAILED = "CAIRN_HANDLER_FAILED";
 const BACKOFF_MS_MAX = 30_000;
 /**
  * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a
  * record fails after this many more interrupted calls than `retries`.
  */
 const SPARE_INTERRUPTIONS = 3;
+/** A suspect that is retried without end must not keep interrupting all other handlers. */
+const CALLS_ALONE_MAX = 10;
+/** A suspect that has timed out may still kill the process, so it stays alone for a while. */
+const OVERRUN_TIMEOUTS = 3;
+const OVERRUN_MS_MAX = 60_000;
 
 export class Attempts {
   readonly #parts: AttemptParts;
@@ -82,20 +88,22 @@ export class Attempts {
     const { crashes } = lane;
     try {
       const attempt = this.#prepare(lane, record);
-      const verdict = this.#verdictOn(attempt);
-      if (verdict !== null) {
-        this.#report(verdict, attempt.delivery);
-        return this.#giveUp(attempt, verdict);
-      }
-      const isAlone = crashes.isSearching;
-      if ((isAlone || !lock.tryShared()) && !(await this.#awaitLock(attempt, isAlone)))
-        return "left";
-      const calledAt = isAlone ? clock.now() : 0;
+      const refused = this.#maybeRefuse(attempt);
+      if (refused !== null) return refused;
+      const { offset, original, trouble } = attempt;
+      const isSuspect = original.wasPoison === true || crashes.isSuspect(offset);
+      const isAlone = isSuspect && trouble.failures < CALLS_ALONE_MAX;
+      const { isSearching } = crashes;
+      const noted = isSearching && !isAlone ? crashes.noteCall(offset) : null;
+      if (noted !== null) await lane.until(noted);
+      const hasLock = noted === null && !isAlone && lock.tryShared();
+      if (!hasLock && !(await this.#awaitLock(attempt, isAlone))) return "left";
+      const calledAt = isSearching ? clock.now() : 0;
       lane.calls.add(attempt.call);
       const failure = await attempt.call.run(() => this.#handleInScope(attempt));
+      if (isSearching) crashes.callEnded(clock.now() - calledAt);
+      if (isAlone) await this.#unmark(attempt);
       lane.calls.delete(attempt.call);
-      // While the mark is stored, a crash in any other call would count against this record.
-      if (isAlone) await lane.until(crashes.unmark(clock.now() - calledAt));
       lock.release();
       if (failure === null && !attempt.call.mayHaveQuit) return this.#finished(attempt);
       return await this.#failed(attempt, failure);
@@ -128,21 +136,44 @@ export class Attempts {
     return { lane, offset, original, trouble, call, delivery };
   }
 
-  /** Why the record must not run again; null if it may. */
-  #verdictOn({ lane, offset, trouble }: Attempt): Error | null {
-    if (lane.crashes.isGuilty(offset))
-      return new Error("the process died twice while it handled only this record");
-    const isTooOften = trouble.interruptions >= this.#parts.policy.retries + SPARE_INTERRUPTIONS;
-    return isTooOften ? interruptedTooOften(trouble) : null;
+  /** Moves a record that must not run. Null if it may. */
+  #maybeRefuse(attempt: Attempt): Result | null {
+    const { policy, retries, deadLetters, warn } = this.#parts;
+    const { lane, offset, original, trouble, delivery } = attempt;
+    if (original.isOrphan) {
+      const what = `a retry in ${lane.place.topic} from before ${original.topic} was deleted and created again`;
+      const remedy = "delete a group's retry topics together with their source";
+      warn("CAIRN_RETRY_TOPIC", `has found ${what}; ${remedy}`);
+      // A record of the new topic may have the same offset, and the handler cannot tell them apart.
+      if (deadLetters !== null) return this.#giveUp(attempt, new Error(`this is ${what}`));
+    }
+    const isPoison = lane.crashes.isPoison(offset);
+    if (!isPoison && trouble.interruptions < policy.retries + SPARE_INTERRUPTIONS) return null;
+    const error = isPoison
+      ? new Error("the process died twice while it handled only this record")
+      : interruptedTooOften(trouble);
+    this.#report(error, delivery);
+    if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
+    return this.#postpone(retries, attempt, error, isPoison);
   }
 
   /** False if the lane ends first. */
-  async #awaitLock({ lane, offset }: Attempt, isAlone: boolean): Promise<boolean> {
+  async #awaitLock({ lane, offset, original }: Attempt, isAlone: boolean): Promise<boolean> {
     const { lock } = this.#parts;
     if (!(await lock.take(isAlone, lane.ending))) return false;
-    if (isAlone && !lane.ending.aborted) await lane.until(lane.crashes.mark(offset));
-    if (lane.ending.aborted) lock.release();
-    return !lane.ending.aborted;
+    if (isAlone) await lane.until(lane.crashes.mark(offset, original.wasPoison === true));
+    if (!lane.ending.aborted) return true;
+    if (isAlone) void lane.crashes.unmark();
+    lock.release();
+    return false;
+  }
+
+  /** A call that has timed out and still runs keeps its mark, until its record is finished. */
+  async #unmark({ lane, call }: Attempt): Promise<void> {
+    const overrunMs = Math.min(OVERRUN_TIMEOUTS * this.#parts.batchTimeoutMs, OVERRUN_MS_MAX);
+    if (call.overrun !== null) await lane.until(call.overrun, overrunMs);
+    // While the mark is stored, a crash in any other call would count against this record.
+    if (call.overrun === null) await lane.until(lane.crashes.unmark());
   }
 
   #claim(lane: Lane, offset: number): Claim {
@@ -207,10 +238,14 @@ export class Attempts {
     if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
       return this.#giveUp(attempt, error);
     if (isQuick || retries === null) return { later: this.#backOff(attempt) };
-    return this.#moved(
-      attempt,
-      retries.postpone(batch, { ...original, attempts: delivery.attempt }, error),
-    );
+    return this.#postpone(retries, attempt, error, false);
+  }
+
+  #postpone(retries: RetryTopics, attempt: Attempt, error: unknown, wasPoison: boolean): Result {
+    const { lane, offset, original, delivery } = attempt;
+    const retry = { ...original, attempts: delivery.attempt, wasPoison };
+    const claim = () => this.#claim(lane, offset);
+    return this.#moved(attempt, retries.postpone(lane.batch, claim, retry, error));
   }
 
   async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
@@ -224,11 +259,14 @@ export class Attempts {
     const { policy, warn, stop, fail } = this.#parts;
     const { topic, partition, offset } = delivery;
     if (policy.onError === undefined)
-      warn(`failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`);
+      warn(
+        HANDLER_FAILED,
+        `failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`,
+      );
     const result: unknown = policy.onError?.(error, delivery);
     if (!isThenable(result)) return;
     Promise.resolve(result).catch((failure) => {
-      if (stop.aborted) warn(`has an onError that failed: ${errorText(failure)}`);
+      if (stop.aborted) warn(HANDLER_FAILED, `has an onError that failed: ${errorText(failure)}`);
       else fail(failure);
     });
   }

@@ -16,6 +16,12 @@ import type { GroupClient } from "./remote-group.ts";
 const RETRY_PAUSE_MS = 500;
 /** For a request that gRPC refuses before the node can name its limit. */
 const USUAL_BYTES_MAX = 1024 * 1024;
+/** The cluster has ended the transaction of a move. Another one may succeed. */
+const ABORTED: ReadonlySet<string> = new Set([
+  "producer-fenced",
+  "transaction-state",
+  "unknown-producer",
+]);
 
 /** A record as it was in its own topic, and what it has used up. */
 export interface Original {
@@ -25,6 +31,10 @@ export interface Original {
   readonly attempts: number;
   /** How many of `retryDelaysMs` it has waited for. */
   readonly delays: number;
+  /** Its last attempt has killed the process. */
+  readonly wasPoison?: boolean;
+  /** Its topic was deleted while it waited, and another one has that name now. */
+  readonly isOrphan?: boolean;
 }
 
 export type Ownership = Pick<LentBatch<unknown>, "lost" | "recalled">;
@@ -77,6 +87,8 @@ interface Move {
   readonly copy: RecordInput;
   /** Replaces a copy that is too large. */
   readonly shorter?: RecordInput;
+  /** Tried before a plain append. False if the worker cannot run transactions. */
+  readonly appendAtomically?: (copy: RecordInput) => Promise<boolean>;
 }
 
 /** True when the copy is durable. False if the partition is lost or recalled before. */
@@ -84,18 +96,23 @@ export async function moveRecord(
   { topics, time }: GroupClient,
   { lost, recalled }: Ownership,
   stop: AbortSignal,
-  { name, original: { topic, partition, record }, error, copy, shorter = copy }: Move,
+  { name, original, error, copy, shorter = copy, appendAtomically }: Move,
 ): Promise<boolean> {
+  const { topic, partition, record } = original;
   let sent = copy;
   let mayRaise = true;
   do {
     try {
-      await outsideSpans(() => topics.get(name).append([sent], { signal: lost }));
+      await outsideSpans(async () => {
+        if (!(await appendAtomically?.(sent)))
+          await topics.get(name).append([sent], { signal: lost });
+      });
       return true;
     } catch (failure) {
       if (lost.aborted) return false;
       if (!(failure instanceof CairnError)) throw failure;
-      if (mayRaise && remedyOf(failure) === "give-up") {
+      const isFinal = remedyOf(failure) === "give-up" && !ABORTED.has(failure.code);
+      if (mayRaise && isFinal) {
         mayRaise = false;
         if (await maybeRaiseLimit(topics, name, record, failure)) continue;
       }
@@ -105,7 +122,7 @@ export async function moveRecord(
         continue;
       }
       const what = `record ${record.offset} of ${topic}/${partition} cannot be moved to ${name}: ${failure.message}`;
-      if (stop.aborted || remedyOf(failure) === "give-up") {
+      if (stop.aborted || isFinal) {
         throw new CairnError(failure.code, what, { ...failure, cause: error });
       }
       process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_STALLED" });

@@ -14,7 +14,7 @@ import {
   wrong,
 } from "../arguments.ts";
 import { callOf, listTopicsCall, readBatchCall } from "../calls.ts";
-import { beyondEnd, CairnError, type LogBounds } from "../errors.ts";
+import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { leavable } from "../leavable.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type TopicRecord, unknownPartition } from "../topics.ts";
@@ -28,6 +28,8 @@ import {
   termsOf,
 } from "./group-consumer.ts";
 import { GroupMember } from "./group-member.ts";
+import type { MemberClock } from "./member-ports.ts";
+import { conflictsOf, warnOfConflict } from "./option-conflicts.ts";
 import {
   type GroupClient,
   LEADER,
@@ -46,6 +48,8 @@ import {
   type WorkOptions,
   workPolicy,
 } from "./worker-options.ts";
+
+const PREPARE_PAUSE_MS = 500;
 
 /** What the readers of a topic get: values if it is typed, else bytes. */
 export type RecordOf<Source> = Source extends { decode(raw: never): Promise<infer Typed> }
@@ -131,50 +135,60 @@ export class ConsumerGroup {
     const calls = new RemoteGroup(this.#client, group, "work", options);
     const clock = memberClock(this.#client.time);
     const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
-    const retries = retryDelaysMs
-      ? new RetryTopics(this.#client, group, retryDelaysMs, stop.signal)
-      : null;
+    const { signal } = stop;
+    const client = this.#client;
+    const retries = retryDelaysMs ? new RetryTopics(client, group, policy, signal) : null;
     let deadLetters: DeadLetters | null = null;
     try {
-      if (deadLetter !== undefined)
-        deadLetters = await openDeadLetters(this.#client, group, deadLetter, stop.signal);
-      if (retries !== null) calls.retryTopics = await retries.open(names);
+      await untilPrepared(calls, clock, signal, async () => {
+        if (deadLetter !== undefined)
+          deadLetters = await openDeadLetters(client, group, deadLetter, signal);
+        const all = deadLetters || retries ? await client.topics.list({ signal }) : [];
+        if (retries !== null) calls.retryTopics = await retries.open(names, all);
+        for (const conflict of conflictsOf(policy, terms, all)) warnOfConflict(group, conflict);
+      });
     } catch (error) {
-      if (stop.signal.aborted) return;
+      if (signal.aborted) return;
       stop.abort();
       throw error;
     }
-    void this.#warnOfMissing(names, stop.signal);
-    const { lock, closers } = this.#client;
-    const member = new GroupMember(calls, clock, {
-      ...terms,
-      commitIntervalMs,
-      topics: [...names, ...calls.retryTopics],
-    });
-    const close = (error: CairnError) => {
-      member.fail(error);
-      // A static member keeps its partitions while it restarts.
-      return terms.instance === null ? leaveGroupCall(member.id) : null;
-    };
+    void this.#warnOfMissing(names, signal);
+    const { lock, closers } = client;
     const worker = new Worker({
-      ...{
-        ...terms,
-        member,
-        clock,
-        policy,
-        recordsMax,
-        decoders,
-        deadLetters,
-        retries,
-        lock,
-        stop,
-      },
+      ...terms,
+      clock,
+      policy,
+      recordsMax,
+      decoders,
+      deadLetters,
+      retries,
+      lock,
+      stop,
       handler: handler as Handler<unknown>,
-      warn: (what) => calls.emitWarning("CAIRN_HANDLER_FAILED", what),
+      warn: (code, what) => calls.emitWarning(code, what),
     });
-    probe.isReady = () => member.isReady && !stop.signal.aborted;
-    closers.add(close);
-    await worker.run().finally(() => closers.delete(close));
+    const ended = worker.run();
+    const join = (subscribed: readonly string[], instance: string | null) => {
+      const own = { ...terms, commitIntervalMs, topics: subscribed, instance };
+      const member = new GroupMember(calls, clock, own);
+      const close = (error: CairnError) => {
+        member.fail(error);
+        // A static member keeps its partitions while it restarts.
+        return instance === null ? leaveGroupCall(member.id) : null;
+      };
+      const forget = () => closers.delete(close);
+      closers.add(close);
+      ended.then(forget, forget);
+      worker.add(member);
+      return member;
+    };
+    const member = join([...names, ...(calls.retryTopics ?? [])], terms.instance);
+    probe.isReady = () => member.isReady && !signal.aborted;
+    void retries?.watch(names, (added) => {
+      calls.retryTopics = [...(calls.retryTopics ?? []), ...added];
+      join(added, null);
+    });
+    await ended;
   }
 
   /** A group waits for topics that do not exist yet, which may be a typing error. */
@@ -309,6 +323,26 @@ export class ConsumerGroup {
     const request = { group: this.name };
     const rest = { signal, leader: true, isRepeatable: false };
     return this.#client.call(callOf(RPC.DeleteGroup, request, rest));
+  }
+}
+
+/** A worker waits for a cluster that is down, also when it has topics to create first. */
+async function untilPrepared(
+  calls: RemoteGroup,
+  clock: MemberClock,
+  stop: AbortSignal,
+  prepare: () => Promise<void>,
+): Promise<void> {
+  for (;;) {
+    try {
+      return await prepare();
+    } catch (error) {
+      if (stop.aborted || !(error instanceof CairnError) || remedyOf(error) === "give-up")
+        throw error;
+      const what = `cannot prepare its topics, and keeps trying (${error.code}: ${error.message})`;
+      calls.emitWarning("CAIRN_GROUP_STALLED", what);
+      await clock.pause(PREPARE_PAUSE_MS);
+    }
   }
 }
 

@@ -16,13 +16,14 @@ import type { ReadRecord } from "../reads/reader.ts";
 import { type Claim, claimable } from "./claims.ts";
 import { GroupSession, type MemberTerms } from "./group-session.ts";
 import type { ShareChange } from "./group-share.ts";
-import type {
-  GroupCalls,
-  GroupMemberId,
-  GroupPartition,
-  GroupReader,
-  MemberClock,
-  NotedOffset,
+import {
+  type GroupCalls,
+  type GroupMemberId,
+  type GroupPartition,
+  type GroupReader,
+  type MemberClock,
+  type NotedOffset,
+  notePrefix,
 } from "./member-ports.ts";
 
 /** Records that the program works on. */
@@ -379,11 +380,14 @@ export class GroupMember<Item extends ReadRecord> {
       throw new CairnError("transaction-state", what);
     }
     loan.transaction = "open";
+    let sentNote = "";
     const offsets = () => {
       const { id, share } = this.#session;
       const lost = `this member has lost ${place.topic}/${place.partition}`;
       if (over.signal.aborted) throw new CairnError("partition-not-owned", lost);
-      const offset = { partition: { ...place, topic: "" }, offset: next, metadata: "" };
+      sentNote = work.note;
+      const metadata = sentNote && notePrefix(place.id, next) + sentNote;
+      const offset = { partition: { ...place, topic: "" }, offset: next, metadata };
       return { ...id, generation: share.generation, offsets: [offset], forwardOnly: false };
     };
     const mayRetry = async ({ code }: CairnError) => {
@@ -397,6 +401,8 @@ export class GroupMember<Item extends ReadRecord> {
       if (outcome === "committed") {
         work.done = next;
         this.#committed(work, next);
+        // The transaction may have replaced a newer note.
+        if (work.note !== sentNote) void this.#annotate(work, work.note, next);
       } else if (outcome === "unknown") {
         // A new membership fences the commit, so the offset that it reads is final.
         this.#session.withdraw("the outcome of a transaction is unknown", this.#over.signal);

@@ -14,6 +14,8 @@ export interface Failure {
 export class HandlerCall {
   /** The partition was lost or had to be handed over, so the record may not be to blame. */
   isInterrupted = false;
+  /** Set while an abandoned function goes on. Resolves when it ends. */
+  overrun: Promise<void> | null = null;
   readonly #clock: MemberClock;
   readonly #timeoutMs: number;
   readonly #claim: () => Claim;
@@ -91,6 +93,9 @@ export class HandlerCall {
       const abandon = (limit: string) => {
         const error = new CairnError("deadline-exceeded", `${what} has not ended within ${limit}`);
         this.#mayClaim = false;
+        this.overrun = Promise.allSettled([promise]).then(() => {
+          this.overrun = null;
+        });
         fail(error);
         this.#abort(error);
       };

@@ -30,6 +30,15 @@ export class JobWindow {
     return this.#jobs[0];
   }
 
+  get last(): Job | undefined {
+    return this.#jobs.at(-1);
+  }
+
+  /** Whether a new job with this key would have to wait for another. */
+  hasKey(key: string | null): boolean {
+    return key !== null && this.#lastOfKey.has(key);
+  }
+
   get nextReady(): Job | undefined {
     return this.#ready[0];
   }

@@ -1,4 +1,4 @@
-// What a member of a consumer group needs from outside: calls, a reader and a clock. Types only.
+// What a member of a consumer group needs from outside: calls, a reader and a clock.
 
 import type { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
@@ -24,6 +24,11 @@ export interface NotedOffset {
   readonly offset: number;
   /** For the partition's next owner; see offset-note.ts. */
   readonly note: string;
+}
+
+/** A stored note names its place, so it is void if a tool copies the metadata to another offset. */
+export function notePrefix(id: number, offset: number): string {
+  return `cairn ${id}@${offset} `;
 }
 
 /** What a member owns, as the server says. */

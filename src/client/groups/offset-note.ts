@@ -5,10 +5,15 @@ import { isCount } from "../../base/ids.ts";
 import type { LentBatch } from "./group-member.ts";
 import type { OffsetRange } from "./job-window.ts";
 
-/** A process counts its own crash in advance, and takes that back if it survives. */
+/**
+ * A process counts its own crash in advance, and takes that back if it survives.
+ * COMPAT 0.3: it discards a note in which one of these is not a number.
+ */
 export interface Crashes {
   /** How many processes in a row have begun here and died. */
   readonly starts?: number;
+  /** The offset after the highest record that they began during the search. */
+  readonly begun?: number;
   /** The offset of a record that ran alone, and how many processes died meanwhile. */
   readonly suspect?: number;
   readonly deaths?: number;
@@ -54,7 +59,7 @@ export class OffsetNote {
     return false;
   }
 
-  /** `ranges` replace what is known up to their end. */
+  /** `ranges` replace what is known up to their end. The next `store` has them. */
   addFinished(ranges: readonly OffsetRange[]): void {
     const last = ranges.at(-1)?.[1];
     if (last === undefined) return;
@@ -63,7 +68,6 @@ export class OffsetNote {
       ...ranges,
       ...later.map(([from, end]): OffsetRange => [Math.max(from, last), end]),
     ];
-    void this.store();
   }
 
   /** All records before `next` are finished. */

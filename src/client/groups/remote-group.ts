@@ -1,7 +1,7 @@
 // The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
 // warnings, and the system's clock.
 
-import { RETRY_TOPIC } from "../../base/dead-letters.ts";
+import { parseRetryTopic } from "../../base/dead-letters.ts";
 import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { RPC } from "../../proto/rpcs.ts";
@@ -13,16 +13,18 @@ import type { LogReads } from "../reads/log-reads.ts";
 import type { IfTrimmed, ReaderOptions } from "../reads/partition-reader.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import type { Topics } from "../topics.ts";
+import type { Transactions } from "../transactions/transactions.ts";
 import type { CallLock } from "./call-lock.ts";
 import type { ConsumeOptions } from "./group-consumer.ts";
-import type {
-  GroupCalls,
-  GroupMemberId,
-  GroupPartition,
-  GroupReader,
-  MemberClock,
-  NotedOffset,
-  OwnedPartitions,
+import {
+  type GroupCalls,
+  type GroupMemberId,
+  type GroupPartition,
+  type GroupReader,
+  type MemberClock,
+  type NotedOffset,
+  notePrefix,
+  type OwnedPartitions,
 } from "./member-ports.ts";
 
 /** What the calls need of the client. */
@@ -30,6 +32,7 @@ export interface GroupClient {
   readonly time: ClientTime;
   readonly reads: LogReads;
   readonly topics: Topics;
+  readonly transactions: Transactions;
   readonly lock: CallLock;
   /** Each ends a worker when the client is closed, and may return a last call for the leader. */
   readonly closers: Set<(error: CairnError) => Call<void> | null>;
@@ -69,8 +72,11 @@ export const LEADER = { leader: true, isRepeatable: true } as const;
 const WARNING_PAUSE_MS = 60_000;
 
 export class RemoteGroup implements GroupCalls<LogRecord> {
-  /** `from` and `ifTrimmed` do not apply to these: they would skip waiting retries. */
-  retryTopics: readonly string[] = [];
+  /**
+   * Null unless it is a worker with `retryDelaysMs`. `from` and `ifTrimmed` do not apply to these
+   * topics: they would skip waiting retries.
+   */
+  retryTopics: readonly string[] | null = null;
   readonly #client: GroupClient;
   readonly #group: string;
   readonly #ifTrimmed: IfTrimmed;
@@ -135,7 +141,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
         offset,
         note: metadata.startsWith(prefix) ? metadata.slice(prefix.length) : "",
       });
-      const source = RETRY_TOPIC.exec(topic)?.[4];
+      const source = this.retryTopics === null ? parseRetryTopic(topic)?.source : undefined;
       if (source === undefined || !this.#topics.includes(source) || this.#topics.includes(topic))
         continue;
       const remedy = "a worker with retryDelaysMs finishes them, even if that list is empty";
@@ -152,7 +158,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     const atStart = this.#topicsAtStart;
     // With a committed offset, the group notices if retries are deleted before it reads them.
     const retries = new Map(
-      places.flatMap(({ id, topic }) => (this.retryTopics.includes(topic) ? [[id, 0]] : [])),
+      places.flatMap(({ id, topic }) => (this.retryTopics?.includes(topic) ? [[id, 0]] : [])),
     );
     if (places.length === 0 || !atStart?.size) return retries;
     const now = await this.#client.topics.list({ signal });
@@ -182,13 +188,10 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     const onTrouble = ({ message }: CairnError) =>
       this.emitWarning("CAIRN_GROUP_STALLED", `cannot read (${message})`);
     const ifTrimmed = (topic: string) =>
-      this.retryTopics.includes(topic) ? "earliest" : this.#ifTrimmed;
+      this.retryTopics?.includes(topic) ? "earliest" : this.#ifTrimmed;
     return this.#client.reads.open({ ifTrimmed, prefersLeader: true, leftOut, onReady, onTrouble });
   }
 }
-
-/** A note names its place, so it is void if a tool copies the metadata to another offset. */
-const notePrefix = (id: number, offset: number) => `cairn ${id}@${offset} `;
 
 const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
 

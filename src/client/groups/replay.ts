@@ -103,7 +103,6 @@ export class Replay {
 
   constructor(
     client: GroupClient,
-    transactions: Transactions,
     call: keyof typeof OPTIONS,
     from: TopicName,
     options: ReplayOptions & Partial<LetterOptions>,
@@ -112,7 +111,7 @@ export class Replay {
     this.#client = client;
     this.#call = call;
     this.#topics = client.topics;
-    this.#transactions = transactions;
+    this.#transactions = client.transactions;
     this.#name = topicName(`${call}: topic`, from);
     this.#to = given.to === undefined ? undefined : topicName(`${call}: to`, given.to);
     if (this.#to === this.#name) throw wrong(`${call}: to`, "another topic", this.#to);

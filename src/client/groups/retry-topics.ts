@@ -3,27 +3,43 @@
 // The topics have no retention: the worker trims what the group has finished.
 
 import { createHash } from "node:crypto";
-import { DEAD_HEADER_PREFIX, RETRY_TOPIC } from "../../base/dead-letters.ts";
+import {
+  DEAD_HEADER_PREFIX,
+  DELAY_UNITS_MS,
+  parseRetryTopic,
+  type RetryTopic,
+} from "../../base/dead-letters.ts";
 import { isCount } from "../../base/ids.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { untilAborted } from "../abort-signals.ts";
+import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { type LogRecord, recordFrom, textOf } from "../reads/reader.ts";
+import type { Transaction } from "../transactions/transaction.ts";
+import type { Claim } from "./claims.ts";
 import { moveRecord, type Original, type Ownership } from "./dead-letters.ts";
 import { errorText } from "./error-texts.ts";
 import type { MemberClock } from "./member-ports.ts";
+import { warnOfConflict } from "./option-conflicts.ts";
 import { type GroupClient, listGroupsCall, memberClock, offsetsOf } from "./remote-group.ts";
+import type { WorkPolicy } from "./worker-options.ts";
 
 /** With this prefix, the header does not count against the limit on a record's size. */
 const HEADER = `${DEAD_HEADER_PREFIX}retry`;
 const ERROR_LENGTH_MAX = 100;
-const UNITS_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const PARTITIONS_MAX = 16;
 const SETTINGS = { retentionMs: null, retentionBytes: null };
-const TRIM_EVERY_MS = 60_000;
+const POLL_EVERY_MS = 60_000;
+/** A worker that dies during a move holds back other retries for this long, plus a second for each MiB. */
+const TRANSACTION_TIMEOUT_MS = 10_000;
 /** How long one reading of the log's time is used for new batches. */
 const READING_MS = 5000;
 const RETRY_PAUSE_MS = 500;
+
+interface KnownTopic extends RetryTopic {
+  /** Retries from before this log time belong to an earlier topic with the source's name. */
+  readonly sourceSinceMs: number;
+}
 
 export class RetryTopics {
   readonly #client: GroupClient;
@@ -31,29 +47,31 @@ export class RetryTopics {
   readonly #group: string;
   readonly #delaysMs: readonly number[];
   readonly #stop: AbortSignal;
-  readonly #byName = new Map<string, { readonly source: string; readonly delayMs: number }>();
+  readonly #byName = new Map<string, KnownTopic>();
+  /** Whether a retry and its offset are written in one transaction. Order by key commits only prefixes. */
+  #isAtomic: boolean;
   /** At `at` on the member's clock, the log's time was at least `logMs`. */
   #reading = { at: -Infinity, logMs: 0 };
 
-  constructor(client: GroupClient, group: string, delaysMs: readonly number[], stop: AbortSignal) {
+  constructor(client: GroupClient, group: string, policy: WorkPolicy, stop: AbortSignal) {
     this.#client = client;
     this.#clock = memberClock(client.time);
     this.#group = group;
-    this.#delaysMs = delaysMs;
+    this.#delaysMs = policy.retryDelaysMs ?? [];
+    this.#isAtomic = policy.order === "partition";
     this.#stop = stop;
   }
 
   /** Creates the topics and returns their names, with those of delays that the group used earlier. */
-  async open(sources: readonly string[]): Promise<readonly string[]> {
+  async open(
+    sources: readonly string[],
+    all: readonly TopicDescription[],
+  ): Promise<readonly string[]> {
     const [{ topics }, signal] = [this.#client, this.#stop];
-    const all = await topics.list({ signal });
-    const prefix = prefixOf(this.#group);
-    for (const topic of all) {
-      const [, group, count, unit = "", source = ""] = RETRY_TOPIC.exec(topic.name) ?? [];
-      if (group !== prefix || !sources.includes(source)) continue;
-      checkSettings(topic);
-      this.#byName.set(topic.name, { source, delayMs: Number(count) * (UNITS_MS[unit] ?? 1) });
-    }
+    const compacted = this.#discover(sources, all).find(
+      ({ settings }) => settings.cleanup !== "delete",
+    );
+    if (compacted !== undefined) throw new CairnError("malformed", `${riskOf(compacted)}`);
     for (const source of sources) {
       const count = all.find(({ name }) => name === source)?.partitions.length ?? 1;
       const partitions = Math.min(count, PARTITIONS_MAX);
@@ -61,11 +79,45 @@ export class RetryTopics {
         const name = retryTopicName(this.#group, delayMs, source);
         if (this.#byName.has(name)) continue;
         await topics.create(name, { partitions, settings: SETTINGS, ifMissing: true, signal });
-        this.#byName.set(name, { source, delayMs });
+        this.#byName.set(name, { owner: ownerOf(this.#group), source, delayMs, sourceSinceMs: 0 });
       }
     }
-    void this.#keepTrimming();
+    // An empty transaction shows a missing right now. Other errors matter only to a real move.
+    if (this.#delaysMs.length > 0)
+      void this.#transact(
+        () => null,
+        () => undefined,
+        0,
+        signal,
+      ).catch(() => undefined);
     return [...this.#byName.keys()];
+  }
+
+  /** Until the worker stops: trims finished retries, and reports topics that other workers have added. */
+  async watch(sources: readonly string[], added: (names: string[]) => void): Promise<void> {
+    const signal = this.#stop;
+    const subscribed = new Set(this.#byName.keys());
+    const warned = new Set<string>();
+    const warnOnce = (what: string) => {
+      if (!warned.has(what))
+        process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_RETRY_TOPIC" });
+      warned.add(what);
+    };
+    while (!signal.aborted) {
+      try {
+        const found = this.#discover(sources, await this.#client.topics.list({ signal }));
+        const names = found.map(({ name }) => name).filter((name) => !subscribed.has(name));
+        for (const name of names) subscribed.add(name);
+        if (names.length > 0 && !signal.aborted) added(names);
+        for (const risk of found.map(riskOf)) if (risk !== null) warnOnce(risk);
+        await this.#trim(found);
+      } catch (error) {
+        const { code, message } = error as CairnError;
+        if (code === "permission-denied")
+          warnOnce(`finished retries cannot be deleted: ${message}`);
+      }
+      await untilAborted([signal], (wake) => this.#clock.alarm(POLL_EVERY_MS, wake));
+    }
   }
 
   /** Undefined for any other topic. */
@@ -78,33 +130,48 @@ export class RetryTopics {
   }
 
   /** True when the retry is durable. False if the partition is lost or recalled before. */
-  postpone(owned: Ownership, original: Original, error: unknown): Promise<boolean> {
-    const { topic, partition, record, attempts, delays } = original;
-    // Without `createdMs`, the copy is read with the log's time.
-    const { createdMs, headers = [], ...rest } = record;
-    const { offset, timestampMs } = record;
-    const facts = { partition, offset, timestampMs, createdMs, attempts, delays: delays + 1 };
-    const value = JSON.stringify({ ...facts, error: errorText(error).slice(0, ERROR_LENGTH_MAX) });
-    const copy = { ...rest, headers: [...headers, { name: HEADER, value }] };
+  postpone(
+    owned: Ownership,
+    claim: () => Claim,
+    original: Original,
+    error: unknown,
+  ): Promise<boolean> {
+    const { topic, record, delays } = original;
+    const copy = retryOf({ ...original, delays: delays + 1 }, errorText(error));
     const name = retryTopicName(this.#group, this.#delaysMs[delays] as number, topic);
-    return moveRecord(this.#client, owned, this.#stop, { name, original, error, copy });
+    const appendAtomically = (sent: RecordInput) =>
+      this.#transact(claim, (tx) => tx.topic(name).append([sent]), record.value.length, owned.lost);
+    return moveRecord(this.#client, owned, this.#stop, {
+      name,
+      original,
+      error,
+      copy,
+      appendAtomically,
+    });
   }
 
   /** Undefined for any other topic. A record that no worker has postponed keeps its own place. */
   originalOf(name: string, copy: LogRecord): Original | undefined {
-    const topic = this.#byName.get(name)?.source;
-    if (topic === undefined) return undefined;
+    const known = this.#byName.get(name);
+    if (known === undefined) return undefined;
+    const topic = known.source;
     const facts = factsOf(copy);
     if (facts === null)
       return { topic, partition: copy.partition ?? 0, record: copy, attempts: 0, delays: 0 };
     const { partition, offset, timestampMs, createdMs, attempts, delays } = facts;
     const { headers = [], ...rest } = copy;
     const record = recordFrom({
-      ...{ ...rest, partition, offset, timestampMs },
+      ...rest,
+      partition,
+      offset,
+      timestampMs,
       ...(createdMs !== undefined && { createdMs }),
       ...(headers.length > 1 && { headers: headers.slice(0, -1) }),
     });
-    return { topic, partition, record, attempts, delays };
+    // A retry with a time of its own was copied from another cluster.
+    const isOrphan = copy.createdMs === undefined && copy.timestampMs < known.sourceSinceMs;
+    const wasPoison = facts.wasPoison === true;
+    return { topic, partition, record, attempts, delays, wasPoison, isOrphan };
   }
 
   /**
@@ -131,21 +198,55 @@ export class RetryTopics {
     return ({ timestampMs }) => Math.min(arrivedAt, at + timestampMs - logMs) + delayMs;
   }
 
-  async #keepTrimming(): Promise<void> {
-    while (!this.#stop.aborted) {
-      await this.#trim().catch((error: CairnError) => {
-        if (error.code === "permission-denied")
-          warn(`finished retries cannot be deleted: ${error.message}`);
-      });
-      await untilAborted([this.#stop], (wake) => this.#clock.alarm(TRIM_EVERY_MS, wake));
+  /** Remembers and returns the group's retry topics for these sources. */
+  #discover(sources: readonly string[], all: readonly TopicDescription[]): TopicDescription[] {
+    const [owner, found]: [string, TopicDescription[]] = [ownerOf(this.#group), []];
+    for (const topic of all) {
+      const parsed = parseRetryTopic(topic.name);
+      if (parsed?.owner !== owner || !sources.includes(parsed.source)) continue;
+      const newer = all.find(({ name, id }) => name === parsed.source && id > topic.id);
+      this.#byName.set(topic.name, { ...parsed, sourceSinceMs: newer?.createdMs ?? 0 });
+      found.push(topic);
+    }
+    return found;
+  }
+
+  /** False if the worker cannot run transactions. Then nothing was written. */
+  async #transact(
+    claim: () => Claim | null,
+    work: (tx: Transaction) => unknown,
+    bytes: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    if (!this.#isAtomic) return false;
+    const name = retryTransactionName(this.#group);
+    const timeoutMs = TRANSACTION_TIMEOUT_MS + 1000 * (bytes >> 20);
+    let hasBegun = false;
+    const begin = (tx: Transaction) => {
+      hasBegun = true;
+      return work(tx);
+    };
+    try {
+      await this.#client.transactions.runClaimed(claim(), begin, { name, timeoutMs, signal });
+      return true;
+    } catch (error) {
+      const code = hasBegun ? null : (error as CairnError).code;
+      // On such a cluster, no handler has transactions either.
+      if (code === "feature-unavailable") return false;
+      if (code !== "permission-denied") throw error;
+      const harm =
+        "a crash can repeat a record of retryDelaysMs, even in a transaction with consumes";
+      const remedy = `allow it to write the transactions ${name}/* or cairn/*, and restart it`;
+      if (this.#isAtomic) warnOfConflict(this.#group, `${harm}; ${remedy}`);
+      this.#isAtomic = false;
+      return false;
     }
   }
 
-  async #trim(): Promise<void> {
+  async #trim(found: readonly TopicDescription[]): Promise<void> {
     const [{ topics }, signal] = [this.#client, this.#stop];
     const offsets = await offsetsOf(this.#client, this.#group, signal);
-    for (const name of this.#byName.keys()) {
-      const { partitions } = await topics.describe(name, { signal });
+    for (const { name, partitions } of found) {
       for (const { partition: place, offset } of offsets) {
         if (place?.topic === name && offset > (partitions[place.partition]?.startOffset ?? offset))
           await topics.get(name).trim(offset, { partition: place.partition, signal });
@@ -154,17 +255,44 @@ export class RetryTopics {
   }
 }
 
+/** The copy of a record for a retry topic. Its last header says which record it stands for. */
+export function retryOf(original: Original, error: string): RecordInput {
+  const { partition, record, attempts, delays, wasPoison } = original;
+  // Without `createdMs`, the copy is read with the log's time.
+  const { createdMs, headers = [], ...rest } = record;
+  const { offset, timestampMs } = record;
+  const value = JSON.stringify({
+    partition,
+    offset,
+    timestampMs,
+    createdMs,
+    attempts,
+    delays,
+    wasPoison: wasPoison || undefined,
+    error: error.slice(0, ERROR_LENGTH_MAX),
+  });
+  return { ...rest, headers: [...headers, { name: HEADER, value }] };
+}
+
 export function retryTopicName(group: string, delayMs: number, source: string): string {
-  const [unit, ms] = Object.entries(UNITS_MS).find(([, each]) => delayMs % each === 0) ?? ["ms", 1];
+  const [unit, ms] = Object.entries(DELAY_UNITS_MS).find(([, each]) => delayMs % each === 0) ?? [
+    "ms",
+    1,
+  ];
   return `${retryTopicPrefix(group)}${delayMs / ms}${unit}.${source}`;
 }
 
 export function retryTopicPrefix(group: string): string {
-  return `${prefixOf(group)}.retry-`;
+  return `${ownerOf(group)}.retry-`;
+}
+
+/** The usual right to `cairn/*` covers it, and a narrower one is possible. */
+export function retryTransactionName(group: string): string {
+  return `cairn/${ownerOf(group)}.retry`;
 }
 
 /** A group may have any name, and two topics cannot differ only by case. A hash keeps such groups apart. */
-function prefixOf(group: string): string {
+export function ownerOf(group: string): string {
   const plain = group
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, "_")
@@ -173,22 +301,20 @@ function prefixOf(group: string): string {
   return `${plain}-${createHash("sha256").update(group).digest("hex").slice(0, 12)}`;
 }
 
-function checkSettings({ name, settings }: TopicDescription): void {
+/** Null unless the topic's settings may delete retries. */
+function riskOf({ name, settings }: TopicDescription): string | null {
   const flags = "--retention unlimited --retention-bytes unlimited";
-  if (settings.cleanup !== "delete") {
-    const remedy = `run: cairn topics configure ${name} --cleanup delete ${flags}`;
-    throw new CairnError("malformed", `compaction would delete waiting retries; ${remedy}`);
-  }
-  if ((settings.retentionMs ?? settings.retentionBytes ?? null) === null) return;
-  warn(`retention may delete waiting retries; run: cairn topics configure ${name} ${flags}`);
-}
-
-function warn(what: string): void {
-  process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_RETRY_TOPIC" });
+  if (settings.cleanup !== "delete")
+    return `compaction would delete waiting retries; run: cairn topics configure ${name} --cleanup delete ${flags}`;
+  if ((settings.retentionMs ?? settings.retentionBytes ?? null) === null) return null;
+  return `retention may delete waiting retries; run: cairn topics configure ${name} ${flags}`;
 }
 
 const COUNTS = ["partition", "offset", "timestampMs", "attempts", "delays"] as const;
-type Facts = Record<(typeof COUNTS)[number], number> & { readonly createdMs?: number };
+type Facts = Record<(typeof COUNTS)[number], number> & {
+  readonly createdMs?: number;
+  readonly wasPoison?: boolean;
+};
 
 function factsOf({ headers }: LogRecord): Facts | null {
   const header = headers?.at(-1);

@@ -2,6 +2,7 @@
 // `concurrency`: topics take turns after each record, and so do the partitions of a topic. lane.ts
 // keeps the order within a partition, and attempts.ts decides what becomes of a record.
 
+import { untilAborted } from "../abort-signals.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type AttemptParts, Attempts } from "./attempts.ts";
 import type { GroupMember } from "./group-member.ts";
@@ -9,7 +10,6 @@ import type { Job } from "./job-window.ts";
 import { Lane, type LanePorts } from "./lane.ts";
 
 export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail"> {
-  readonly member: GroupMember<LogRecord>;
   readonly rebalanceTimeoutMs: number;
   readonly recordsMax: number;
   /** Aborted by the program, or by the worker at its first failure. */
@@ -31,6 +31,8 @@ export class Worker {
   readonly #lanes = new WeakMap<AbortSignal, Lane>();
   /** The lanes with a job, by topic. The first lane of the first topic is next. */
   readonly #turns = new Map<string, Set<Lane>>();
+  readonly #members: GroupMember<LogRecord>[] = [];
+  readonly #readers: Promise<void>[] = [];
   readonly #failures: unknown[] = [];
   #running = 0;
   #isDispatching = false;
@@ -61,7 +63,28 @@ export class Worker {
 
   /** Ends after a stop or a failure, once all calls have ended and their work is committed. */
   async run(): Promise<void> {
-    const { member, recordsMax } = this.#parts;
+    const { stop, held } = this.#ports;
+    await untilAborted([stop], () => () => undefined);
+    await Promise.all(this.#readers);
+    if (held.batches > 0)
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve;
+      });
+    await Promise.all(this.#members.map((member) => member.leave()));
+    if (this.#failures.length > 0) throw this.#failures[0];
+  }
+
+  /**
+   * Works on the partitions of this member, too. A member's topics are fixed, and joining again would
+   * interrupt its calls. So retry topics that appear later get a member of their own.
+   */
+  add(member: GroupMember<LogRecord>): void {
+    this.#members.push(member);
+    this.#readers.push(this.#read(member));
+  }
+
+  async #read(member: GroupMember<LogRecord>): Promise<void> {
+    const { recordsMax } = this.#parts;
     const { stop, held } = this.#ports;
     const hasRoom = () => held.bytes < (this.#hasSlot ? HELD_BYTES_MAX : HELD_BYTES);
     try {
@@ -75,12 +98,6 @@ export class Worker {
     } catch (error) {
       if (!stop.aborted) this.#fail(error);
     }
-    if (held.batches > 0)
-      await new Promise<void>((resolve) => {
-        this.#onIdle = resolve;
-      });
-    await member.leave();
-    if (this.#failures.length > 0) throw this.#failures[0];
   }
 
   get #hasSlot(): boolean {
@@ -109,7 +126,7 @@ export class Worker {
 
   #dispatch(): void {
     if (this.#isDispatching) return;
-    const { member, clock } = this.#parts;
+    const { clock } = this.#parts;
     this.#isDispatching = true;
     while (this.#hasSlot && this.#turns.size > 0) {
       if (this.#mustYield()) {
@@ -120,14 +137,14 @@ export class Worker {
         });
         return;
       }
-      member.checkLease();
+      for (const member of this.#members) member.checkLease();
       const lane = this.#nextLane();
       const job = lane.take();
       this.#enqueue(lane);
       if (job !== null) void this.#run(lane, job);
     }
     this.#isDispatching = false;
-    if (this.#hasSlot) member.roomChanged();
+    if (this.#hasSlot) for (const member of this.#members) member.roomChanged();
   }
 
   #mustYield(): boolean {

@@ -6,7 +6,7 @@ import { abortWith } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText, text, wrong } from "../arguments.ts";
 import { callOf } from "../calls.ts";
 import { CairnError } from "../errors.ts";
-import { type Consumed, claimOf } from "../groups/claims.ts";
+import { type Claim, type Consumed, claimOf } from "../groups/claims.ts";
 import { strictOptions } from "../options.ts";
 import { Session, type TransactionPorts } from "./session.ts";
 import { notCommitted, type Transaction, TransactionRun } from "./transaction.ts";
@@ -44,6 +44,15 @@ export class Transactions {
   ): Promise<Result> {
     // First, so that the batch is not committed after any failure.
     const claim = options?.consumes === undefined ? null : claimOf(options.consumes);
+    return this.runClaimed(claim, work, options);
+  }
+
+  /** Commits the claimed records with the transaction, and settles the claim. */
+  async runClaimed<Result>(
+    claim: Claim | null,
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options: TransactionOptions,
+  ): Promise<Result> {
     let run: TransactionRun | undefined;
     try {
       if (typeof work !== "function") throw wrong("transaction", "a function", work);
