@@ -10,15 +10,16 @@ import type { OutputFlags } from "./hints.ts";
 
 export interface ReplayFlags extends OutputFlags {
   readonly to?: string;
+  readonly allowTopic?: readonly string[];
   readonly skipRefused?: boolean;
   readonly dryRun?: boolean;
 }
 
 export async function runReplay(name: string, flags: ReplayFlags): Promise<void> {
-  const { to, skipRefused = false, dryRun = false } = flags;
+  const { to, allowTopic: allowTopics = [], skipRefused = false, dryRun = false } = flags;
   // Ctrl-C aborts the open transaction, which would hold back the readers of its topic.
   const stop = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
-  const options = { skipRefused, dryRun, signal: stop.signal, ...(to === undefined ? {} : { to }) };
+  const options = { allowTopics, skipRefused, dryRun, signal: stop.signal, ...(to === undefined ? {} : { to }) };
   const result = await withClient(findTarget(flags), {}, (client) =>
     client.replayDeadLetters(name, options).catch((error) => {
       if (stop.signal.aborted)
@@ -27,7 +28,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
           EXIT.interrupted,
         );
       if (!(error instanceof CairnError) || error.facts["offset"] === undefined) throw error;
-      const how = "--to NAME chooses the target, and --skip-refused passes over such letters";
+      const how = "target" in error.facts ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter" : "--to NAME chooses the target, and --skip-refused passes over such letters";
       throw new CommandError(`${error.message} [${error.code}]\n${how}`);
     }),
   ).finally(() => stop.abort());
@@ -38,7 +39,7 @@ export async function runLetter(
   verb: "retry" | "discard",
   name: string,
   offset: string,
-  flags: OutputFlags & ConfirmFlags & { readonly to?: string; readonly partition?: string },
+  flags: ReplayFlags & ConfirmFlags & { readonly partition?: string },
 ): Promise<void> {
   const partition =
     flags.partition === undefined ? undefined : numberOf("--partition", flags.partition);
@@ -48,7 +49,7 @@ export async function runLetter(
   const isChanged = await withClient(findTarget(flags), {}, (client) =>
     verb === "discard"
       ? client.discardDeadLetter(name, place)
-      : client.retryDeadLetter(name, { ...place, ...(flags.to !== undefined && { to: flags.to }) }),
+      : client.retryDeadLetter(name, { ...place, allowTopics: flags.allowTopic ?? [], ...(flags.to !== undefined && { to: flags.to }) }),
   );
   const done = verb === "retry" ? "replayed" : "discarded";
   const outcome = isChanged ? done : "replayed or discarded before; nothing was changed";
@@ -68,5 +69,6 @@ function draw(name: string, result: ReplayResult, isDry: boolean): readonly stri
   );
   if (result.duplicates > 0) lines.push(`${skipped} ${letters(result.duplicates)}: duplicate`);
   if (result.refused > 0) lines.push(`${skipped} ${letters(result.refused)}: refused`);
+  if (result.left) lines.push(`left ${letters(result.left)} of other groups or topics waiting`);
   return lines.length > 0 ? lines : [`${name} has no new dead letters`];
 }

@@ -126,10 +126,10 @@ function changesOf(client: CairnClient) {
       const place = partition === undefined ? {} : { partition };
       return (await client.topic(topic).append([record], place))[0];
     },
-    replay: ({ topic, to, skipRefused, dryRun }) =>
-      client.replayDeadLetters(topic, { skipRefused, dryRun, ...(to !== "" && { to }) }),
-    retryLetter: ({ topic, partition, offset }) =>
-      client.retryDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
+    replay: ({ topic, to, allowTopics = [], skipRefused, dryRun }) =>
+      client.replayDeadLetters(topic, { allowTopics, skipRefused, dryRun, ...(to !== "" && { to }) }),
+    retryLetter: ({ topic, partition, offset, allowTopics = [] }) =>
+      client.retryDeadLetter(topic, { partition, offset, allowTopics }).then((isChanged) => ({ isChanged })),
     discardLetter: ({ topic, partition, offset }) =>
       client.discardDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
     async resetGroup({ name, topic, partition, to }) {

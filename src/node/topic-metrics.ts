@@ -1,8 +1,20 @@
 // What metrics say about topics, consumer groups and transactions.
 
+import { parseRetryTopic } from "../base/dead-letters.ts";
 import type { GroupView } from "../state/groups.ts";
 import type { State } from "../state/state.ts";
 import { topicsOf } from "./requests/group-reads.ts";
+
+/** Where a group is in a retry topic, by partition. */
+export interface RetryProgress {
+  /** Empty if the topic has outlived its group. */
+  readonly group: string;
+  readonly topic: string;
+  readonly topicId: number;
+  readonly delayMs: number;
+  readonly nextOffsets: readonly number[];
+  readonly endOffsets: readonly number[];
+}
 
 export interface TopicMetrics {
   /** Without the default topic; none if there are more than TOPICS_MAX. */
@@ -21,6 +33,7 @@ export interface TopicMetrics {
     readonly behind: ReadonlyMap<string, number>;
   }[];
   readonly groupsOmitted: number;
+  readonly retries: readonly RetryProgress[];
   /** The open ones, and the log time at which the oldest began; Infinity if there is none. */
   readonly transactions: { readonly count: number; readonly oldestMs: number };
 }
@@ -36,6 +49,9 @@ export function topicMetrics(state: State): TopicMetrics {
   const infos = state.topics.count > TOPICS_MAX ? [] : state.topics.infos(null);
   const { open } = state.transactions;
   const oldestMs = open.reduce((oldest, { timestamp }) => Math.min(oldest, timestamp), Infinity);
+  const { groups, groupsOmitted, retries } = groupMetrics(state);
+  const owned = new Set(retries.map(({ topic }) => topic));
+  const others = groupsOmitted > 0 ? [] : infos.filter(({ name }) => !owned.has(name));
   return {
     transactions: { count: open.length, oldestMs },
     topics: infos.map(({ name, id, partitions }) => {
@@ -44,7 +60,9 @@ export function topicMetrics(state: State): TopicMetrics {
       const offloadedBytes = state.topics.offload.topic(id)?.bytes ?? 0;
       return { name, appended, records: appended - trimmed, offloadedBytes };
     }),
-    ...groupMetrics(state),
+    groups,
+    groupsOmitted,
+    retries: [...retries, ...others.flatMap(({ name }) => retryProgress(state, null, name) ?? [])],
   };
 }
 
@@ -53,6 +71,7 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions
   const all = state.groups.live(state.committed.timestamp);
   const isIdle = ({ group }: GroupView) => group.generation.members.length === 0;
   const groups: TopicMetrics["groups"][number][] = [];
+  const retries: RetryProgress[] = [];
   let seriesLeft = GROUP_SERIES_MAX;
   let partitionsLeft = GROUP_PARTITIONS_MAX;
   for (const view of [...all.filter((each) => !isIdle(each)), ...all.filter(isIdle)]) {
@@ -71,8 +90,24 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions
     seriesLeft -= 1 + topics.length;
     const behind = new Map(topics.map((topic) => [topic, behindOf(state, view, topic)]));
     groups.push({ name: view.group.name, members: members.length, behind });
+    retries.push(...topics.flatMap((topic) => retryProgress(state, view, topic) ?? []));
   }
-  return { groups, groupsOmitted: all.length - groups.length };
+  return { groups, groupsOmitted: all.length - groups.length, retries };
+}
+
+/** Null for any other topic. */
+function retryProgress({ topics }: State, view: GroupView | null, topic: string): RetryProgress | null {
+  const delayMs = parseRetryTopic(topic)?.delayMs;
+  if (delayMs === undefined) return null;
+  const ids = topics.partitionsOf(topic);
+  return {
+    group: view?.group.name ?? "",
+    topic,
+    topicId: ids[0] ?? 0,
+    delayMs,
+    nextOffsets: ids.map((id) => Math.max(view?.offsetOf(id) ?? 0, topics.infoOf(id).startOffset)),
+    endOffsets: ids.map((id) => topics.infoOf(id).endOffset),
+  };
 }
 
 function behindOf({ topics }: State, view: GroupView, topic: string): number {

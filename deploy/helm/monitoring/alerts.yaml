@@ -233,6 +233,13 @@ groups:
         annotations:
           summary: "The lag of the running group {{ $labels.group }} in {{ $labels.topic }} does not fall"
           what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
+      - alert: CairnRetriesOverdue
+        expr: max by (cairn_cluster, topic) (cairn_group_overdue_retries{job="cairn"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Retries in {{ $labels.topic }} are overdue"
+          what_to_do: "Run a worker of its group with retryDelaysMs, or find out why that is slow. Delete the topic if nobody needs the retries."
       - alert: CairnDeadLetters
         expr: max by (cairn_cluster, topic) (cairn_dead_letters_waiting{job="cairn"}) > 0
         for: 5m

@@ -8,6 +8,7 @@ import { type ClusterFinding, FINDINGS } from "../../base/findings.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
+import { OverdueRetries } from "./overdue-retries.ts";
 
 /** The state of gossip. */
 export interface GossipStatus {
@@ -67,6 +68,7 @@ export class NodeMetrics {
   readonly #sources: NodeSources;
   readonly #gauges = new Map<string, Gauge>();
   readonly #counters = new Map<string, Counter>();
+  readonly #overdue = new OverdueRetries();
 
   constructor(registry: Registry, sources: NodeSources) {
     this.#sources = sources;
@@ -160,15 +162,23 @@ export class NodeMetrics {
       "cairn_dead_letters_waiting",
     ] as const;
     const offloaded = "cairn_topic_offloaded_bytes";
+    const overdue = "cairn_group_overdue_retries";
     // Deleted topics and groups are not shown.
-    for (const name of ["cairn_topic_records", offloaded, members, behind, retries, letters])
+    for (const name of ["cairn_topic_records", offloaded, members, behind, retries, overdue, letters])
       this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
     const [open, oldest] = ["cairn_transactions_open", "cairn_transaction_oldest_seconds"] as const;
     for (const name of ["cairn_groups_omitted", open, oldest] as const) this.#set(name, 0);
-    if (this.#sources.host.raft()?.role !== "leader") return;
-    const { topics, groups, groupsOmitted, transactions } = this.#sources.host.topicMetrics();
+    const role = this.#sources.host.raft()?.role;
+    if (role === undefined) return;
+    const [metrics, nowMs] = [this.#sources.host.topicMetrics(), performance.now()];
+    // Followers sample too, so that a new leader knows which retries are old.
+    this.#overdue.sample(metrics.retries, nowMs);
+    if (role !== "leader") return;
+    const { topics, groups, groupsOmitted, transactions } = metrics;
+    for (const each of metrics.retries)
+      this.#set(overdue, this.#overdue.count(each, nowMs), { group: each.group, topic: each.topic });
     this.#set("cairn_groups_omitted", groupsOmitted);
     this.#set(open, transactions.count);
     this.#set(oldest, Math.max(0, Date.now() - transactions.oldestMs) / 1000);
@@ -306,7 +316,11 @@ const GAUGES = {
     ["group", "topic"],
   ],
   cairn_group_waiting_retries: [
-    "Records in a retry topic that a group has not finished; on the leader only.",
+    "Offsets in a retry topic that a group has not passed, up to two for each retry; on the leader only.",
+    ["group", "topic"],
+  ],
+  cairn_group_overdue_retries: [
+    "Those of them that have waited for longer than their delay. The group is empty if it was deleted.",
     ["group", "topic"],
   ],
   cairn_dead_letters_waiting: [

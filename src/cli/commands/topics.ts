@@ -42,8 +42,14 @@ export function addTopics(root: Command): void {
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runTopicDelete(name, flags));
   const replayed = "Append the dead letters of a topic to their own topics again, each once.";
+  const allowTopic = [
+    "--allow-topic <NAME>",
+    "a topic that letters may return to (NAME-dead implies NAME); may be repeated",
+    (name: string, before: readonly string[] = []) => [...before, name],
+  ] as const;
   add("replay <NAME>", replayed, "replay orders-dead")
     .option("--to <NAME>", "append all of them to this topic instead")
+    .option(...allowTopic)
     .option("--skip-refused", "pass over letters that cannot be replayed, for good")
     .option("--dry-run", "only count them")
     .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
@@ -56,7 +62,7 @@ export function addTopics(root: Command): void {
   ofLetter("retry", "Append one dead letter to its own topic again.").option(
     "--to <NAME>",
     "append it to this topic instead",
-  );
+  ).option(...allowTopic);
   ofLetter("discard", "Make all replays pass over one dead letter.").option("--yes", "do not ask");
 }
 

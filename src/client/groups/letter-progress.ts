@@ -92,12 +92,20 @@ export class LetterProgress {
     return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
   }
 
-  /** The records that settle one letter, or all up to it. They delete the keys that are obsolete then. */
-  changesFor({ partition, offset }: Place, isSingle: boolean): RecordInput[] {
-    const first = isSingle ? this.#firstOf(partition) : offset + 1;
+  /**
+   * The records that settle these letters of one partition, or all up to the last of them. They delete
+   * the keys that are obsolete then.
+   */
+  changesFor(places: readonly Place[], isSingly: boolean): RecordInput[] {
+    const last = places.at(-1) as Place;
+    const { partition } = last;
+    const first = isSingly ? this.#firstOf(partition) : last.offset + 1;
     const obsolete = this.#singlesOf(partition).filter((each) => each < first);
     return [
-      { key: this.keyOf(partition, isSingle ? offset : undefined), value: `${offset + 1}` },
+      ...(isSingly ? places : [last]).map(({ offset }) => ({
+        key: this.keyOf(partition, isSingly ? offset : undefined),
+        value: `${offset + 1}`,
+      })),
       ...obsolete
         .slice(0, TOMBSTONES_MAX)
         .map((each) => ({ key: this.keyOf(partition, each), value: "" })),

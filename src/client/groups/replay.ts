@@ -1,22 +1,28 @@
 // Appends dead letters to their topics again, each once, or discards one. The progress changes in the
 // transaction that appends the records, and only if no other replay has changed it.
+//
+// A letter's headers come from whoever may write to its topic, but a replay has the operator's rights.
+// So a header never chooses the target by itself.
 
-import { createHash } from "node:crypto";
-import { DEAD_HEADER_PREFIX } from "../../base/dead-letters.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { createHash, randomUUID } from "node:crypto";
+import { DEAD_HEADER_PREFIX, parseRetryTopic, type RetryTopic } from "../../base/dead-letters.ts";
+import { DEFAULT_TOPIC, faultOfTopicName } from "../../entries/topics.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import {
   callOptions,
   count,
   flag,
   maybeCount,
+  type RecordInput,
   type TopicName,
   topicName,
   wrong,
 } from "../arguments.ts";
-import { CairnError } from "../errors.ts";
+import { explainAccessCall, listAccessCall } from "../access.ts";
+import { CairnError, remedyOf } from "../errors.ts";
+import { ownerOf, retryOf } from "./retry-topics.ts";
 import { strictOptions } from "../options.ts";
-import { headerTexts } from "../reads/reader.ts";
+import { headerTexts, recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { TopicRecord, Topics } from "../topics.ts";
 import type { Transaction } from "../transactions/transaction.ts";
@@ -26,11 +32,19 @@ import { LetterProgress } from "./letter-progress.ts";
 import type { GroupClient } from "./remote-group.ts";
 
 export interface ReplayOptions {
-  /** Append all records to this topic. Default: the topic and partition that each came from. */
+  /**
+   * Append all records to this topic. Default: the topic and partition that each came from. A retry
+   * topic gets only the letters of its own group and source.
+   */
   readonly to?: TopicName;
+  /**
+   * The topics that letters may return to, if the cluster has access control. The letters of
+   * `NAME-dead` may always return to `NAME`.
+   */
+  readonly allowTopics?: readonly TopicName[];
   /** Pass over letters that cannot be replayed, for good. Default: reject at the first one. */
   readonly skipRefused?: boolean;
-  /** Only count, and change nothing. */
+  /** Only count, and change nothing. It also counts topics that `allowTopics` lacks. */
   readonly dryRun?: boolean;
   readonly signal?: AbortSignal;
 }
@@ -50,12 +64,24 @@ export interface ReplayResult {
   readonly duplicates: number;
   /** Letters that were passed over because of `skipRefused`. */
   readonly refused: number;
+  /** Letters that still wait because `to` is the retry topic of another group or source, if there are any. */
+  readonly left?: number;
   /** For each partition of dead letters, the offset at which the next replay begins. */
   readonly next: readonly number[];
 }
 
+/** What a letter says of itself. */
+interface Origin {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number | undefined;
+  readonly group: string | undefined;
+}
+
 interface Letter {
   readonly record: TopicRecord;
+  /** What the target gets. */
+  readonly copy: RecordInput;
   /** Null if the record does not say where it came from. */
   readonly topic: string | null;
   readonly partition: number | undefined;
@@ -65,8 +91,8 @@ interface Letter {
 }
 
 const OPTIONS = {
-  replayDeadLetters: ["to", "skipRefused", "dryRun"],
-  retryDeadLetter: ["offset", "partition", "to"],
+  replayDeadLetters: ["to", "allowTopics", "skipRefused", "dryRun"],
+  retryDeadLetter: ["offset", "partition", "to", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
 const CHUNK_RECORDS_MAX = 500;
@@ -90,6 +116,10 @@ export class Replay {
   readonly #client: GroupClient;
   readonly #call: keyof typeof OPTIONS;
   readonly #to: string | undefined;
+  /** Null unless `to` is a retry topic. */
+  readonly #retryTopic: RetryTopic | null;
+  readonly #allowed: ReadonlySet<string>;
+  #hasAccessControl: boolean | undefined;
   readonly #skipsRefused: boolean;
   readonly #isDry: boolean;
   readonly #until: { readonly signal?: AbortSignal };
@@ -100,6 +130,8 @@ export class Replay {
   readonly #replayed = new Map<string, number>();
   #duplicates = 0;
   #refused = 0;
+  /** By partition: how many letters were left for other replays. The progress must not pass those. */
+  readonly #left = new Map<number, number>();
 
   constructor(
     client: GroupClient,
@@ -115,6 +147,10 @@ export class Replay {
     this.#name = topicName(`${call}: topic`, from);
     this.#to = given.to === undefined ? undefined : topicName(`${call}: to`, given.to);
     if (this.#to === this.#name) throw wrong(`${call}: to`, "another topic", this.#to);
+    this.#retryTopic = parseRetryTopic(this.#to ?? "");
+    const allowed = given.allowTopics ?? [];
+    if (!Array.isArray(allowed)) throw wrong(`${call}: allowTopics`, "a list", allowed);
+    this.#allowed = new Set(allowed.map((topic) => topicName(`${call}: allowTopics`, topic)));
     this.#skipsRefused = flag(`${call}: skipRefused`, given.skipRefused, false);
     this.#isDry = flag(`${call}: dryRun`, given.dryRun, false);
     this.#until = given.signal === undefined ? {} : { signal: given.signal };
@@ -135,10 +171,12 @@ export class Replay {
       throw error;
     }
     if (!this.#isDry) await this.#progress.updateCount();
+    const left = [...this.#left.values()].reduce((sum, each) => sum + each, 0);
     return {
       replayed: Object.fromEntries(this.#replayed),
       duplicates: this.#duplicates,
       refused: this.#refused,
+      ...(left > 0 && { left }),
       next: partitions.map((_, partition) => this.#progress.nextOf(partition)),
     };
   }
@@ -153,13 +191,21 @@ export class Replay {
       throw new CairnError("malformed", what);
     }
     const record = await this.#recordAt(partition ?? 0, offset);
-    const appended = this.#call === "retryDeadLetter" ? [this.#letterOf(record, [])] : [];
-    for (const { topic } of appended)
-      await this.#checkTarget(topic).catch((error) => Promise.reject(this.#refusal(record, error)));
+    const appended: Letter[] = [];
+    if (this.#call === "retryDeadLetter") {
+      const letter = this.#letterOf(record, []);
+      if (letter === null) {
+        const why = `${this.#to} is the retry topic of another group or source`;
+        throw this.#refusal(record, new CairnError("malformed", why));
+      }
+      await this.#checkTarget(letter.topic).catch((error) => Promise.reject(this.#refusal(record, error)));
+      await this.#checkAllowed(letter);
+      appended.push(letter);
+    }
     await this.#open(letters);
     let isSettled = false;
     while (!isSettled && this.#progress.isWaiting(record))
-      isSettled = await this.#commit(record, appended);
+      isSettled = await this.#commit([record], appended);
     await this.#progress.updateCount();
     return isSettled;
   }
@@ -183,6 +229,7 @@ export class Replay {
   /** False if another replay has got ahead of this one. */
   async #replayPartition(partition: number, end: number): Promise<boolean> {
     const from = this.#progress.nextOf(partition);
+    this.#left.delete(partition);
     if (from >= end) return true;
     const options = { partition, from, ifTrimmed: "earliest", ...this.#until } as const;
     let chunk: Letter[] = [];
@@ -191,6 +238,10 @@ export class Replay {
       if (record.offset >= end) break;
       if (!this.#progress.isWaiting(record)) continue;
       const letter = this.#letterOf(record, chunk);
+      if (letter === null) {
+        this.#left.set(partition, (this.#left.get(partition) ?? 0) + 1);
+        continue;
+      }
       const isFull = chunk.length >= CHUNK_RECORDS_MAX || bytes >= CHUNK_BYTES_MAX;
       if (chunk.length > 0 && (isFull || letter.topic !== chunk[0]?.topic)) {
         if (!(await this.#replayChunk(chunk))) return false;
@@ -203,37 +254,40 @@ export class Replay {
     return chunk.length === 0 || this.#replayChunk(chunk);
   }
 
-  /** A crash before the commit of its record leaves two letters, and so do two groups that fail. */
-  #letterOf(record: TopicRecord, chunk: readonly Letter[]): Letter {
-    const headers = headerTexts(record);
-    const [topic, partition, offset] = ["topic", "partition", "offset"].map(
-      (fact) => headers[DEAD_HEADER_PREFIX + fact],
-    );
-    const hasOrigin = topic !== undefined && /^\d+$/.test(partition ?? "");
-    const origin =
-      hasOrigin && offset !== undefined
-        ? `${topic}/${partition}/${offset}`
-        : `${record.partition}/${record.offset}`;
+  /**
+   * A crash before the commit of its record leaves two letters, and so do two groups that fail. Null if
+   * the letter does not belong in the retry topic.
+   */
+  #letterOf(record: TopicRecord, chunk: readonly Letter[]): Letter | null {
+    const origin = originOf(record);
+    const copy = this.#retryTopic === null ? withDeadHeaders(record, {}) : retryFor(this.#retryTopic, record, origin);
+    if (copy === null) return null;
+    const place =
+      origin?.offset === undefined
+        ? `${record.partition}/${record.offset}`
+        : `${origin.topic}/${origin.partition}/${origin.offset}`;
     // A topic that was created again has other records at the same offsets.
     const identity = createHash("sha256")
-      .update(`${origin}/${record.key?.length}/`)
+      .update(`${place}/${record.key?.length}/`)
       .update(record.key ?? "")
       .update(record.value)
       .digest("base64");
     const isDuplicate =
       this.#identities.has(identity) || chunk.some((other) => other.identity === identity);
-    if (this.#to !== undefined || !hasOrigin)
-      return { record, topic: this.#to ?? null, partition: undefined, identity, isDuplicate };
-    return { record, topic, partition: Number(partition), identity, isDuplicate };
+    const topic = this.#to ?? origin?.topic ?? null;
+    const partition = this.#to === undefined ? origin?.partition : undefined;
+    return { record, copy, topic, partition, identity, isDuplicate };
   }
 
   /** Halves a chunk that is refused, so that all letters before the refused one are replayed. */
   async #replayChunk(chunk: readonly Letter[]): Promise<boolean> {
     const { record, topic } = chunk.at(-1) as Letter;
+    const records = chunk.map((letter) => letter.record);
     const fresh = chunk.filter(({ isDuplicate }) => !isDuplicate);
     try {
       await this.#checkTarget(topic);
-      if (!(await this.#commit(record, fresh))) return false;
+      await this.#checkAllowed(chunk[0] as Letter);
+      if (!(await this.#commit(records, fresh))) return false;
     } catch (error) {
       if (!(error instanceof CairnError && REFUSALS.has(error.code))) throw error;
       const half = chunk.length >> 1;
@@ -242,7 +296,7 @@ export class Replay {
           (await this.#replayChunk(chunk.slice(0, half))) && this.#replayChunk(chunk.slice(half))
         );
       if (!this.#skipsRefused) throw this.#refusal(record, error);
-      if (!(await this.#commit(record, []))) return false;
+      if (!(await this.#commit(records, []))) return false;
       this.#refused++;
       return true;
     }
@@ -255,7 +309,7 @@ export class Replay {
 
   #refusal({ partition, offset }: TopicRecord, error: CairnError): CairnError {
     const what = `the dead letter ${offset} of ${this.#name}/${partition} cannot be replayed`;
-    const facts = { topic: this.#name, partition: `${partition}`, offset: `${offset}` };
+    const facts = { ...error.facts, topic: this.#name, partition: `${partition}`, offset: `${offset}` };
     return new CairnError(error.code, `${what}: ${error.message}`, { facts, cause: error });
   }
 
@@ -273,25 +327,37 @@ export class Replay {
     throw new CairnError("malformed", `${why}; name that topic as the target to replay anyway`);
   }
 
-  /** Appends the letters and moves the progress past `last`. False if another replay was faster. */
-  async #commit(last: TopicRecord, letters: readonly Letter[]): Promise<boolean> {
+  /** `skipRefused` does not cover this refusal: an older script would give up its letters for good. */
+  async #checkAllowed({ record, topic }: Letter): Promise<void> {
+    const target = `${topic}`;
+    const isNamed = target === this.#to || this.#allowed.has(target) || this.#name === `${target}-dead`;
+    if (isNamed || this.#isDry) return;
+    this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
+    if (!this.#hasAccessControl) return;
+    const why = `it names the topic ${target}, and any writer of ${this.#name} can forge that`;
+    const remedy = `if you expect letters from there, pass allowTopics: ["${target}"] or --allow-topic ${target}`;
+    throw this.#refusal(record, new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target } }));
+  }
+
+  /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
+  async #commit(settled: readonly TopicRecord[], letters: readonly Letter[]): Promise<boolean> {
     if (this.#isDry) return true;
     const progress = this.#progress;
     await progress.read();
-    if (!progress.isWaiting(last) || letters.some(({ record }) => !progress.isWaiting(record)))
-      return false;
+    if (!settled.every((record) => progress.isWaiting(record))) return false;
     const isSingle = this.#call !== "replayDeadLetters";
     const isDefault = letters[0]?.topic === DEFAULT_TOPIC;
     if (isDefault) for (const { record } of letters) await this.#appendToDefault(record, isSingle);
-    const changes = progress.changesFor(last, isSingle);
+    const hasLeft = settled.some(({ partition }) => this.#left.has(partition));
+    const changes = progress.changesFor(settled, isSingle || hasLeft);
     const condition = { partition: 0, expectedEndOffset: progress.end };
     const mebibytes = letters.reduce((sum, { record }) => sum + record.value.length, 0) >> 20;
     const timeoutMs = TIMEOUT_MS + 1000 * mebibytes;
     const work = async (tx: Transaction) => {
       await tx.topic(progress.name).append(changes, condition);
-      const append = ({ record, topic, partition }: Letter) => {
+      const append = ({ copy, topic, partition }: Letter) => {
         const place = partition === undefined ? {} : { partition };
-        return tx.topic(`${topic}`).append([withDeadHeaders(record, {})], place);
+        return tx.topic(`${topic}`).append([copy], place);
       };
       if (!isDefault) await Promise.all(letters.map(append));
     };
@@ -321,5 +387,39 @@ export class Replay {
     } catch (error) {
       if ((error as CairnError).code !== "producer-fenced") throw error;
     }
+  }
+}
+
+/** Null unless the headers name a valid topic and partition. */
+function originOf(letter: TopicRecord): Origin | null {
+  const headers = headerTexts(letter);
+  const [topic, group] = ["topic", "group"].map((fact) => headers[DEAD_HEADER_PREFIX + fact]);
+  const [partition, offset] = ["partition", "offset"]
+    .map((fact) => headers[DEAD_HEADER_PREFIX + fact] ?? "")
+    .map((text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined));
+  if (topic === undefined || partition === undefined) return null;
+  if (topic !== DEFAULT_TOPIC && faultOfTopicName(topic) !== null) return null;
+  return { topic, partition, offset, group };
+}
+
+/** The letter as a retry with its original place, and with all its attempts ahead. Null if it is another's. */
+function retryFor({ owner, source }: RetryTopic, letter: TopicRecord, origin: Origin | null): RecordInput | null {
+  if (origin?.topic !== source) return null;
+  const { partition, offset, group } = origin;
+  if (offset === undefined || group === undefined || ownerOf(group) !== owner) return null;
+  const headers = (letter.headers ?? []).filter(({ name }) => !name.startsWith(DEAD_HEADER_PREFIX));
+  const record = recordFrom({ ...letter, offset, headers });
+  return retryOf({ topic: source, partition, record, attempts: 0, delays: 0 }, "replayed");
+}
+
+/** False only if the cluster confirms that a stranger may administer it, so that nobody gains a right. */
+async function hasAccessControl(client: GroupClient, signal: AbortSignal | undefined): Promise<boolean> {
+  const question = { subject: randomUUID(), operation: "admin", object: "cluster" };
+  try {
+    if (!(await client.call(explainAccessCall(question, signal))).isAllowed) return true;
+    return (await client.call(listAccessCall(signal))).mode !== "off";
+  } catch (error) {
+    if (error instanceof CairnError && remedyOf(error) === "give-up") return true;
+    throw error;
   }
 }

@@ -24,13 +24,15 @@ export function WaitingLetters(): VNode | null {
   );
 }
 
-export function LetterActions({ letter }: { letter: RecordPlace & { topic: string } }): VNode {
+/** `origin` is the topic that the letter names. It may be forged, so the operator confirms it. */
+export function LetterActions({ letter, origin }: { letter: RecordPlace & { topic: string }; origin: string | null }): VNode {
+  const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
       if (!confirm(question)) return "";
-      return (await call(name, letter)).isChanged ? done : "It was replayed or discarded before.";
+      return (await call(name, request)).isChanged ? done : "It was replayed or discarded before.";
     };
-  const retry = settle("retryLetter", "Append this letter to its own topic again?", "Replayed.");
+  const retry = settle("retryLetter", `Append this letter to ${origin ?? "its own topic"} again?`, "Replayed.");
   const discard = settle(
     "discardLetter",
     "Discard this letter? It stays here, but cannot be replayed.",
@@ -48,10 +50,11 @@ export function LetterActions({ letter }: { letter: RecordPlace & { topic: strin
 export function Replay({ topic }: { topic: string }): VNode {
   const replay = async (field: Fields): Promise<string> => {
     const request = { topic, to: field("to").trim(), skipRefused: field("skip") !== "" };
-    const planned = stepsOf(await call("replay", { ...request, dryRun: true }));
+    const plan = await call("replay", { ...request, dryRun: true });
+    const [planned, allowTopics] = [stepsOf(plan), Object.keys(plan.replayed)];
     if (planned.length === 0) return "There are no new dead letters.";
     if (!confirm(`Replay the dead letters of ${topic}?\n\n${planned.join("\n")}`)) return "";
-    const done = stepsOf(await call("replay", { ...request, dryRun: false }));
+    const done = stepsOf(await call("replay", { ...request, allowTopics, dryRun: false }));
     return done.length === 0 ? "Another replay was faster." : `Replayed: ${done.join(", ")}.`;
   };
   return (

@@ -217,6 +217,8 @@ export interface Replay {
   readonly topic: string;
   /** Empty: the topics that the letters came from. */
   readonly to: string;
+  /** The topics that the operator has confirmed. */
+  readonly allowTopics?: readonly string[];
   readonly skipRefused: boolean;
   readonly dryRun: boolean;
 }
@@ -264,7 +266,7 @@ export interface Api {
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;
   /** Nothing changes if the letter was replayed or discarded before. */
-  retryLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
+  retryLetter(request: RecordPlace & Pick<Replay, "topic" | "allowTopics">): Promise<{ isChanged: boolean }>;
   discardLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
   resetGroup(request: GroupReset): Promise<void>;
   deleteGroup(request: { name: string }): Promise<void>;
