@@ -19,7 +19,13 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
   const { to, allowTopic: allowTopics = [], skipRefused = false, dryRun = false } = flags;
   // Ctrl-C aborts the open transaction, which would hold back the readers of its topic.
   const stop = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
-  const options = { allowTopics, skipRefused, dryRun, signal: stop.signal, ...(to === undefined ? {} : { to }) };
+  const options = {
+    allowTopics,
+    skipRefused,
+    dryRun,
+    signal: stop.signal,
+    ...(to === undefined ? {} : { to }),
+  };
   const result = await withClient(findTarget(flags), {}, (client) =>
     client.replayDeadLetters(name, options).catch((error) => {
       if (stop.signal.aborted)
@@ -28,7 +34,10 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
           EXIT.interrupted,
         );
       if (!(error instanceof CairnError) || error.facts["offset"] === undefined) throw error;
-      const how = "target" in error.facts ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter" : "--to NAME chooses the target, and --skip-refused passes over such letters";
+      const how =
+        "target" in error.facts
+          ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter"
+          : "--to NAME chooses the target, and --skip-refused passes over such letters";
       throw new CommandError(`${error.message} [${error.code}]\n${how}`);
     }),
   ).finally(() => stop.abort());
@@ -49,7 +58,11 @@ export async function runLetter(
   const isChanged = await withClient(findTarget(flags), {}, (client) =>
     verb === "discard"
       ? client.discardDeadLetter(name, place)
-      : client.retryDeadLetter(name, { ...place, allowTopics: flags.allowTopic ?? [], ...(flags.to !== undefined && { to: flags.to }) }),
+      : client.retryDeadLetter(name, {
+          ...place,
+          allowTopics: flags.allowTopic ?? [],
+          ...(flags.to !== undefined && { to: flags.to }),
+        }),
   );
   const done = verb === "retry" ? "replayed" : "discarded";
   const outcome = isChanged ? done : "replayed or discarded before; nothing was changed";

@@ -127,9 +127,16 @@ function changesOf(client: CairnClient) {
       return (await client.topic(topic).append([record], place))[0];
     },
     replay: ({ topic, to, allowTopics = [], skipRefused, dryRun }) =>
-      client.replayDeadLetters(topic, { allowTopics, skipRefused, dryRun, ...(to !== "" && { to }) }),
+      client.replayDeadLetters(topic, {
+        allowTopics,
+        skipRefused,
+        dryRun,
+        ...(to !== "" && { to }),
+      }),
     retryLetter: ({ topic, partition, offset, allowTopics = [] }) =>
-      client.retryDeadLetter(topic, { partition, offset, allowTopics }).then((isChanged) => ({ isChanged })),
+      client
+        .retryDeadLetter(topic, { partition, offset, allowTopics })
+        .then((isChanged) => ({ isChanged })),
     discardLetter: ({ topic, partition, offset }) =>
       client.discardDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
     async resetGroup({ name, topic, partition, to }) {

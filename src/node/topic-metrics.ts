@@ -96,7 +96,11 @@ function groupMetrics(state: State): Omit<TopicMetrics, "topics" | "transactions
 }
 
 /** Null for any other topic. */
-function retryProgress({ topics }: State, view: GroupView | null, topic: string): RetryProgress | null {
+function retryProgress(
+  { topics }: State,
+  view: GroupView | null,
+  topic: string,
+): RetryProgress | null {
   const delayMs = parseRetryTopic(topic)?.delayMs;
   if (delayMs === undefined) return null;
   const ids = topics.partitionsOf(topic);

@@ -170,7 +170,7 @@ const table: Table = {
   }),
   "instance-replaced": ({ instance }) => ({
     code: GRPC.aborted,
-    message: `another process has joined as ${instance}: give each one a name of its own`,
+    message: `another process has joined as ${instance}, or another worker of this one: give each a name of its own`,
   }),
   "old-generation": ({ generation, current }) => ({
     code: GRPC.failedPrecondition,

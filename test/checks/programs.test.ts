@@ -3,6 +3,7 @@
 
 import { afterEach, expect, test, vi } from "vitest";
 import { OBJECT_PREFIX } from "../../sim/checks/retention/stored-objects.ts";
+import { History } from "../../sim/clients/history.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { sleep } from "../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
@@ -14,6 +15,7 @@ import {
   type LogRecord,
 } from "../../src/client/client.ts";
 import { ConsumerGroup } from "../../src/client/groups/group-calls.ts";
+import { Topic } from "../../src/client/topics.ts";
 import { Access } from "../../src/service/access.ts";
 import { RightsLease } from "../../src/service/rights/lease.ts";
 
@@ -154,6 +156,34 @@ test("a trim of the outputs does not excuse a job that is neither done nor dead"
   });
   expect((await runPlanAsync(WORKERS)).violation?.property).toBe("record-ends");
   expect(start).toBe(1);
+});
+
+test.each([
+  ["the operator", undefined],
+  ["anybody else", "record-ends"],
+])("a waiting retry that %s trims: %s", async (who, property) => {
+  const name = "jobs-0.retry-1h.jobs-0";
+  const begin = vi.spyOn(History.prototype, "begin");
+  const { checkTail, read } = Topic.prototype;
+  // The program reads the retry topic to see whether work is left.
+  vi.spyOn(Topic.prototype, "read").mockImplementation(async function* (this: Topic, options) {
+    if (this.name === name) {
+      const endOffset = await this.trim(await checkTail.call(this));
+      const history = begin.mock.contexts[0] as History;
+      if (who === "the operator") history.roomTrims.push({ name, partition: 0, endOffset });
+    }
+    yield* read.call(this, options);
+  });
+  const program = {
+    kind: "workers",
+    atMs: 600,
+    ways: ["throws"],
+    partitions: 1,
+    retries: 0,
+    retryDelaysMs: [3_600_000],
+  };
+  const plan = planOf({ ...WORKERS, operations: PLAN.operations, programs: [program] } as never);
+  expect((await runPlanAsync(plan)).violation?.property).toBe(property);
 });
 
 test("a trim of a dead letter excuses one replay of it, but not two", async () => {

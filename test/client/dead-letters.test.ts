@@ -171,6 +171,28 @@ test.each(["jobs", "default"])(
   },
 );
 
+test("without the right to transactions, a worker warns once and still retries", async () => {
+  const { call } = Channel.prototype;
+  vi.spyOn(Channel.prototype, "call").mockImplementation(function (this: Channel, path, ...rest) {
+    if (!path.endsWith("OpenSession")) return call.call(this, path, ...rest);
+    return Promise.reject(new CairnError("permission-denied", "no"));
+  });
+  const [warn, stop] = [vi.spyOn(process, "emitWarning").mockReturnValue(), new AbortController()];
+  await client.topic(jobs).append([{ value: "a" }]);
+  await client
+    .group(jobs)
+    .work(jobs, (_, { attempt }) => (attempt < 3 ? Promise.reject("no") : stop.abort()), {
+      retries: 0,
+      retryDelaysMs: [1, 1],
+      deadLetter: dead,
+      onError() {},
+      signal: stop.signal,
+    });
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining("cairn/*"), { code: "CAIRN_OPTION_CONFLICT" }],
+  ]);
+});
+
 test("the lag of NAME.waiting counts the letters that wait", async () => {
   const name = `${dead}-new`;
   const waiting = async () =>
@@ -184,4 +206,32 @@ test("the lag of NAME.waiting counts the letters that wait", async () => {
   expect(await waiting()).toEqual([2]);
   await client.replayDeadLetters(name);
   expect(await waiting()).toEqual([0]);
+});
+
+test("a retry topic gets only the letters of its group, and the others keep waiting", async () => {
+  const of = (group: string, offset: number, topic = jobs) => {
+    const { value, headers } = letter(offset, topic, 1);
+    return { value, headers: [...(headers as []), { name: "cairn-dead-group", value: group }] };
+  };
+  await bury(of("a", 7), of("b", 7), of("a", 7), of("a", 8, "other"), of("a", 9));
+  const [a, b] = [`a.retry-1s.${jobs}`, `b.retry-1s.${jobs}`];
+  await expect(client.replayDeadLetters(dead, { to: a })).rejects.toMatchObject({
+    code: "unknown-topic",
+  });
+  for (const name of [a, b]) await client.createTopic(name);
+  await expect(client.retryDeadLetter(dead, { partition: 0, offset: 1, to: a })).rejects.toThrow(
+    "another group",
+  );
+  expect(await client.replayDeadLetters(dead, { to: a, skipRefused: true })).toMatchObject({
+    replayed: { [a]: 2 },
+    duplicates: 1,
+    refused: 0,
+    left: 2,
+  });
+  expect((await client.replayDeadLetters(dead, { to: a })).replayed).toEqual({});
+  expect(await client.replayDeadLetters(dead, { to: b })).toMatchObject({
+    replayed: { [b]: 1 },
+    left: 1,
+  });
+  expect([await values(a), await values(b)]).toEqual([["7", "9"], ["7"]]);
 });

@@ -128,6 +128,31 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     );
   });
 
+  test("a replay writes only to topics that its caller has named", async () => {
+    await using admin = clientOf();
+    await using billing = clientOf("billing");
+    await admin.createTopic("payouts");
+    const headers = { "cairn-dead-topic": "payouts", "cairn-dead-partition": "0" };
+    const forged = [{ value: "forged", headers }];
+    await billing.topic("dead").append(forged);
+    expect((await ask("topics replay dead --skip-refused")).stderr).toContain(
+      "--allow-topic orders",
+    );
+    expect((await ask("topics replay dead --allow-topic orders")).stderr).toContain(
+      "names the topic payouts",
+    );
+    await expect(admin.retryDeadLetter("dead", { offset: 1 })).rejects.toMatchObject({
+      code: "change-refused",
+    });
+    expect((await admin.replayDeadLetters("dead", { dryRun: true })).replayed).toEqual({
+      payouts: 1,
+    });
+    expect(await admin.topic("payouts").checkTail()).toBe(0);
+    await admin.createTopic("payouts-dead");
+    await admin.topic("payouts-dead").append(forged);
+    expect((await admin.replayDeadLetters("payouts-dead")).replayed).toEqual({ payouts: 1 });
+  });
+
   test("the console lists and searches them", async () => {
     const server = await serveConsole({ addresses, credentials: root }, 0);
     onTestFinished(() => server.close());

@@ -38,7 +38,8 @@ test("metrics count retries and letters apart from lag, until the letters are se
   expect(await counts()).toEqual([
     'cairn_dead_letters_waiting{topic="dead"} 2',
     'cairn_group_behind_records{group="g",topic="jobs"} 0',
-    'cairn_group_waiting_retries{group="g",topic="g.retry-1h.jobs"} 1',
+    // The retry, and the marker of its transaction.
+    'cairn_group_waiting_retries{group="g",topic="g.retry-1h.jobs"} 2',
   ]);
 
   const topics = (words: string) =>
@@ -49,4 +50,15 @@ test("metrics count retries and letters apart from lag, until the letters are se
   });
   expect((await topics("discard dead 0 --yes --json")).stdout).toBe('{"discarded":true}\n');
   expect(await counts()).toContain('cairn_dead_letters_waiting{topic="dead"} 0');
+
+  await client.createTopic("gone.retry-1ms.jobs");
+  await client.topic("gone.retry-1ms.jobs").append([{ value: "stranded" }]);
+  const overdue = async () =>
+    (await (await fetch(`http://${metrics}/metrics`)).text()).match(/^cairn_group_overdue.*/gm);
+  await expect
+    .poll(overdue, { timeout: 30_000 })
+    .toEqual([
+      'cairn_group_overdue_retries{group="g",topic="g.retry-1h.jobs"} 0',
+      'cairn_group_overdue_retries{group="",topic="gone.retry-1ms.jobs"} 1',
+    ]);
 });

@@ -10,7 +10,13 @@ import { connect, fromProfile } from "../../src/exports/client.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, repository, start, useFolder } from "../e2e/program.ts";
 
-const pages = ["README.md", "docs/client.md", "docs/embedding.md", "docs/transactions.md"];
+const pages = [
+  "README.md",
+  "docs/client.md",
+  "docs/workers.md",
+  "docs/embedding.md",
+  "docs/transactions.md",
+];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
 let dev: Running;

@@ -184,6 +184,21 @@ tests:
               summary: "The lag of the running group stuck in orders does not fall"
               what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
 
+  - name: retries are reported if they stay overdue, also across a change of the leader
+    interval: 1m
+    input_series:
+      - { series: 'cairn_group_overdue_retries{job="cairn", instance="n1", topic="g.retry-1m.stranded"}', values: 2x9 stale }
+      - { series: 'cairn_group_overdue_retries{job="cairn", instance="n2", topic="g.retry-1m.stranded"}', values: _x10 2x10 }
+      - { series: 'cairn_group_overdue_retries{job="cairn", instance="n2", topic="g.retry-1m.busy"}', values: 9x8 0 9x11 }
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: CairnRetriesOverdue
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: g.retry-1m.stranded }
+            exp_annotations:
+              summary: "Retries in g.retry-1m.stranded are overdue"
+              what_to_do: "Run a worker of its group with retryDelaysMs, or find out why that is slow. Delete the topic if nobody needs the retries."
+
   - name: a dead letter is reported until it is replayed
     interval: 1m
     input_series:

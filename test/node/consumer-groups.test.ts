@@ -112,6 +112,7 @@ test("metrics say how many records a group has not processed, and how many a top
     ],
     groups: [{ name: "g", members: 1, behind: new Map([["a", 3 + 1]]) }],
     groupsOmitted: 0,
+    retries: [],
     transactions: { count: 0, oldestMs: Infinity },
   });
 });

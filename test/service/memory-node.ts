@@ -281,6 +281,7 @@ export class MemoryNode implements NodeHost {
       topics: [],
       groups: [],
       groupsOmitted: 0,
+      retries: [],
       transactions: { count: 0, oldestMs: Infinity },
     };
   }

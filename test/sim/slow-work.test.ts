@@ -14,7 +14,7 @@ import {
   type WorkOptions,
 } from "../../src/client/client.ts";
 import { cases } from "../effort.ts";
-import { calm, deadLetters, fill, numbers, until } from "./worker-tools.ts";
+import { calm, deadLetters, fill, numbers, until, warnings } from "./worker-tools.ts";
 
 const BY_KEY = { order: "key", concurrency: 32 } as const;
 const fail = () => Promise.reject(new Error("no"));
@@ -35,12 +35,6 @@ async function fillKeys(
   await client
     .topic("jobs")
     .append(numbers(count).map((n) => ({ key: `${keyOf(n)}`, value: `${n}` })));
-}
-
-function warnings(): string[] {
-  const all: string[] = [];
-  process.on("warning", (warning) => all.push(`${Object(warning).code}`));
-  return all;
 }
 
 describe("order by key", () => {
@@ -345,7 +339,9 @@ describe("crashes", () => {
         const dead = (await deadLetters(client)).map(
           ({ headers }) => `${headers["cairn-dead-partition"]}/${headers["cairn-dead-offset"]}`,
         );
-        expect([dead, done.size, crashes]).toEqual([[fatal], partitions * each - 1, 4]);
+        expect([dead, done.size]).toEqual([[fatal], partitions * each - 1]);
+        // The third process does not hold fast calls back for their notes.
+        expect(crashes).toBe(ms < 50 ? 6 : 5);
       }),
   );
 

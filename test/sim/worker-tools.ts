@@ -33,3 +33,10 @@ export const calm =
       (tools) => body(tools.connect(), new AbortController(), tools),
       { limitMs: 200_000 },
     ).then(() => undefined);
+
+/** Collects the codes or messages of the calling process's warnings. */
+export function warnings(part: "code" | "message" = "code"): string[] {
+  const all: string[] = [];
+  process.on("warning", (warning) => all.push(`${Object(warning)[part]}`));
+  return all;
+}

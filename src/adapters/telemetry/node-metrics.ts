@@ -164,7 +164,15 @@ export class NodeMetrics {
     const offloaded = "cairn_topic_offloaded_bytes";
     const overdue = "cairn_group_overdue_retries";
     // Deleted topics and groups are not shown.
-    for (const name of ["cairn_topic_records", offloaded, members, behind, retries, overdue, letters])
+    for (const name of [
+      "cairn_topic_records",
+      offloaded,
+      members,
+      behind,
+      retries,
+      overdue,
+      letters,
+    ])
       this.#gauges.get(name)?.reset();
     const appended = this.#counters.get("cairn_topic_appended_records_total");
     appended?.reset();
@@ -178,7 +186,10 @@ export class NodeMetrics {
     if (role !== "leader") return;
     const { topics, groups, groupsOmitted, transactions } = metrics;
     for (const each of metrics.retries)
-      this.#set(overdue, this.#overdue.count(each, nowMs), { group: each.group, topic: each.topic });
+      this.#set(overdue, this.#overdue.count(each, nowMs), {
+        group: each.group,
+        topic: each.topic,
+      });
     this.#set("cairn_groups_omitted", groupsOmitted);
     this.#set(open, transactions.count);
     this.#set(oldest, Math.max(0, Date.now() - transactions.oldestMs) / 1000);

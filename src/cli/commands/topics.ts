@@ -59,10 +59,9 @@ export function addTopics(root: Command): void {
       .action(async (name, offset, flags) =>
         (await import("../replay.ts")).runLetter(verb, name, offset, flags),
       );
-  ofLetter("retry", "Append one dead letter to its own topic again.").option(
-    "--to <NAME>",
-    "append it to this topic instead",
-  ).option(...allowTopic);
+  ofLetter("retry", "Append one dead letter to its own topic again.")
+    .option("--to <NAME>", "append it to this topic instead")
+    .option(...allowTopic);
   ofLetter("discard", "Make all replays pass over one dead letter.").option("--yes", "do not ask");
 }
 

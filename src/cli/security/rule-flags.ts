@@ -1,7 +1,7 @@
 // Turns the flags of `cairn access allow`, `deny` and `revoke` into rules.
 
 import { waitingGroupOf } from "../../base/dead-letters.ts";
-import { retryTopicPrefix } from "../../client/groups/retry-topics.ts";
+import { retryTopicPrefix, retryTransactionName } from "../../client/groups/retry-topics.ts";
 import {
   type AccessRule,
   CLUSTER_NAME,
@@ -80,7 +80,10 @@ function grantsOfProgram(flags: RuleFlags): Grant[] {
     if (group.some((name) => name.includes("*")))
       wrong("--retries: it needs the whole name of each group");
     const topics = group.map((name) => `${retryTopicPrefix(name)}*`);
-    grants.push(["topic", topics, ["write", "read", "create", "delete", "alter-configs"]]);
+    grants.push(
+      ["topic", topics, ["write", "read", "create", "delete", "alter-configs"]],
+      ["transaction", group.map((name) => `${retryTransactionName(name)}/*`), ["write"]],
+    );
   }
   return grants;
 }

@@ -8,6 +8,7 @@ import { createHash, randomUUID } from "node:crypto";
 import { DEAD_HEADER_PREFIX, parseRetryTopic, type RetryTopic } from "../../base/dead-letters.ts";
 import { DEFAULT_TOPIC, faultOfTopicName } from "../../entries/topics.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
+import { explainAccessCall, listAccessCall } from "../access.ts";
 import {
   callOptions,
   count,
@@ -18,9 +19,7 @@ import {
   topicName,
   wrong,
 } from "../arguments.ts";
-import { explainAccessCall, listAccessCall } from "../access.ts";
 import { CairnError, remedyOf } from "../errors.ts";
-import { ownerOf, retryOf } from "./retry-topics.ts";
 import { strictOptions } from "../options.ts";
 import { headerTexts, recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
@@ -30,6 +29,7 @@ import type { Transactions } from "../transactions/transactions.ts";
 import { withDeadHeaders } from "./dead-letters.ts";
 import { LetterProgress } from "./letter-progress.ts";
 import type { GroupClient } from "./remote-group.ts";
+import { ownerOf, retryOf } from "./retry-topics.ts";
 
 export interface ReplayOptions {
   /**
@@ -198,7 +198,9 @@ export class Replay {
         const why = `${this.#to} is the retry topic of another group or source`;
         throw this.#refusal(record, new CairnError("malformed", why));
       }
-      await this.#checkTarget(letter.topic).catch((error) => Promise.reject(this.#refusal(record, error)));
+      await this.#checkTarget(letter.topic).catch((error) =>
+        Promise.reject(this.#refusal(record, error)),
+      );
       await this.#checkAllowed(letter);
       appended.push(letter);
     }
@@ -260,7 +262,10 @@ export class Replay {
    */
   #letterOf(record: TopicRecord, chunk: readonly Letter[]): Letter | null {
     const origin = originOf(record);
-    const copy = this.#retryTopic === null ? withDeadHeaders(record, {}) : retryFor(this.#retryTopic, record, origin);
+    const copy =
+      this.#retryTopic === null
+        ? withDeadHeaders(record, {})
+        : retryFor(this.#retryTopic, record, origin);
     if (copy === null) return null;
     const place =
       origin?.offset === undefined
@@ -309,7 +314,12 @@ export class Replay {
 
   #refusal({ partition, offset }: TopicRecord, error: CairnError): CairnError {
     const what = `the dead letter ${offset} of ${this.#name}/${partition} cannot be replayed`;
-    const facts = { ...error.facts, topic: this.#name, partition: `${partition}`, offset: `${offset}` };
+    const facts = {
+      ...error.facts,
+      topic: this.#name,
+      partition: `${partition}`,
+      offset: `${offset}`,
+    };
     return new CairnError(error.code, `${what}: ${error.message}`, { facts, cause: error });
   }
 
@@ -330,13 +340,17 @@ export class Replay {
   /** `skipRefused` does not cover this refusal: an older script would give up its letters for good. */
   async #checkAllowed({ record, topic }: Letter): Promise<void> {
     const target = `${topic}`;
-    const isNamed = target === this.#to || this.#allowed.has(target) || this.#name === `${target}-dead`;
+    const isNamed =
+      target === this.#to || this.#allowed.has(target) || this.#name === `${target}-dead`;
     if (isNamed || this.#isDry) return;
     this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
     if (!this.#hasAccessControl) return;
     const why = `it names the topic ${target}, and any writer of ${this.#name} can forge that`;
     const remedy = `if you expect letters from there, pass allowTopics: ["${target}"] or --allow-topic ${target}`;
-    throw this.#refusal(record, new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target } }));
+    throw this.#refusal(
+      record,
+      new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target } }),
+    );
   }
 
   /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
@@ -403,7 +417,11 @@ function originOf(letter: TopicRecord): Origin | null {
 }
 
 /** The letter as a retry with its original place, and with all its attempts ahead. Null if it is another's. */
-function retryFor({ owner, source }: RetryTopic, letter: TopicRecord, origin: Origin | null): RecordInput | null {
+function retryFor(
+  { owner, source }: RetryTopic,
+  letter: TopicRecord,
+  origin: Origin | null,
+): RecordInput | null {
   if (origin?.topic !== source) return null;
   const { partition, offset, group } = origin;
   if (offset === undefined || group === undefined || ownerOf(group) !== owner) return null;
@@ -413,7 +431,10 @@ function retryFor({ owner, source }: RetryTopic, letter: TopicRecord, origin: Or
 }
 
 /** False only if the cluster confirms that a stranger may administer it, so that nobody gains a right. */
-async function hasAccessControl(client: GroupClient, signal: AbortSignal | undefined): Promise<boolean> {
+async function hasAccessControl(
+  client: GroupClient,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
   const question = { subject: randomUUID(), operation: "admin", object: "cluster" };
   try {
     if (!(await client.call(explainAccessCall(question, signal))).isAllowed) return true;

@@ -25,14 +25,24 @@ export function WaitingLetters(): VNode | null {
 }
 
 /** `origin` is the topic that the letter names. It may be forged, so the operator confirms it. */
-export function LetterActions({ letter, origin }: { letter: RecordPlace & { topic: string }; origin: string | null }): VNode {
+export function LetterActions({
+  letter,
+  origin,
+}: {
+  letter: RecordPlace & { topic: string };
+  origin: string | null;
+}): VNode {
   const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
       if (!confirm(question)) return "";
       return (await call(name, request)).isChanged ? done : "It was replayed or discarded before.";
     };
-  const retry = settle("retryLetter", `Append this letter to ${origin ?? "its own topic"} again?`, "Replayed.");
+  const retry = settle(
+    "retryLetter",
+    `Append this letter to ${origin ?? "its own topic"} again?`,
+    "Replayed.",
+  );
   const discard = settle(
     "discardLetter",
     "Discard this letter? It stays here, but cannot be replayed.",

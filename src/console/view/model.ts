@@ -266,7 +266,9 @@ export interface Api {
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;
   /** Nothing changes if the letter was replayed or discarded before. */
-  retryLetter(request: RecordPlace & Pick<Replay, "topic" | "allowTopics">): Promise<{ isChanged: boolean }>;
+  retryLetter(
+    request: RecordPlace & Pick<Replay, "topic" | "allowTopics">,
+  ): Promise<{ isChanged: boolean }>;
   discardLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
   resetGroup(request: GroupReset): Promise<void>;
   deleteGroup(request: { name: string }): Promise<void>;

@@ -91,7 +91,9 @@ function Details({ topic, row }: { topic: string; row: RecordRow }): VNode {
           <Action label="Download value" work={save(ENDINGS[value.kind], "value")} />
         )}
         <Action label="Download record" work={save("jsonl", "json")} />
-        {row.error !== null && <LetterActions letter={{ topic, ...place }} />}
+        {row.error !== null && (
+          <LetterActions letter={{ topic, ...place }} origin={details.source?.topic ?? null} />
+        )}
       </div>
     </>
   );

@@ -1,0 +1,73 @@
+// Faults that released workers had, as edits that switch their fixes off. Each has a seed whose story
+// finds it, and the part of the error that names the broken promise.
+
+import type { Edit } from "../../mutants/mutant.ts";
+
+const FOLDER = "src/client/groups";
+
+export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: string })[] = [
+  {
+    name: "retry-breaks-exactly-once",
+    seed: 0,
+    error: "exactly-once of",
+    file: `${FOLDER}/retry-topics.ts`,
+    find: 'this.#isAtomic = policy.order === "partition";',
+    replace: "this.#isAtomic = false;",
+  },
+  {
+    name: "bad-start-serializes-process",
+    seed: 0,
+    error: "pace:",
+    file: `${FOLDER}/crash-watch.ts`,
+    find: "return this.#suspects.has(offset);",
+    replace: "return this.isSearching;",
+  },
+  {
+    name: "timeout-hides-killing-record",
+    seed: 0,
+    error: "crashes:",
+    file: `${FOLDER}/attempts.ts`,
+    find: "if (isAlone) await this.#unmark(attempt);",
+    replace: "if (isAlone) await crashes.unmark();",
+  },
+  {
+    name: "hot-key-hides-killing-record",
+    seed: 0,
+    error: "crashes:",
+    file: `${FOLDER}/crash-watch.ts`,
+    find: "(this.#next ?? 0) < end || ",
+    replace: "",
+  },
+  {
+    name: "handover-hides-killing-record",
+    seed: 0,
+    error: "crashes:",
+    file: `${FOLDER}/lane.ts`,
+    find: "if (this.#batch === null) this.#endWatch();",
+    replace: "this.#endWatch();",
+  },
+  {
+    name: "deploy-repeats-window",
+    seed: 0,
+    error: "repeat of",
+    file: `${FOLDER}/lane.ts`,
+    find: "if (!this.#hasFinishedMore) return;",
+    replace: "if (!this.#hasFinishedMore || this.#taken > 0) return;",
+  },
+  {
+    name: "rollback-strands-retries",
+    seed: 0,
+    error: "has not ended within 180 s",
+    file: `${FOLDER}/group-calls.ts`,
+    find: "join(added, null);",
+    replace: "",
+  },
+  {
+    name: "replay-takes-another-records-place",
+    seed: 0,
+    error: "identity:",
+    file: `${FOLDER}/replay.ts`,
+    find: 'parseRetryTopic(this.#to ?? "")',
+    replace: "null",
+  },
+];
