@@ -89,7 +89,7 @@ export const PROPERTIES = {
   "group-overlaps": "A consumer is told that it has lost a partition before another one gets it.",
   "group-repeats": "Work that a consumer has finished is not repeated after a clean handover.",
   "handled-in-order":
-    "A worker begins a record only after the earlier ones of its partition or key.",
+    "A worker begins a record only after the earlier ones of its partition or key are finished.",
   "retried-when-due": "A retry waits for its delay, and the handler sees the original record.",
   "record-ends": "A worker commits a record only when it is done or a dead letter, and not twice.",
   "replayed-once": "A replay appends each dead letter once.",

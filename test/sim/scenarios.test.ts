@@ -705,6 +705,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "silent-cluster-full-of-producers": ({ archives }) => {
     archives.expectInOrder("limit-near", "overloaded");
   },
+  "keys-wait-for-quick-retries": ({ library }) => {
+    expect([...library.appendedTo].filter((topic) => topic.startsWith("jobs-"))).toEqual(["jobs-0"]);
+  },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.notes].join()).toMatch(/"finished":\[\d/);
   },

@@ -204,9 +204,9 @@ export class Attempts {
     return decoded === undefined ? handle(record) : decoded.then(handle, markInvalid);
   }
 
-  #finished({ lane, offset }: Attempt): Outcome {
+  #finished({ lane, offset }: Attempt, outcome: Outcome = "finished"): Outcome {
     this.#troubles.get(lane.place.id)?.delete(offset);
-    return "finished";
+    return outcome;
   }
 
   #stopWith(error: unknown): Outcome {
@@ -282,7 +282,7 @@ export class Attempts {
   }
 
   #moved(attempt: Attempt, isDurable: Promise<boolean>): Result {
-    const outcomeOf = (isMoved: boolean) => (isMoved ? this.#finished(attempt) : "left");
+    const outcomeOf = (isMoved: boolean) => (isMoved ? this.#finished(attempt, "moved") : "left");
     return { later: isDurable.then(outcomeOf, (error) => this.#stopWith(error)) };
   }
 

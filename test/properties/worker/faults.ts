@@ -8,7 +8,7 @@ const FOLDER = "src/client/groups";
 export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: string })[] = [
   {
     name: "retry-breaks-exactly-once",
-    seed: 0,
+    seed: 727,
     error: "exactly-once of",
     file: `${FOLDER}/retry-topics.ts`,
     find: 'this.#isAtomic = policy.order === "partition";',
@@ -16,7 +16,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "bad-start-serializes-process",
-    seed: 0,
+    seed: 61,
     error: "pace:",
     file: `${FOLDER}/crash-watch.ts`,
     find: "return this.#suspects.has(offset);",
@@ -24,7 +24,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "timeout-hides-killing-record",
-    seed: 0,
+    seed: 7,
     error: "crashes:",
     file: `${FOLDER}/attempts.ts`,
     find: "if (isAlone) await this.#unmark(attempt);",
@@ -32,7 +32,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "hot-key-hides-killing-record",
-    seed: 0,
+    seed: 219,
     error: "crashes:",
     file: `${FOLDER}/crash-watch.ts`,
     find: "(this.#next ?? 0) < end || ",
@@ -40,7 +40,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "handover-hides-killing-record",
-    seed: 0,
+    seed: 50,
     error: "crashes:",
     file: `${FOLDER}/lane.ts`,
     find: "if (this.#batch === null) this.#endWatch();",
@@ -48,7 +48,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "deploy-repeats-window",
-    seed: 0,
+    seed: 1,
     error: "repeat of",
     file: `${FOLDER}/lane.ts`,
     find: "if (!this.#hasFinishedMore) return;",
@@ -56,7 +56,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
   },
   {
     name: "rollback-strands-retries",
-    seed: 0,
+    seed: 9,
     error: "has not ended within 180 s",
     file: `${FOLDER}/group-calls.ts`,
     find: "join(added, null);",
