@@ -706,7 +706,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     archives.expectInOrder("limit-near", "overloaded");
   },
   "keys-wait-for-quick-retries": ({ library }) => {
-    expect([...library.appendedTo].filter((topic) => topic.startsWith("jobs-"))).toEqual(["jobs-0"]);
+    expect([...library.appendedTo].filter((topic) => topic.startsWith("jobs-"))).toEqual([
+      "jobs-0",
+    ]);
   },
   "workers-stop-with-gaps": ({ library }) => {
     expect([...library.notes].join()).toMatch(/"finished":\[\d/);

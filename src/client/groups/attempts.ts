@@ -29,7 +29,7 @@ export interface AttemptParts {
   readonly lock: CallLock;
   readonly stop: AbortSignal;
   fail(error: unknown): void;
-  warn(code: string, what: string): void;
+  emitWarning(code: string, what: string): void;
 }
 
 type Outcome = Parameters<Lane["settle"]>[1];
@@ -102,6 +102,7 @@ export class Attempts {
       lane.calls.add(attempt.call);
       const failure = await attempt.call.run(() => this.#handleInScope(attempt));
       if (isSearching) crashes.callEnded(clock.now() - calledAt);
+      if (attempt.call.overrun !== null) crashes.callAbandoned(attempt.call.overrun);
       if (isAlone) await this.#unmark(attempt);
       lane.calls.delete(attempt.call);
       lock.release();
@@ -138,12 +139,12 @@ export class Attempts {
 
   /** Moves a record that must not run. Null if it may. */
   #maybeRefuse(attempt: Attempt): Result | null {
-    const { policy, retries, deadLetters, warn } = this.#parts;
+    const { policy, retries, deadLetters, emitWarning } = this.#parts;
     const { lane, offset, original, trouble, delivery } = attempt;
     if (original.isOrphan) {
       const what = `a retry in ${lane.place.topic} from before ${original.topic} was deleted and created again`;
       const remedy = "delete a group's retry topics together with their source";
-      warn("CAIRN_RETRY_TOPIC", `has found ${what}; ${remedy}`);
+      emitWarning("CAIRN_RETRY_TOPIC", `has found ${what}; ${remedy}`);
       // A record of the new topic may have the same offset, and the handler cannot tell them apart.
       if (deadLetters !== null) return this.#giveUp(attempt, new Error(`this is ${what}`));
     }
@@ -256,17 +257,18 @@ export class Attempts {
 
   /** The worker does not wait for `onError`, but stops if it fails. */
   #report(error: unknown, delivery: Delivery): void {
-    const { policy, warn, stop, fail } = this.#parts;
+    const { policy, emitWarning, stop, fail } = this.#parts;
     const { topic, partition, offset } = delivery;
     if (policy.onError === undefined)
-      warn(
+      emitWarning(
         HANDLER_FAILED,
         `failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`,
       );
     const result: unknown = policy.onError?.(error, delivery);
     if (!isThenable(result)) return;
     Promise.resolve(result).catch((failure) => {
-      if (stop.aborted) warn(HANDLER_FAILED, `has an onError that failed: ${errorText(failure)}`);
+      if (stop.aborted)
+        emitWarning(HANDLER_FAILED, `has an onError that failed: ${errorText(failure)}`);
       else fail(failure);
     });
   }

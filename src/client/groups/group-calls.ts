@@ -165,7 +165,7 @@ export class ConsumerGroup {
       lock,
       stop,
       handler: handler as Handler<unknown>,
-      warn: (code, what) => calls.emitWarning(code, what),
+      emitWarning: (code, what) => calls.emitWarning(code, what),
     });
     const ended = worker.run();
     const join = (subscribed: readonly string[], instance: string | null) => {
