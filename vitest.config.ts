@@ -55,14 +55,27 @@ function suite(name: string, include: string[], exclude: string[] = []) {
   };
 }
 
+/** One guest at a time. Under emulation, a step takes minutes. */
+const machine = {
+  test: {
+    name: "machine",
+    include: filesIn(["machine"]),
+    globalSetup: "test/machine/setup.ts",
+    fileParallelism: false,
+    testTimeout: 3_600_000,
+    hookTimeout: 3_600_000,
+  },
+};
+
 export default defineConfig({
   test: {
     globalSetup: "test/build.ts",
     maxWorkers: 2,
     reporters: ["default", summary],
     projects: [
-      suite("unit", ["test/**/*.test.ts"], filesIn(Object.values(FOLDERS).flat())),
+      suite("unit", ["test/**/*.test.ts"], filesIn([...Object.values(FOLDERS).flat(), "machine"])),
       ...Object.entries(FOLDERS).map(([name, folders]) => suite(name, filesIn(folders))),
+      machine,
     ],
   },
 });

@@ -1,5 +1,5 @@
 # The image of an agent: Node.js, the libraries that it is linked with, and Cairn. It has no shell and
-# no package manager. Run in the repository:
+# no package manager. Run in the repository, with Docker 25 or newer:
 #
 #   docker build --file deploy/Dockerfile --tag cairn .
 
@@ -18,8 +18,10 @@ COPY test/mutants test/mutants
 RUN npm rebuild mmap-io && node scripts/build.mjs && npm prune --omit=dev --ignore-scripts \
  && rm -rf node_modules/mmap-io/build/Release \
  && find node_modules -name '*.d.*ts' -delete -o -name '*.map' -delete
-# `env` starts scripts, and thus `cairn`. The C library reads the files in /etc.
+# `env` starts scripts, and thus `cairn`. The C library reads the files in /etc. A container may run
+# as any user, so all may write to a new volume.
 RUN mkdir -p /image/etc /image/opt/cairn /image/usr/bin /own/certs /own/data \
+ && chmod 1777 /own/certs /own/data \
  && cp -L "$(command -v node)" /usr/bin/env /image/usr/bin/ \
  && ldd /image/usr/bin/* node_modules/mmap-io/build/binding/Release/*/*.node node_modules/@node-rs/*-gnu/*.node \
   | grep -o '/[^ :]*\.so[^ :]*' | sort -u | xargs cp -L --parents --target-directory=/image \

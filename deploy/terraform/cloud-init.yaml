@@ -11,7 +11,7 @@ write_files:
       until [ -e "$disk" ]; do sleep 1; done
       blkid "$disk" || mkfs.ext4 "$disk"
       mkdir -p /var/lib/cairn
-      echo "$disk /var/lib/cairn ext4 defaults,nofail 0 2" >> /etc/fstab
+      echo "$disk /var/lib/cairn ext4 defaults,nofail,x-systemd.device-timeout=0 0 2" >> /etc/fstab
       systemctl daemon-reload
       mount /var/lib/cairn
   # Debian's Node.js is past its end of life. Run this again to update.

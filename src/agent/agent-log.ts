@@ -3,11 +3,11 @@
 
 import pino, { type DestinationStream, type Logger } from "pino";
 import { FILE_BULKHEADS } from "../adapters/bulkhead.ts";
-
 import { standardOutlet } from "../adapters/telemetry/line-outlet.ts";
 import { LineWriter } from "../adapters/telemetry/line-writer.ts";
 import type { Recorder } from "../node/ports.ts";
 import type { NodeEvent, NodeOutput } from "../node/protocol.ts";
+import { isJournalOutput, JOURNAL_PREFIXES } from "./systemd.ts";
 
 export interface AgentLog {
   readonly logger: Logger;
@@ -39,11 +39,12 @@ export function openAgentLog(level: string, facts: Record<string, unknown>): Age
 
 /** pino sets `lastLevel` before each line if the destination has this symbol. */
 function destinationOf(writer: LineWriter): DestinationStream {
+  const prefixes = isJournalOutput() ? JOURNAL_PREFIXES : {};
   return {
     [Symbol.for("pino.metadata")]: true,
     lastLevel: 0,
     write(line: string) {
-      writer.write(line, this.lastLevel);
+      writer.write((prefixes[this.lastLevel] ?? "") + line, this.lastLevel);
     },
     /** pino calls this after a fatal line. */
     flushSync: () => writer.flushSync(),

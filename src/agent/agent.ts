@@ -38,6 +38,7 @@ import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
+import { notifyReady } from "./systemd.ts";
 
 /** Calls in progress get this share of the stop timeout to finish. */
 const GRACE_SHARE = 0.5;
@@ -358,6 +359,9 @@ class Agent {
     const { listenHost, listenPort } = this.#config;
     const address = `${listenHost}:${listenPort}`;
     this.#logger.info({ address, index: this.#node.indexKind }, "serving");
+    notifyReady().catch((error: unknown) =>
+      this.#logger.warn({ why: describeError(error) }, "systemd-not-notified"),
+    );
     const ready: AgentReady = { ready: true, address, index: this.#node.indexKind };
     // If the parent has exited since it started this process, "disconnect" reports it.
     process.send?.(ready, undefined, undefined, () => undefined);
@@ -441,7 +445,7 @@ function describeConfig(config: AgentConfig): Record<string, unknown> {
   const list = members.map(({ id, address }) => `${id}=${address}`).join(",");
   const kindOf = (files: unknown) => (files === null ? "none" : "mutual");
   const tls = `clients ${kindOf(serverTls)}, peers ${kindOf(peerTls)}`;
-  return { cluster, dataDir, members: list, tls };
+  return { cluster, dataDir, members: list, tls, memoryBytes: config.memory.totalBytes };
 }
 
 const TEMPORARY_ERRORS: ReadonlySet<string> = new Set([

@@ -55,6 +55,8 @@ export function whyUnusable(directory: string, error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   const user = process.getuid?.() ?? 0;
   if (code !== "EACCES" && code !== "EPERM") return message;
+  if (["/.dockerenv", "/run/.containerenv"].some(existsSync) && !existsSync("/bin/sh"))
+    return `${code}: user ${user} may not write there: on the container's host, give the mounted directory to that user with \`chown -R ${user} DIR\``;
   if (existsSync(directory)) {
     const chown = `\`sudo chown -R ${user} ${quoted(directory)}\` gives it to this user`;
     return `${whyUnreadable(directory, error)}: run this as its owner; or, if only this agent uses that directory, ${chown}`;

@@ -61,11 +61,6 @@ export class Machine {
     this.#pid = pid;
   }
 
-  /** For a container in this machine's network. */
-  get networkNamespace(): string {
-    return `/proc/${this.#pid}/ns/net`;
-  }
-
   #words(line: string): string[] {
     const target = ["--target", String(this.#pid), "--mount", "--uts", "--net", "--pid"];
     return [...target, "--root", "bash", "-c", `cd /root\n${line}`];

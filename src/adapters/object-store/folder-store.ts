@@ -3,7 +3,7 @@
 // may be on a server that hangs, so every call passes a bulkhead.
 
 import { randomUUID } from "node:crypto";
-import { mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { access, constants, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
 import path from "node:path";
 import { FILE_BULKHEADS } from "../bulkhead.ts";
 import { type ObjectPage, type RangeStore, StoreError, type Watch } from "./object-store.ts";
@@ -27,6 +27,8 @@ function cleanUp({ moved }: Watch, work: () => Promise<void>): Promise<void> {
 
 export class FolderStore implements RangeStore {
   readonly name: string;
+  /** `prepare` has not succeeded since it was called, so each write tries it again. */
+  #isUnprepared = false;
 
   /** The folder is not created. While it is missing the store is away, and its objects are not. */
   constructor(folder: string) {
@@ -34,9 +36,12 @@ export class FolderStore implements RangeStore {
   }
 
   /** Creates the folder if necessary, and removes what crashes have left. */
-  async prepare(): Promise<void> {
+  async prepare(watch?: Watch): Promise<void> {
+    this.#isUnprepared = true;
     const incoming = path.join(this.name, INCOMING);
     const prepare = async (): Promise<void> => {
+      // A recursive mkdir would report a read-only folder as missing.
+      await access(this.name, constants.W_OK).catch(nullIfMissing);
       const first = await mkdir(incoming, { recursive: true, mode: 0o700 });
       if (first !== undefined) await syncFolders(this.name, path.dirname(first));
       for (const name of await readdir(incoming)) {
@@ -45,7 +50,8 @@ export class FolderStore implements RangeStore {
           await rm(path.join(incoming, name), { force: true });
       }
     };
-    await this.#doing("preparing it", () => call(undefined, prepare));
+    await this.#doing("preparing it", () => call(watch, prepare));
+    this.#isUnprepared = false;
   }
 
   read(key: string, position: number, length: number, watch: Watch): Promise<Uint8Array | null> {
@@ -70,7 +76,8 @@ export class FolderStore implements RangeStore {
     });
   }
 
-  write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
+  async write(key: string, parts: readonly Uint8Array[], watch: Watch): Promise<void> {
+    if (this.#isUnprepared) await this.prepare(watch);
     return this.#doing(`writing ${key}`, async () => {
       const [target, incoming] = [this.#pathOf(key), path.join(this.name, INCOMING, randomUUID())];
       const file = await call(watch, () => open(incoming, "wx", 0o600));

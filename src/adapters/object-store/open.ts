@@ -89,8 +89,12 @@ export async function openOffloadStore(place: StorePlace, writes = false): Promi
     return new OffloadStore(await openS3(place, new AbortController().signal), { readKeys });
   const folder = new FolderStore(address);
   const store = new OffloadStore(folder, { readKeys });
-  // A hung folder must not keep the node from starting.
-  if (writes) await Promise.race([folder.prepare(), sleep(PREPARE_MS_MAX, null, { ref: false })]);
+  // A folder that hangs or fails must not keep the node from starting. Uploads report it.
+  if (writes)
+    await Promise.race([
+      folder.prepare().catch(() => undefined),
+      sleep(PREPARE_MS_MAX, null, { ref: false }),
+    ]);
   return store;
 }
 

@@ -8,7 +8,7 @@ import type { EncryptionStage } from "../../gossip-host/gossip-encryption.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import { type PodName, podNameOf } from "../stateful-set.ts";
-import { clusterIdOfLog, defaultDataDir } from "./data-dir.ts";
+import { defaultDataDir, identityOfLog } from "./data-dir.ts";
 import { GivenSettings } from "./given-settings.ts";
 import { buildKafka, type KafkaConfig } from "./kafka-config.ts";
 import type { Limits } from "./limits.ts";
@@ -166,7 +166,7 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
   if (place === null) return null;
   // COMPAT 0.1a: it read a cluster-id of 0042 as 42. A log that was created as 42 keeps that id.
   const older = settings.otherMeaningOf("cluster-id");
-  const isOlder = typeof older === "string" && clusterIdOfLog(rest.dataDir) === older;
+  const isOlder = typeof older === "string" && identityOfLog(rest.dataDir)?.clusterId === older;
   return { ...values, ...place, ...rest, ...(isOlder ? { clusterId: older } : {}) };
 }
 

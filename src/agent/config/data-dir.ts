@@ -7,6 +7,7 @@ import path from "node:path";
 
 import { baseOfStore, HARD_STATE_FILE, MANIFEST_FILE } from "../../log/format/file-names.ts";
 import { decodeManifest } from "../../log/format/manifest.ts";
+import type { Identity } from "../../log/protocol.ts";
 
 /** Throws the system's error if the user has no home directory. */
 export function defaultDataDir(): string {
@@ -24,11 +25,11 @@ export function doubtOfPlace(dataDir: string): string | null {
   return `the system deletes files there at a restart or after days: ${cure}`;
 }
 
-/** The id of the cluster with which the log in a directory began. Null if there is none. */
-export function clusterIdOfLog(directory: string): string | null {
+/** The node and the cluster with which the log in a directory began. Null if there is none. */
+export function identityOfLog(directory: string): Identity | null {
   try {
     const decoded = decodeManifest(readFileSync(path.join(directory, MANIFEST_FILE)));
-    return decoded.kind === "manifest" ? decoded.manifest.identity.clusterId : null;
+    return decoded.kind === "manifest" ? decoded.manifest.identity : null;
   } catch {
     return null;
   }

@@ -6,7 +6,9 @@ import { hostname } from "node:os";
 import { CommandError } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { parseConfigFile } from "./config-file.ts";
+import { identityOfLog } from "./data-dir.ts";
 import { isKubernetesVariable } from "./kubernetes-variables.ts";
+import { DATA_DIR } from "./setting-values.ts";
 import {
   environmentName,
   fieldName,
@@ -25,6 +27,8 @@ const OTHER_CAIRN_NAMES = new Set([
   "CAIRN_TESTS",
   "CAIRN_TOOLS",
 ]);
+
+const NAMING_MEMBERS = ["peers", "start-join-addrs", "bootstrap-expect", "stateful-set"] as const;
 
 interface Given {
   /** As typed. */
@@ -53,7 +57,7 @@ export class GivenSettings {
     this.#readEnvironment(environment);
     const configFile = this.#check("config-file");
     if (typeof configFile === "string") this.#readFile(configFile);
-    this.#give("node-name", hostname(), "default: this machine's host name");
+    if (!this.has("node-name")) this.#giveDefaultName();
     const values = [...SETTINGS].map(([name, { schema, standard }]) => {
       const value = name === "config-file" ? configFile : this.#check(name);
       return [fieldName(name), value ?? (standard === undefined ? null : schema.parse(standard))];
@@ -91,6 +95,18 @@ export class GivenSettings {
     this.problems.push(
       this.has(name) ? `${name}: ${what} (${this.originOf(name)})` : `${name}: ${what}`,
     );
+  }
+
+  /**
+   * Each new container has a new host name, so a single node keeps the name of its log. Among several
+   * members, another host name may mean a cloned machine, which must not act as its original.
+   */
+  #giveDefaultName(): void {
+    const isSingle = !NAMING_MEMBERS.some((name) => this.has(name));
+    const dataDir = DATA_DIR.schema.safeParse(this.#given.get("data-dir")?.value).data;
+    const identity = isSingle && dataDir !== undefined ? identityOfLog(dataDir) : null;
+    if (identity !== null) this.#give("node-name", identity.nodeName, "default: as in data-dir");
+    else this.#give("node-name", hostname(), "default: this machine's host name");
   }
 
   /** Keeps the first value that is given for a setting. */
