@@ -4,11 +4,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import type { Command } from "commander";
-
 import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
+import { PROBLEMS } from "../../src/base/problems.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 import { ACCESS } from "../../src/service/access.ts";
 import { HTTP_STATUS } from "../../src/service/fault-status.ts";
@@ -115,6 +115,15 @@ function render(template: string): string {
     commands: table(["command", "purpose"], commands(program)),
     access: table(["action", "methods"], access()),
     metrics: table(["metric", "meaning"], metrics()),
+    problems: table(
+      ["code", "level", "meaning", "remedy"],
+      Object.entries(PROBLEMS).map(([name, { level, meaning, remedy }]) => [
+        code(name),
+        level,
+        meaning,
+        remedy,
+      ]),
+    ),
     errors: table(["code", "HTTP", "meaning"], errors()),
   };
   const body = template.replace(/\{\{(\w+)\}\}/g, (all, name: string) => parts[name] ?? all);

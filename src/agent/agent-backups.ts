@@ -11,6 +11,7 @@ import { takeBackup } from "../backup/bucket/upload.ts";
 import type { KnownBackup } from "../backup-format/files.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
+import type { ProblemCode } from "../base/problems.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { BackupFinding } from "../node/protocol.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
@@ -73,9 +74,19 @@ export class AgentBackups {
     });
   }
 
-  /** Rejects if the settings or their files are wrong. Sends nothing. */
-  async check(): Promise<void> {
-    await this.#open();
+  /** The ids of the keys. Rejects if the settings or their files are wrong. Sends nothing. */
+  async keyIds(): Promise<readonly string[]> {
+    return (await this.#open()).keys?.ids ?? [];
+  }
+
+  /** What keeps the cluster `founding` from using the path. Temporary errors are retried for minutes. */
+  async probe(founding: string): Promise<ProblemCode | null> {
+    try {
+      const owner = await (await this.#open(() => undefined)).cluster();
+      return owner === null || owner.founding === founding ? null : "backup-path-taken";
+    } catch {
+      return "backup-path-unreadable";
+    }
   }
 
   /** Asks until the store answers or the node has joined. Rejects when the agent stops. */

@@ -1,28 +1,25 @@
 // `cairn agent --check`: reads the settings and their files with the code that a start uses. It writes
 // nothing, takes no lock and opens no connection, so it can run beside the agent.
 
-import { accessSync, constants, existsSync, readFileSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { isBucketAddress } from "../adapters/object-store/object-store.ts";
-import { readCertificates } from "../adapters/tls/pem-certificates.ts";
-import { Failure } from "../base/failure.ts";
+import { quoted } from "../base/encoding/shell-word.ts";
 import type { NodeId } from "../base/ids.ts";
+import { explainProblem, PROBLEMS } from "../base/problems.ts";
 import { MANIFEST_FILE } from "../log/format/file-names.ts";
 import { decodeManifest, MANIFEST_VERSION } from "../log/format/manifest.ts";
 import { describeRefusal } from "../node/node-status.ts";
+import { isEmptyDirectory } from "../offline/new-directory.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
-import { whyUnusable } from "../terminal/text-file.ts";
-import { AgentBackups } from "./agent-backups.ts";
-import { openKeyring } from "./agent-discovery.ts";
+import { whyUnreadable, whyUnusable } from "../terminal/text-file.ts";
+import { FILE_STEPS, readOwnFiles, type StartSteps } from "./checkup/own-files.ts";
+import { allWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders } from "./config/data-dir.ts";
-import { checkFirstStart, doubtsOf } from "./config/doubts.ts";
-import { openStoreOf } from "./node-assembly.ts";
-import { openRules, readPems } from "./security/agent-security.ts";
-import { expiryOf } from "./security/certificate-expiry.ts";
-import { readUsers } from "./security/users-file.ts";
+import { isUnspecified, splitAddress } from "./config/member-names.ts";
 
 export interface Findings {
   /** Each would stop a start. */
@@ -38,52 +35,77 @@ export async function runAgentCheck(flags: Readonly<Record<string, unknown>>): P
   await printResult({}, {}, [`the settings and files of ${config.nodeName} are valid`]);
 }
 
-export async function checkAgent(config: AgentConfig): Promise<Findings> {
-  const { dataDir, offloadTo, record, kafkaUsersFile, backup } = config;
-  const faults: string[] = [];
-  const warnings = new Set<string>();
-  const attempt = async <Result>(setting: string, check: () => Result | Promise<Result>) => {
-    try {
-      return await check();
-    } catch (error) {
-      faults.push(
-        ...(error instanceof Failure ? error.lines : [`${setting}: ${describeError(error)}`]),
-      );
-      return undefined;
-    }
-  };
-  await attempt("data-dir", () => {
-    checkWritable(dataDir);
+/** The steps of a start that a running agent does not repeat for the doctor. */
+const DISK_STEPS: StartSteps = {
+  "data-dir": (config) => {
+    checkWritable(config.dataDir);
+    checkFilesIn(config.dataDir);
     checkFirstStart(config);
     checkManifest(config);
-  });
-  const server = await attempt("server-tls-cert-file", () => readPems(config, "server"));
-  const peer = await attempt("peer-tls-cert-file", () => readPems(config, "peer"));
-  const rules = await attempt("acl", () => openRules(config));
-  if (kafkaUsersFile !== null)
-    await attempt("kafka-users-file", () => readUsers(kafkaUsersFile, "kafka-users-file"));
-  await attempt("gossip-keyring-file", () => openKeyring(config.gossip?.keyringFile ?? null));
-  await attempt("index", () => chooseIndex(config.index));
-  if (record !== null) await attempt("record", () => checkWritable(record));
-  await attempt("offload-to", async () => {
-    (await openStoreOf(config, false))?.close();
-    if (offloadTo !== null && !isBucketAddress(offloadTo)) checkWritable(offloadTo);
-  });
-  if (backup !== null)
-    await attempt("backup-to", () =>
-      new AgentBackups(config, backup, { notice: () => undefined }).check(),
-    );
+    return {};
+  },
+  index: ({ index }) => {
+    chooseIndex(index);
+    return {};
+  },
+  record: ({ record }) => {
+    if (record !== null) checkWritable(record);
+    return {};
+  },
+};
 
-  if (server !== undefined)
-    for (const { what, facts } of doubtsOf(config, server?.cert))
-      warnings.add(`${what}: ${facts.why}`);
-  for (const why of rules?.casbin.warnings ?? []) warnings.add(why);
-  const pems = [server, peer].flatMap((each) => (each ? [each.cert, each.ca] : []));
-  for (const certificate of pems.flatMap((pem) => readCertificates(pem))) {
-    const { name, notAfter, state } = expiryOf(certificate, Date.now());
-    if (state !== "valid") warnings.add(`certificate-${state}: ${name}, until ${notAfter}`);
+export async function checkAgent(config: AgentConfig): Promise<Findings> {
+  const { files, faults } = await readOwnFiles(config, { ...DISK_STEPS, ...FILE_STEPS });
+  const found = [...allWarnings(config, files)];
+  try {
+    if (config.offloadTo !== null && !isBucketAddress(config.offloadTo))
+      checkWritable(config.offloadTo);
+  } catch (error) {
+    found.push({ what: "offload-trouble", detail: describeError(error) });
   }
-  return { faults, warnings: [...warnings] };
+  const warnings = found.map(({ what, detail }) => `${what}: ${explainProblem(what, detail)}`);
+  return {
+    faults: [...new Set([...faults.values()].flat())],
+    warnings: warnings.concat(files.rules?.casbin.warnings ?? []),
+  };
+}
+
+/** An empty directory needs settings that say how its cluster begins, and where others reach it. */
+export function checkFirstStart(config: AgentConfig): void {
+  const { dataDir, mayCreate, gossip } = config;
+  if (!isEmptyDirectory(dataDir)) return;
+  const host = splitAddress(config.address)?.host ?? "";
+  if (isUnspecified(host))
+    throw new CommandError(
+      `bind-addr: others cannot connect to ${host}: ${PROBLEMS["address-not-reachable"].remedy}`,
+      EXIT.usage,
+    );
+  if (mayCreate || gossip !== null) return;
+  const how =
+    "--bootstrap starts a cluster of one node, --peers lists the members of a larger one, " +
+    "--start-join-addrs joins one";
+  throw new CommandError(
+    `data-dir: ${dataDir} is empty, and no setting names a cluster: ${how}`,
+    EXIT.usage,
+  );
+}
+
+/** Root leaves files that the agent cannot open when it copies a directory, or runs an agent on it. */
+function checkFilesIn(directory: string): void {
+  for (const entry of existsSync(directory)
+    ? readdirSync(directory, { withFileTypes: true })
+    : []) {
+    const file = path.join(directory, entry.name);
+    try {
+      if (entry.isFile() && !entry.name.startsWith("."))
+        accessSync(file, constants.R_OK | constants.W_OK);
+    } catch (error) {
+      // A running agent may have deleted it.
+      if (!existsSync(file)) continue;
+      const remedy = `\`sudo chown -R ${process.getuid?.()} ${quoted(directory)}\` gives all files to this user`;
+      throw new Error(`${file}: ${whyUnreadable(file, error)}: ${remedy}`);
+    }
+  }
 }
 
 /** Throws unless this user can write to the directory, or create it. */

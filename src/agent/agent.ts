@@ -16,6 +16,7 @@ import { RepeatedNotices } from "../adapters/telemetry/repeated-notices.ts";
 import { PinoTelemetry } from "../adapters/telemetry/telemetry-pino.ts";
 import { InvariantViolation } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
+import { explainProblem } from "../base/problems.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
 import { finishRestore } from "../offline/new-directory.ts";
@@ -25,14 +26,15 @@ import { onStopSignal } from "../terminal/signals.ts";
 import { printNote } from "../terminal/terminal.ts";
 import { whyUnusable } from "../terminal/text-file.ts";
 import { AgentBackups } from "./agent-backups.ts";
+import { checkFirstStart } from "./agent-check.ts";
 import type { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
 import { AgentMetrics } from "./agent-metrics.ts";
 import { Checkup } from "./checkup/checkup.ts";
 import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./checkup/process-watch.ts";
+import { settingWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
-import { checkFirstStart, doubtsOf } from "./config/doubts.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
@@ -81,8 +83,8 @@ export async function runAgent(
   );
   checkFirstStart(config);
   log.logger.info({ version, nodejs: process.version, ...describeConfig(config) }, "starting");
-  for (const { what, facts } of doubtsOf(config, security.serverTls?.cert))
-    log.logger.warn(facts, what);
+  for (const { what, facts, detail } of settingWarnings(config, security))
+    log.logger.warn({ ...facts, why: explainProblem(what, detail) }, what);
   const memoryShare = () => memoryShareOf(config.memory.totalBytes);
   const watch = new ProcessWatch(dataDir, { memoryShare, wallMs: Date.now });
   // A pipe can be read only once.
@@ -195,11 +197,6 @@ class Agent {
       recorder: (options, seed) => this.#openRecorder(options, seed),
     });
     const { host, servers } = this.#node;
-    const sources = {
-      access: () => this.#node.accessView,
-      users: () => servers.users.ofFile,
-      backupMs: () => this.#backups?.newestMs() ?? 0,
-    };
     const checkup = new Checkup({
       config,
       nextConfig,
@@ -207,10 +204,11 @@ class Agent {
       host,
       security,
       telemetry,
-      ...sources,
+      users: servers.users,
+      backups: this.#backups,
     });
     this.#checkup = checkup;
-    this.#node.attachCheckup(() => checkup.examine());
+    this.#node.attachCheckup((allows) => checkup.examine(allows));
     if (store !== null) this.#metrics.watch(store);
     security.watch(telemetry, { server: this.#node.servers, peer: this.#node.links });
   }
@@ -249,7 +247,7 @@ class Agent {
       gossip: () => this.#discovery?.membership.status() ?? null,
       certificates: () => this.#security.expiries(),
       backups: this.#backups,
-      findings: () => this.#checkup?.findings ?? [],
+      findings: () => this.#checkup?.findings() ?? [],
       droppedLines: this.#log.dropped,
       indexKind: this.#node.indexKind,
     };
@@ -269,7 +267,7 @@ class Agent {
     const { record: recordDir } = this.#config;
     if (recordDir === null) return new Recorders([this.#lastTurns]);
     this.#recording = openRecording(recordDir, options, seed);
-    const why = "every event is recorded (setting record): the file grows fast";
+    const why = explainProblem("recording");
     this.#logger.warn({ file: this.#recording.file, why }, "recording");
     return new Recorders([this.#lastTurns, this.#recording]);
   }

@@ -19,6 +19,8 @@ const EACH_FILE = 2;
 const OPEN_FILES_MAX = 64;
 /** For links to peers, gossip, probes, backups and name lookups. */
 const OTHERS_MAX = 128;
+/** About what Node.js has open before the node starts. */
+const OPEN_AT_START = 24;
 const SMALLEST = 4;
 /** Shares of what the log leaves. Clients get the rest. */
 const SHARES: Readonly<Partial<Record<LimitName, number>>> = {
@@ -57,6 +59,11 @@ export function fitToDescriptors(limits: Limits, telemetry: Telemetry): Descript
     telemetry.notice({ level: "warn", what: "few-descriptors", facts });
   }
   return share;
+}
+
+export function hasEnoughDescriptors(limits: Limits): boolean {
+  const limit = descriptorLimit();
+  return limit === null || shareDescriptors(limits, limit, OPEN_AT_START).wanted <= limit;
 }
 
 function clamp(value: number, low: number, high: number): number {

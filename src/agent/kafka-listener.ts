@@ -11,7 +11,7 @@ import type { LogService } from "../service/log-service.ts";
 import { CommandError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { describeListeners, type KafkaConfig, type ListenerConfig } from "./config/kafka-config.ts";
-import { bracketed, isLoopback } from "./config/member-names.ts";
+import { bracketed } from "./config/member-names.ts";
 
 type Parts = Pick<
   KafkaServerOptions,
@@ -70,7 +70,7 @@ export class KafkaListener {
   /** Throws a CommandError if a port cannot be opened. */
   async listen(): Promise<void> {
     for (const listener of this.#listeners) {
-      const { name, host, port, advertised, hasTls, hasSasl } = listener;
+      const { name, host, port, advertised, hasTls } = listener;
       await this.server.listen(listener).catch(({ message, cause }: Error) => {
         const setting = name === "" ? "kafka-addr" : `kafka-listeners: ${name}`;
         throw Object.assign(new CommandError(`${setting}: ${message}`), { cause });
@@ -81,15 +81,6 @@ export class KafkaListener {
       };
       const facts = { ...where, advertised, isPlaintext: !hasTls };
       this.#telemetry.notice({ level: "info", what: "listening-for-kafka", facts });
-      if (hasTls || isLoopback(host)) continue;
-      const why = hasSasl
-        ? "others on the network can read and change records, and read the passwords of PLAIN"
-        : "others on the network can read and change records, and every client is `anonymous`";
-      this.#telemetry.notice({
-        level: "warn",
-        what: "kafka-without-tls",
-        facts: { ...where, why },
-      });
     }
   }
 

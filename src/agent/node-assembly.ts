@@ -14,12 +14,12 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
-import type { Condition } from "../base/conditions.ts";
 import { Failure } from "../base/failure.ts";
 import type { Fault } from "../base/faults.ts";
 import { millis } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
 import { Prng } from "../base/prng.ts";
+import type { Condition } from "../base/problems.ts";
 import { createNode } from "../node/create-node.ts";
 import type { NodeHost, Recorder } from "../node/ports.ts";
 import type { NodeOptions, Stopped } from "../node/protocol.ts";
@@ -29,11 +29,10 @@ import type { Disk } from "../ports/disk.ts";
 import type { Network } from "../ports/network.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { LogService } from "../service/log-service.ts";
-import type { Examination, GossipControls } from "../service/requests/admin.ts";
+import type { Examine, GossipControls } from "../service/requests/admin.ts";
 import type { BackupRequests } from "../service/requests/backups.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
-import type { AccessView } from "./checkup/diagnosis.ts";
 import { ClientServers } from "./client-servers.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { nodeOptionsOf, PEER_FRAME_BYTES_MAX, serviceBoundsOf } from "./config/node-options.ts";
@@ -223,16 +222,8 @@ export class NodeAssembly {
     this.#service.admin.attachGossip(gossip);
   }
 
-  get accessView(): AccessView {
-    const { access, rights } = this.#service;
-    const hasDoubledUser = [...this.servers.users.ofFile.keys()].some((name) =>
-      access.hasUser(name),
-    );
-    return { isSuspended: rights.status.accessSuspended, hasDoubledUser };
-  }
-
   /** Adds the version and the findings to the status. */
-  attachCheckup(examine: () => Promise<Examination>): void {
+  attachCheckup(examine: Examine): void {
     this.#service.admin.examine = examine;
   }
 

@@ -5,6 +5,7 @@ import { hasTopicRecords } from "../backup-format/files.ts";
 import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../backup-format/manifest.ts";
 import { Failure } from "../base/failure.ts";
 import type { Term, WallMs } from "../base/ids.ts";
+import { nameOf } from "../entries/cluster-members.ts";
 import { type LogPoint, pointAfter } from "../entries/entry.ts";
 import { type Founding, termAfterLoss } from "../entries/founding.ts";
 import { hardStateUpTo } from "../log/format/hard-state.ts";
@@ -71,7 +72,7 @@ export interface RestoreSources {
 
 export interface RestoreOptions {
   readonly until: Until | null;
-  /** Undefined: that of the member whose backup it is. */
+  /** Undefined: that of the backup's member with the new node's name, if there is one. */
   readonly address: string | undefined;
   readonly now: () => number;
   readonly newCheck: () => BackupCheck;
@@ -89,8 +90,20 @@ export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
   /** Those of them that cannot be read. */
   readonly damaged: readonly DamagedObject[];
   readonly newer: NewerRecords | null;
-  /** The users of the log, and the number of its rules. Absent unless they are enabled. */
-  readonly suspended?: { readonly users: readonly string[]; readonly rules: number };
+  readonly suspended?: SuspendedAccess;
+}
+
+/** The users of the log, and the number of its rules. */
+export interface SuspendedAccess {
+  readonly users: readonly string[];
+  readonly rules: number;
+}
+
+/** What a new cluster with this state suspends. Null unless the log's users and rules are enabled. */
+export function suspendedIn(state: State): SuspendedAccess | null {
+  const { mode, credentials, rules } = state.access.latest.all();
+  if (mode === "off") return null;
+  return { users: [...new Set(credentials.map(({ user }) => user))], rules: rules.length };
 }
 
 const ALLOW_MISSING = "to restore without these records, add --allow-missing";
@@ -141,19 +154,18 @@ export function* restoreInto(
   const at = check.point;
   const isKnown = point.index === at.index && !manifest.hasMachine && at.index > manifest.baseIndex;
   const checkpoint = isKnown ? { at, state: check.state.encodeCommitted() } : null;
-  const end = { term, address: address ?? manifest.address, record, checkpoint };
+  const name = log.identity.nodeName;
+  const member = check.state.membership.members.find(({ id }) => nameOf(id) === name);
+  const known = name === nodeName ? manifest.address : member?.address;
+  const end = { term, address: address ?? known ?? "", record, checkpoint };
   const newer = yield* findNewer(state, lastIndex, options.objects);
-  const { mode, credentials, rules } = state.access.latest.all();
-  const suspended = {
-    users: [...new Set(credentials.map(({ user }) => user))],
-    rules: rules.length,
-  };
+  const suspended = suspendedIn(state);
   return {
     ...whole,
     end,
     point,
     newer,
-    ...(mode !== "off" && { suspended }),
+    ...(suspended && { suspended }),
     ...losses,
     ...objects,
   };

@@ -5,12 +5,10 @@ export interface MemberSetup {
   readonly version: string;
   /** What must be the same on all members that have it, by the code of its finding. */
   readonly digests: Readonly<Record<string, string>>;
-  /** The settings whose files would stop its next start. */
-  readonly unusable: readonly string[];
-  /** Advertised hosts that its certificate lacks. */
-  readonly uncertified: readonly string[];
-  /** The day on which a certificate or authority ends; empty unless that is soon or past. */
-  readonly certificateEnd: string;
+  /** The same after its next start. 0.3 sends neither this nor `problems`. */
+  readonly nextDigests: Readonly<Record<string, string>>;
+  /** The problems of this member alone: a detail, or "", by their code. Every client may read it. */
+  readonly problems: Readonly<Record<string, string>>;
   /** 0 without scheduled backups. */
   readonly backupEveryMs: number;
   /** When the newest backup that it knows began, when its last attempt failed, and when it started. 0: never. */
@@ -22,9 +20,8 @@ export interface MemberSetup {
 export const EMPTY_SETUP: MemberSetup = {
   version: "",
   digests: {},
-  unusable: [],
-  uncertified: [],
-  certificateEnd: "",
+  nextDigests: {},
+  problems: {},
   backupEveryMs: 0,
   backupMs: 0,
   backupFailedMs: 0,

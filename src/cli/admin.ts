@@ -120,7 +120,7 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const startOffset = await withClient(target, {}, (client) => {
     return topic === undefined ? client.trim(offset) : client.topic(topic).trim(offset, place);
   });
-  const log = topic === undefined ? "the log" : `partition ${partition ?? 0} of ${topic}`;
+  const log = topic === undefined ? "the topic default" : `partition ${partition ?? 0} of ${topic}`;
   await printResult(flags, { startOffset }, `${log} begins at offset ${grouped(startOffset)} now`);
 }
 

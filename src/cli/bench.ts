@@ -68,7 +68,7 @@ export async function runBenchAppend(flags: BenchAppendFlags): Promise<void> {
 export async function runBenchRead(flags: BenchFlags): Promise<void> {
   await run("read", flags, async (target, clients, span) => {
     const { startOffset: from, endOffset } = await withClient(target, {}, (one) => one.status());
-    if (from === endOffset) throw new CommandError("the log has no records to read");
+    if (from === endOffset) throw new CommandError("the topic default has no records to read");
     return underLoad(clients, span, async (client, load, signal) => {
       let begun: number | null = performance.now();
       for await (const { value } of client.read({ from, signal })) {

@@ -1,21 +1,40 @@
-// `cairn doctor`: prints the findings of all members, and what is wrong with each of them now.
+// `cairn doctor`: prints the problems that the members report, and those that only a client can see.
 
-import { CONDITIONS, isCondition } from "../base/conditions.ts";
-import { type ClusterFinding, FINDINGS, mergeFindings } from "../base/findings.ts";
+import { acceptsConnection } from "../adapters/sockets/probe.ts";
+import { readCertificates } from "../adapters/tls/pem-certificates.ts";
+import { isLoopbackAddress } from "../agent/config/member-names.ts";
+import { expiryOf } from "../agent/security/certificate-expiry.ts";
+import { parseKafkaAddresses } from "../base/kafka-addresses.ts";
+import { type ClusterFinding, findingOf, mergeFindings } from "../base/problems.ts";
 import { CairnError } from "../client/client.ts";
+import { hasCertificate } from "../client/connection/channel.ts";
 import { EXIT } from "../terminal/exit.ts";
-import { paint, printResult } from "../terminal/terminal.ts";
-import { findTarget } from "./connect.ts";
+import { paint, printNote, printResult } from "../terminal/terminal.ts";
+import { findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
-import { type Answer, askAll, foundingsOf } from "./status.ts";
+import { type Answer, askAll, askMember, findingsOf, statusesIn } from "./status.ts";
+
+const CONNECT_MS = 5000;
+const SLOW_ANSWER_MS = 20_000;
 
 export async function runDoctor(flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
-  let seen = await askAll(target);
+  let seen = await askAll(target, askSlowMember);
   // A question makes a member read its changed files. The others may have answered before its report.
-  if (findingsOf(seen).some(({ code }) => /-differs?$|^start-/.test(code)))
-    seen = await askAll(target);
-  const findings = findingsOf(seen);
+  if (findingsOf(statusesIn(seen)).length > 0) {
+    const failed = seen.filter(({ status }) => status instanceof CairnError);
+    seen = await askAll(
+      target,
+      async (_, address) =>
+        failed.find((each) => each.address === address) ?? askSlowMember(target, address),
+    );
+  }
+  const findings = mergeFindings([
+    ...findingsOf(statusesIn(seen)),
+    ...ofAnswers(seen),
+    ...(await ofListeners(seen)),
+    ...ofOwnCertificate(target),
+  ]);
   const faults = findings.filter(({ level }) => level === "fault").length;
   const warnings = findings.length - faults;
   const lines = findings.flatMap(({ code, level, what, remedy }) => [
@@ -31,55 +50,63 @@ function counted(count: number, thing: string): string {
   return `${count || "no"} ${thing}${count === 1 ? "" : "s"}`;
 }
 
-function findingsOf(seen: readonly Answer[]): ClusterFinding[] {
-  const statuses = seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
-  const members = statuses.flatMap((status) => status.members);
-  const all = statuses.flatMap((status): readonly ClusterFinding[] => status.findings);
-  for (const answer of seen) {
-    const member = members.find(({ address }) => address === answer.address);
-    const name =
-      answer.status instanceof CairnError ? (member?.name ?? answer.address) : answer.status.name;
-    for (const [code, what, remedy, level = "fault"] of troublesOf(answer))
-      all.push({ code, level, members: [name], what: `${name}: ${what}`, remedy });
-  }
-  const what = foundingsOf(seen).join("; ");
-  const remedy = "check the addresses, and see docs/operate.md, Cluster identity";
-  if (what !== "") all.push({ code: "clusters-differ", level: "fault", members: [], what, remedy });
-  return mergeFindings(all);
+/** A member whose port is open gets a second, longer chance, because it may only be slow. */
+async function askSlowMember(target: Target, address: string): Promise<Answer> {
+  const answer = await askMember(target, address);
+  if (!(answer.status instanceof CairnError) || isRefusal(answer.status.code)) return answer;
+  if (!(await acceptsConnection(address, CONNECT_MS))) return answer;
+  printNote(`${answer.status.message}: trying for ${SLOW_ANSWER_MS / 1000} s more`);
+  return askMember(target, address, SLOW_ANSWER_MS);
 }
 
-/** What `cairn status` shows in and below a member's row. */
-function* troublesOf({
-  status,
-}: Answer): Generator<[code: string, what: string, remedy: string, level?: string]> {
-  if (status instanceof CairnError) {
-    const isRefusal = status.code === "permission-denied" || status.code === "unauthenticated";
-    if (isRefusal)
-      yield [status.code, status.message, "compare its rules and users with those of the others"];
-    else yield ["member-unreachable", status.message, FINDINGS["member-unreachable"][1]];
-    return;
+function isRefusal(code: string): code is "permission-denied" | "unauthenticated" {
+  return code === "permission-denied" || code === "unauthenticated";
+}
+
+function* ofAnswers(seen: readonly Answer[]): Generator<ClusterFinding> {
+  const members = statusesIn(seen).flatMap((status) => status.members);
+  for (const { address, status } of seen) {
+    if (status instanceof CairnError) {
+      const name = members.find((member) => member.address === address)?.name ?? address;
+      yield findingOf(
+        isRefusal(status.code) ? status.code : "member-unreachable",
+        [name],
+        status.message,
+      );
+    } else if (status.version === "") yield findingOf("not-examined", [status.name]);
   }
-  const { state, leader, conditions, disk, offload, version } = status;
-  if (state !== "serving") yield ["not-serving", `it is ${state}`, "read its log"];
-  else if (leader === "")
-    yield [
-      "no-leader",
-      "it knows no leader",
-      "start a majority of the voters, and check the network",
-    ];
-  for (const code of conditions) {
-    const [what = code, remedy = "wait, and read its log if this lasts"] = isCondition(code)
-      ? CONDITIONS[code].split(": ")
-      : [];
-    yield [code, what, remedy];
+}
+
+/** Dials what Kafka's clients dial, except the loopback addresses of other machines. */
+async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
+  const dials = seen.flatMap(({ address: asked, status }) => {
+    if (status instanceof CairnError) return [];
+    return parseKafkaAddresses(status.kafkaListeners)
+      .filter(({ address }) => isLoopbackAddress(asked) || !isLoopbackAddress(address))
+      .map(async (listener) => ({
+        ...listener,
+        member: status.name,
+        isOpen: await acceptsConnection(listener.address, CONNECT_MS),
+      }));
+  });
+  const listeners = await Promise.all(dials);
+  const reached = new Set(listeners.flatMap(({ name, isOpen }) => (isOpen ? name : [])));
+  return listeners
+    .filter(({ isOpen }) => !isOpen)
+    .map(({ name, member, address }) =>
+      findingOf(
+        reached.has(name) ? "listener-unreachable" : "listener-not-examined",
+        [member],
+        address,
+      ),
+    );
+}
+
+function* ofOwnCertificate({ credentials: source }: Target): Generator<ClusterFinding> {
+  const credentials = typeof source === "function" ? source() : source;
+  if (credentials === undefined || !hasCertificate(credentials)) return;
+  for (const certificate of readCertificates(Buffer.from(credentials.cert))) {
+    const { name, notAfter, state } = expiryOf(certificate, Date.now());
+    if (state !== "valid") yield findingOf("client-certificate-ends", [], `${name}, ${notAfter}`);
   }
-  if (disk?.damage) yield ["log-trouble", disk.damage, "see docs/operate.md, Troubleshooting"];
-  if (offload?.problem) yield ["offload-trouble", offload.problem, "see docs/offloading.md"];
-  if (version === "")
-    yield [
-      "not-examined",
-      "it is older than 0.3, or embedded in a program",
-      "upgrade it, or compare its files yourself",
-      "warning",
-    ];
 }

@@ -51,7 +51,11 @@ const RULES: readonly Rule[] = [
     isIgnored: ({ has }) => has("--user"),
     why: "does not go with --user, which logs in with a password over TLS",
   },
-  { flags: ["--if-node"], isIgnored: ({ has }) => !has("--node-name"), why: "needs --node-name" },
+  {
+    flags: ["--if-node"],
+    isIgnored: ({ has }) => !has("--node-name") && !has("--config-file"),
+    why: "needs --node-name or --config-file",
+  },
   {
     flags: ["--as", "--certs-dir"],
     isIgnored: ({ has }) => has("--tls-cert-file"),

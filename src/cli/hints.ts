@@ -87,18 +87,3 @@ export function hintOf(command: string, flags: ClusterFlags): string {
   });
   return [programName(), command, ...given].join(" ");
 }
-
-/** How to start the new cluster of one node in `directory`. */
-export function startHint(
-  nodeName: string,
-  address: string,
-  directory: string,
-  flags = "",
-): string[] {
-  const place = address === "" ? "--rpc-port PORT" : `--peers ${nodeName}=${address}`;
-  return [
-    "Start it with your certificates, then add members, each with an empty directory:",
-    `  ${programName()} agent --node-name ${nodeName} --data-dir ${quoted(directory)} \\`,
-    `    ${place} --certs-dir certs${flags}`,
-  ];
-}

@@ -1,9 +1,14 @@
 // `cairn status`: prints the state of each member, one row each, including those that do not
 // answer.
 
-import { describeCondition } from "../base/conditions.ts";
-import { mergeFindings } from "../base/findings.ts";
+import {
+  type ClusterFinding,
+  findingOf,
+  mergeFindings,
+  type ProblemCode,
+} from "../base/problems.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
+import { problemsOfMember } from "../notation/member-problems.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { grouped, Output, paint, printNote } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
@@ -24,7 +29,7 @@ export async function runStatus(flags: OutputFlags & { readonly limits?: boolean
 }
 
 /** Asks the target's addresses, and the members that they know. Throws if none answers. */
-export async function askAll(target: Target): Promise<Answer[]> {
+export async function askAll(target: Target, ask = askMember): Promise<Answer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   const known = new Set(target.addresses);
   const further = new Set(seen.flatMap(({ status }) => addressesIn(status)));
@@ -36,8 +41,12 @@ export async function askAll(target: Target): Promise<Answer[]> {
   return seen;
 }
 
-async function ask(target: Target, address: string): Promise<Answer> {
-  const options = { timeoutMs: ANSWER_MS, attemptTimeoutMs: ANSWER_MS };
+export async function askMember(
+  target: Target,
+  address: string,
+  timeoutMs: number = ANSWER_MS,
+): Promise<Answer> {
+  const options = { timeoutMs, attemptTimeoutMs: timeoutMs };
   const client = connectTo({ ...target, addresses: [address] }, options);
   try {
     return { address, status: await client.status() };
@@ -109,16 +118,6 @@ function usedOf(disk: ServerStatus["disk"]): string {
   return `${Math.round(100 - (100 * disk.freeBytes) / disk.totalBytes)}%`;
 }
 
-function fillingOf({ status }: Answer): string[] {
-  if (status instanceof CairnError || status.disk === null) return [];
-  const { room, spareBytes, totalBytes } = status.disk;
-  if (room !== "full" && room !== "scarce") return [];
-  const left = totalBytes === 0 ? "little room" : `${(spareBytes / 2 ** 20).toFixed(1)} MiB`;
-  const remedy = "add space, or delete a topic, trim one or lower its retention";
-  const what = `its disk has ${room === "full" ? "no room" : left} left for records`;
-  return [`${status.name}: ${what}; ${remedy} (cairn topics list --sizes)`];
-}
-
 /**
  * Progress of the search for corrupt entries: complete passes, and the position of the current one.
  */
@@ -129,25 +128,29 @@ function scrubbed(disk: ServerStatus["disk"]): string {
   return scrubIndex > 1 ? `${scrubPasses} + to ${scrubIndex}` : `${scrubPasses}`;
 }
 
-function damageOf({ address, status }: Answer): string[] {
-  if (status instanceof CairnError) return [];
-  // `fillingOf` says more about a disk that fills up.
-  const conditions = status.conditions.filter((code) => code !== "disk-nearly-full");
-  const lines = [...conditions.map(describeCondition), status.disk?.damage].filter(Boolean);
-  return lines.map((line) => `${status.name} at ${address}: ${line}`);
+/** What the members report about the cluster and about themselves, each once. */
+export function findingsOf(statuses: readonly ServerStatus[]): ClusterFinding[] {
+  const all = statuses.flatMap((status) => [...status.findings, ...problemsOfMember(status)]);
+  const compare = (code: ProblemCode, valueIn: (status: ServerStatus) => string): void => {
+    const known = statuses.filter(valueIn);
+    if (new Set(known.map(valueIn)).size < 2) return;
+    all.push(
+      findingOf(
+        code,
+        [],
+        known.map((status) => `${status.name} has ${valueIn(status)}`).join(", "),
+      ),
+    );
+  };
+  compare("clusters-differ", ({ founding }) => founding);
+  // COMPAT 0.2: later agents find this themselves.
+  if (statuses.some(({ version }) => version === ""))
+    compare("store-differs", ({ offload }) => offload?.address || "none");
+  return mergeFindings(all);
 }
 
-/**
- * Members with different cluster ids: an address is wrong, or a node has founded its own cluster.
- */
-export function foundingsOf(seen: readonly Answer[]): string[] {
-  const members = new Map<string, string[]>();
-  for (const { status } of seen) {
-    if (status instanceof CairnError || status.founding === "") continue;
-    members.set(status.founding, [...(members.get(status.founding) ?? []), status.name]);
-  }
-  if (members.size < 2) return [];
-  return [...members].map(([id, names]) => `${names.join(", ")}: members of cluster ${id}`);
+export function statusesIn(seen: readonly Answer[]): ServerStatus[] {
+  return seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
 }
 
 /** By the leader, or else by any member. Nothing while no topic has used the store. */
@@ -155,18 +158,6 @@ function offloadOf(statuses: readonly ServerStatus[]): string[] {
   const { offload, disk } = statuses.find(({ role }) => role === "leader") ?? statuses[0] ?? {};
   if (!offload || offload.objects + offload.expiredObjects + offload.waitingBytes === 0) return [];
   return drawOffload(offload, disk?.storeBytes ?? 0);
-}
-
-function storeProblemsOf(statuses: readonly ServerStatus[]): string[] {
-  const problems = statuses.flatMap(({ name, offload }) =>
-    offload?.problem ? `${name}: ${offload.problem}` : [],
-  );
-  const addresses = statuses.map(({ offload }) => offload?.address || "none");
-  // COMPAT 0.2: later agents find this themselves.
-  if (new Set(addresses).size < 2 || statuses.every(({ version }) => version !== ""))
-    return problems;
-  const each = statuses.map(({ name }, at) => `${name} has ${addresses[at]}`).join(", ");
-  return [...problems, `offload-to must be the same store on all members: ${each}`];
 }
 
 /** A line for each limit that is half used, by the member that has committed most. */
@@ -210,24 +201,14 @@ async function print(
     const line = lineOf(row.cells);
     await output.line(row.isServing ? line : paint("red", line, process.stdout));
   }
-  const statuses = seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
+  const statuses = statusesIn(seen);
   for (const line of [...offloadOf(statuses), ...limitsOf(statuses, hasAllLimits)])
     await output.line(line);
-  const findings = mergeFindings(statuses.flatMap((status) => status.findings));
+  const findings = findingsOf(statuses);
   const faults = findings.filter(({ level }) => level === "fault");
-  for (const problem of [
-    ...foundingsOf(seen),
-    ...seen.flatMap(damageOf),
-    ...seen.flatMap(fillingOf),
-    ...storeProblemsOf(statuses),
-    ...faults.map(({ what, remedy }) => `${what}; ${remedy}`),
-  ]) {
-    await output.line(paint("red", problem, process.stdout));
-  }
+  for (const { code, what, remedy } of faults)
+    await output.line(paint("red", `${what}; ${remedy} [${code}]`, process.stdout));
   await output.flush();
-  const warnings = findings
-    .slice(faults.length)
-    .map(({ code }) => code)
-    .join(", ");
+  const warnings = [...new Set(findings.slice(faults.length).map(({ code }) => code))].join(", ");
   if (warnings !== "") printNote(`warnings: ${warnings} (cairn doctor explains them)`);
 }

@@ -1,9 +1,8 @@
 // Samples members, topics, groups and transactions for the console, and keeps their recent history. It asks the
 // cluster only while a page is open, and all pages share one sample.
 
-import { describeCondition } from "../base/conditions.ts";
 import { kindOfLag } from "../base/dead-letters.ts";
-import { type ClusterFinding, mergeFindings } from "../base/findings.ts";
+import { type ClusterFinding, mergeFindings } from "../base/problems.ts";
 import { statusCall } from "../client/calls.ts";
 import {
   type CairnClient,
@@ -14,6 +13,7 @@ import {
   type TopicDescription,
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
+import { problemsOfMember } from "../notation/member-problems.ts";
 import type {
   ClusterDetails,
   GroupRow,
@@ -99,17 +99,11 @@ export class Monitor {
       .catch(() => null);
     if (status === null)
       return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
-    const { role, state, leader, disk, version } = status;
+    const { role, disk, version } = status;
     found.push(...status.findings);
-    const troubles = [
-      state !== "serving" && state,
-      leader === "" && "knows no leader",
-      disk?.room === "full" && "disk full",
-      disk?.room === "scarce" && "disk nearly full",
-      ...status.conditions.filter((code) => !code.endsWith("-full")).map(describeCondition),
-      disk?.damage,
-    ];
-    const trouble = troubles.filter(Boolean).join("; ");
+    const trouble = [...problemsOfMember(status, [])]
+      .map(({ what, remedy }) => `${what}: ${remedy}`)
+      .join("; ");
     // A member that does not measure its free space reports 0.
     const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
     return { name, address, role, storeBytes, freeBytes, trouble, version };

@@ -2,6 +2,13 @@
 // is a row of this table: the agent's flag, `cairn settings`, Kafka's configuration API and the
 // reference follow from it.
 
+import {
+  parseCount,
+  parseSize,
+  parseTime,
+  SIZE_UNITS,
+  TIME_UNITS,
+} from "../base/encoding/units.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { isCount } from "../base/ids.ts";
 import {
@@ -189,12 +196,7 @@ export function withStandards(changes: SettingChanges): ClusterSettings {
   return Object.fromEntries(values);
 }
 
-const UNITS = {
-  ms: { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 },
-  bytes: { T: 1024 * (1 << 30), G: 1 << 30, M: 1 << 20, K: 1024 },
-  count: {},
-  switch: {},
-} as const;
+const UNITS = { ms: TIME_UNITS, bytes: SIZE_UNITS, count: {}, switch: {} } as const;
 
 const SWITCH: Readonly<Record<string, number>> = { off: 0, false: 0, 0: 0, on: 1, true: 1, 1: 1 };
 
@@ -213,11 +215,8 @@ export function parseSetting(name: ClusterSettingName, given: unknown): number |
   const text = String(given).trim();
   if (unit === "switch")
     return Object.hasOwn(SWITCH, text) ? Number(SWITCH[text]) : "expected on or off";
-  const plain = unit === "bytes" ? text.replace(/i?B$/, "") : text;
-  const [, digits, suffix = ""] = /^(\d+)([A-Za-z]{1,2})?$/.exec(plain) ?? [];
-  const sizes: Readonly<Record<string, number>> = { "": 1, ...UNITS[unit] };
   const isUnlimited = text === "unlimited" || text === "-1" || given === Number.POSITIVE_INFINITY;
-  const amount = Number(digits) * (sizes[suffix] ?? Number.NaN);
+  const amount = { ms: parseTime, bytes: parseSize, count: parseCount }[unit](text);
   const value = isUnlimited ? UNLIMITED : Math.min(amount, UNLIMITED);
   if (value >= low && value <= high) return value;
   const example = { ms: "a time such as 7d", bytes: "a size such as 10M", count: "a number" }[unit];

@@ -1,10 +1,10 @@
 // The ports of a node, and what its service can call. Production (src/main.ts) and simulation
 // (sim/world.ts) share these types.
 
-import type { Condition } from "../base/conditions.ts";
 import type { Fault } from "../base/faults.ts";
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
+import type { Condition } from "../base/problems.ts";
 import type { TopicPlace } from "../entries/topics.ts";
 import type { LogStatus } from "../log/protocol.ts";
 import type { ClientRequest, NodeStatus } from "../ports/client-requests.ts";

@@ -1,5 +1,7 @@
 // A topic's settings as people write them in flags and in the console's form, such as 7d or 10G.
 
+import { parseSize, parseTime, SIZE_UNITS, TIME_UNITS } from "../base/encoding/units.ts";
+import { DAY_MS } from "../base/encoding/utc.ts";
 import type { Cleanup, TopicSettings } from "../entries/topics.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 
@@ -15,8 +17,6 @@ export interface SettingFlags {
   readonly localRetentionBytes?: string;
 }
 
-const TIME_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-const SIZES = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3, T: 1024 ** 4 } as const;
 const UNLIMITED = "unlimited";
 
 /** Kafka's users write -1 or 2^63-1. */
@@ -26,20 +26,18 @@ function isUnlimited(text: string, amount: number): boolean {
 
 /** Milliseconds; null for "unlimited". A small number needs a unit, because a wrong guess deletes records. */
 export function timeOf(flag: string, text: string): number | null {
-  const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|[smhd])?$/.exec(text) ?? [];
-  const ms = Math.round(Number(amount) * TIME_MS[(unit ?? "ms") as keyof typeof TIME_MS]);
+  const ms = parseTime(text);
   if (isUnlimited(text, ms)) return null;
-  if (unit !== undefined || ms >= TIME_MS.d) return ms;
+  if (ms >= (/\d$/.test(text) ? DAY_MS : 0)) return ms;
   const known = `a time such as 7d, 12h, 30m, 90s or 500ms, or \`${UNLIMITED}\``;
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
 /** Bytes; null for "unlimited". */
 export function sizeOf(flag: string, text: string): number | null {
-  const [, amount, unit] = /^(\d+)([KMGT]?)(?:i?B)?$/i.exec(text) ?? [];
-  const bytes = Number(amount) * SIZES[(unit ?? "").toUpperCase() as keyof typeof SIZES];
+  const bytes = parseSize(text);
   if (isUnlimited(text, bytes)) return null;
-  if (amount !== undefined) return bytes;
+  if (bytes >= 0) return bytes;
   const known = `a number of bytes such as 10G, 500M or 4096, or \`${UNLIMITED}\``;
   throw new CommandError(`${flag}: expected ${known}, got "${text}"`, EXIT.usage);
 }
@@ -102,20 +100,20 @@ export function partitionsOf({ partitions }: { readonly partitions?: string }): 
 
 /** In the largest unit that divides it, as the flags take it. */
 export function timeText(ms: number): string {
-  const units = Object.entries(TIME_MS).reverse();
+  const units = Object.entries(TIME_UNITS);
   const [unit, size] = units.find(([, one]) => ms % one === 0) ?? ["ms", 1];
   return `${ms / size}${unit}`;
 }
 
 /** With one decimal, for sizes that nobody types again. */
 export function roundedSize(bytes: number): string {
-  const units = Object.entries(SIZES).reverse();
+  const units = Object.entries(SIZE_UNITS);
   const [unit, size] = units.find(([, one]) => bytes >= one) ?? ["", 1];
   return unit === "" ? `${bytes} bytes` : `${(bytes / size).toFixed(1)} ${unit}iB`;
 }
 
 export function sizeText(bytes: number, plainUnit = " bytes"): string {
-  const units = Object.entries(SIZES).reverse();
+  const units = Object.entries(SIZE_UNITS);
   const [unit, size] = units.find(([, one]) => bytes > 0 && bytes % one === 0) ?? ["", 1];
   return `${bytes / size}${unit === "" ? plainUnit : unit}`;
 }

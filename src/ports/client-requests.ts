@@ -1,7 +1,6 @@
 // Requests of clients to a node and the answers, as plain data. The gRPC and REST servers translate
 // them from and to their protocols; simulated clients use them directly.
 
-import type { Condition } from "../base/conditions.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import type {
@@ -15,6 +14,7 @@ import type {
   Term,
   WallMs,
 } from "../base/ids.ts";
+import type { Condition } from "../base/problems.ts";
 import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Draft, Entry, LogPoint } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";

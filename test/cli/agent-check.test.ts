@@ -75,7 +75,7 @@ test("an advertised address must be in the certificate, if its listener has TLS"
     "kafka-advertised-listeners": "SSL://127.0.0.9:9093,PLAINTEXT://127.0.0.8:9092",
   });
   expect(faults).toEqual([]);
-  expect(warnings.filter((each) => each.includes("certificate"))).toEqual([naming("127.0.0.9")]);
+  expect(warnings.filter((each) => each.startsWith("address"))).toEqual([naming("127.0.0.9")]);
 });
 
 test("it runs beside a node, and knows whose directory that is", async () => {
@@ -89,7 +89,42 @@ test("it runs beside a node, and knows whose directory that is", async () => {
   onTestFinished(async () => void (await node.stop()));
   const flags = { "data-dir": at("running"), "rpc-port": port };
   expect((await check(flags)).faults).toEqual([]);
+  // A single node keeps its name on a new host; one of several may be a clone.
+  expect(loadAgentConfig(flags, {}).nodeName).toBe("n1");
+  expect(() => loadAgentConfig({ ...flags, peers: "other=a:1" }, {})).toThrow("host name");
   expect((await check({ ...flags, "node-name": "n2" })).faults).toEqual([
     naming("belongs to node n1"),
   ]);
+});
+
+test("two listeners cannot have one port", () => {
+  const flags = { "kafka-listeners": "PLAINTEXT://0.0.0.0:9092", "metrics-addr": "127.0.0.1:9092" };
+  expect(() => check(flags)).toThrow("metrics-addr has the port 9092, too");
+});
+
+test("a wrong host name is one mistake", () => {
+  const flags = {
+    peers: "n2=a:1",
+    "certs-dir": "certs",
+    "password-login": true,
+    "kafka-listeners": "SSL://:9092",
+  };
+  expect(() => check(flags)).toThrow(expect.objectContaining({ lines: [naming("node-name")] }));
+});
+
+test("every size and time takes a unit", () => {
+  const flags = {
+    "memory-bytes": "1.5GiB",
+    "segment-bytes": "64M",
+    "election-timeout-ms": "2s",
+    "topic-retention-bytes": "10Gi",
+    limits: "idle-ms=5m,read-bytes=1Mi",
+  };
+  expect(loadAgentConfig(flags, {})).toMatchObject({
+    memoryBytes: 1536 << 20,
+    segmentBytes: 64 << 20,
+    electionTimeoutMs: 2000,
+    topicRetentionBytes: 10 * 2 ** 30,
+    limits: { "idle-ms": 300_000, "read-bytes": 1 << 20 },
+  });
 });

@@ -304,7 +304,7 @@ describe("wrong files", () => {
     const second = readFileSync(ca, "utf8").split("\n").length;
     expect(reported({ ca: both })).toEqual(naming("server-tls-ca-file", both, `line ${second}`));
     const { cert } = certificateFiles(home, "root-client");
-    expect(reported({ ca: cert })).toEqual(naming("server-tls-ca-file", cert, "authority"));
+    expect(reported({ ca: cert })).toEqual(naming("server-tls-ca-file", cert, "no CA"));
   });
 
   /** A file whose text `change` makes from that of `source`. */

@@ -5,7 +5,7 @@ import path from "node:path";
 import { expect, test } from "vitest";
 import { deriveCredential } from "../../src/adapters/kafka/users.ts";
 import { Checkup } from "../../src/agent/checkup/checkup.ts";
-import { digestsOf, unusableOf } from "../../src/agent/checkup/own-files.ts";
+import { digestsOf, readOwnFiles } from "../../src/agent/checkup/own-files.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { AgentSecurity } from "../../src/agent/security/agent-security.ts";
 import { useFolder } from "../e2e/program.ts";
@@ -18,14 +18,18 @@ const security = await AgentSecurity.open(configOf());
 test("no digest depends on a password", async () => {
   const digests = async (password: string, salt: string) => {
     const credential = await deriveCredential("SCRAM-SHA-256", password, Buffer.from(salt), 1);
-    return digestsOf(configOf(), security, new Map([["ann", { "SCRAM-SHA-256": credential }]]));
+    return digestsOf(configOf(), { users: new Map([["ann", { "SCRAM-SHA-256": credential }]]) });
   };
   expect(await digests("one", "salt")).toEqual(await digests("two", "salt"));
   expect(await digests("one", "salt")).not.toEqual(await digests("one", "pepper"));
 });
 
 test.each([
-  ["backup-key-file", { "backup-to": "s3://vault" }, (keys: string[]) => keys.join("\n")],
+  [
+    "backup-key-file",
+    { "backup-to": "s3://vault", "s3-endpoint": "http://127.0.0.1:1" },
+    (keys: string[]) => keys.join("\n"),
+  ],
   [
     "gossip-keyring-file",
     { "bind-addr": "127.0.0.1:7946" },
@@ -33,21 +37,23 @@ test.each([
   ],
 ])("the keys of %s count in any order", async (setting, flags, format) => {
   const config = configOf({ ...flags, [setting]: file });
-  const digests = (...keys: number[]) => {
+  const digests = async (...keys: number[]) => {
     writeFileSync(file, format(keys.map((byte) => Buffer.alloc(32, byte).toString("base64"))));
-    return digestsOf(config, security, new Map());
+    return digestsOf(config, (await readOwnFiles(config)).files);
   };
   expect(await digests(1, 2)).toEqual(await digests(2, 1));
   expect(await digests(1, 2)).not.toEqual(await digests(1));
   writeFileSync(file, "wrong");
-  expect(await unusableOf(config)).toEqual([setting]);
+  expect([...(await readOwnFiles(config)).faults.values()]).toEqual([
+    [expect.stringContaining(setting)],
+  ]);
 });
 
 test("a lasting fault is logged once, and a passing one is not", () => {
-  const config = configOf({ "backup-to": "s3://vault" });
+  const config = configOf({ "backup-to": "s3://vault", "s3-endpoint": "http://127.0.0.1:1" });
   const host = {
     status: () => ({ name: "n1", state: "serving", members: [] }),
-    survey: () => ({ setups: [], hasRetention: true }),
+    survey: () => ({ setups: [], unlimitedTopics: [] }),
     discovered: () => undefined,
   };
   const logged: unknown[] = [];
@@ -58,8 +64,8 @@ test("a lasting fault is logged once, and a passing one is not", () => {
     version: "1",
     host: host as never,
     nextConfig: () => config,
-    users: () => new Map(),
-    backupMs: () => (beat === 10 ? Date.now() : 0),
+    users: { ofFile: new Map(), survey: () => ({ isSuspended: false, doubled: [], separate: [] }) },
+    backups: { newestMs: () => (beat === 10 ? Date.now() : 0), probe: async () => null },
     telemetry: { notice: ({ what, facts }) => logged.push([beat, what, facts["finding"]]) },
   });
   checkup.noticed({ level: "error", what: "backup-failed", facts: {} });

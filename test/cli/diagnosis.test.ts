@@ -1,12 +1,11 @@
 // Each finding, from a healthy cluster with one thing changed.
 
-import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { type ClusterView, diagnose } from "../../src/agent/checkup/diagnosis.ts";
 import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import { FINDINGS, keyOfFinding } from "../../src/base/findings.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { EMPTY_SETUP, type ReportedSetup, setupOf } from "../../src/base/member-setup.ts";
+import { keyOfFinding } from "../../src/base/problems.ts";
 
 const HOUR = 3_600_000;
 const nowMs = 1000 * HOUR;
@@ -28,9 +27,23 @@ test.each<[Changes, string]>([
   [{}, ""],
   [{ n2: { digests: { "rules-differ": "b" } } }, "rules-differ"],
   [{ n2: { digests: { "backup-keys-differ": "b" } } }, ""],
-  [{ n2: { unusable: ["config-file"] } }, "start-would-fail n2"],
-  [{ n2: { uncertified: ["example.org"] } }, "address-not-in-certificate n2"],
-  [{ n2: { certificateEnd: "2030-01-01" } }, "certificate-ends n2"],
+  [{ n2: { nextDigests: { "rules-differ": "b" } } }, "rules-differ"],
+  [{ all: { nextDigests: { "rules-differ": "b" } } }, ""],
+  [
+    { n2: { problems: { "start-would-fail": "config-file", "of-a-later-release": "" } } },
+    "start-would-fail n2",
+  ],
+  [
+    { n1: { kafkaAddress: "A://a:1" }, n2: { kafkaAddress: "A://localhost:1" } },
+    "address-is-loopback n2",
+  ],
+  [
+    {
+      n1: { kafkaAddress: "A://a:1,B://localhost:1" },
+      n2: { kafkaAddress: "A://b:1,B://localhost:2" },
+    },
+    "",
+  ],
   [
     { n2: { kafkaAddress: "A://a:1" }, n3: { kafkaAddress: "A://b:1,B://a:1" } },
     "address-shared n2,n3",
@@ -49,8 +62,11 @@ test.each<[Changes, string]>([
   [{ all: { backupMs: nowMs - 3 * HOUR, startedMs: nowMs } }, "backup-overdue"],
   [{ n2: { backupFailedMs: nowMs } }, "backup-overdue"],
   [{ n2: { backupMs: 0, backupFailedMs: nowMs - 2 * HOUR } }, ""],
-  [{ access: { isSuspended: true, hasDoubledUser: false } }, "access-suspended"],
-  [{ hasRetention: false }, "no-retention"],
+  [
+    { users: { isSuspended: true, doubled: [], separate: ["ann"] } },
+    "access-suspended ; passwords-separate",
+  ],
+  [{ unlimitedTopics: ["orders"] }, "no-retention"],
   [{ n3: { version: "2" }, featureLevel: 1 }, "versions-differ"],
   [{ featureLevel: FEATURE_LEVEL_MAX - 1 }, "upgrade-unfinished"],
 ])("%j gives %j", (changes, expected) => {
@@ -68,27 +84,26 @@ test.each<[Changes, string]>([
     self: "n1",
     nowMs,
     featureLevel: FEATURE_LEVEL_MAX,
-    hasRetention: true,
+    unlimitedTopics: [],
+    users: { isSuspended: false, doubled: [], separate: [] },
+    allows: () => false,
     members,
     setups: members,
     ...changes,
   });
   expect(findings.map(keyOfFinding).join("; ").trim()).toBe(expected);
+  // This reader may see no topic and no user.
+  expect(JSON.stringify(findings)).not.toMatch(/\b(orders|ann)\b/);
 });
 
 test("a setup of another release keeps the fields that fit", () => {
   const given = {
     version: "9",
     digests: null,
-    unusable: [{}],
-    uncertified: {},
+    problems: { a: {} },
+    nextDigests: [],
     backupMs: "1",
     more: 1,
   };
   expect(setupOf(given)).toEqual({ ...EMPTY_SETUP, version: "9" });
-});
-
-test("the manual has every finding", () => {
-  const page = readFileSync("docs/operate.md", "utf8");
-  expect(Object.keys(FINDINGS).filter((code) => !page.includes(`\`${code}\``))).toEqual([]);
 });

@@ -1,8 +1,8 @@
 // Commands that are printed for the user to type next.
 
 import { describe, expect, test } from "vitest";
-
-import { hintOf, programName, quoted, startHint, withProgramName } from "../../src/cli/hints.ts";
+import { hintOf, programName, quoted, withProgramName } from "../../src/cli/hints.ts";
+import { describeNextSteps } from "../../src/cli/storage/next-steps.ts";
 
 test.each([
   ["/usr/local/bin/cairn", {}, "cairn"],
@@ -30,8 +30,16 @@ test("an argument is quoted if a shell would split it", () => {
 
 describe("how to start a cluster of one", () => {
   test("contains its address if the log has one", () => {
-    expect(startHint("n1", "10.0.0.1:8400", "d").join("\n")).toContain("--peers n1=10.0.0.1:8400 ");
-    expect(startHint("n1", "", "d").join("\n")).toContain("--rpc-port PORT ");
+    const steps = (address: string) =>
+      describeNextSteps({
+        name: "n1",
+        address,
+        directory: "d",
+        storeFlags: "",
+        isSuspended: false,
+      });
+    expect(steps("10.0.0.1:8400").join("\n")).toContain("--peers n1=10.0.0.1:8400 ");
+    expect(steps("").join("\n")).toContain("--rpc-port PORT ");
   });
 });
 

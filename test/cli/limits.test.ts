@@ -6,7 +6,11 @@ import path from "node:path";
 import { describe, expect, test } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { DEFAULT_LIMITS } from "../../src/agent/config/limits.ts";
-import { doubtOfMemory, limitsWithin, shareMemory } from "../../src/agent/config/memory-shares.ts";
+import {
+  limitsWithin,
+  memoryShortfall,
+  shareMemory,
+} from "../../src/agent/config/memory-shares.ts";
 import {
   grpcBoundsOf,
   restBoundsOf,
@@ -113,11 +117,11 @@ describe("memory", () => {
   test.each([
     [1024, null, {}, null],
     [512, null, {}, null],
-    [256, null, {}, expect.stringMatching(/but has 256 MiB: give it more memory$/)],
+    [256, null, {}, expect.stringMatching(/but has 256 MiB$/)],
     [1024, 2048 * MIB, {}, expect.stringContaining("may use only 1024 MiB")],
-    [1024, null, { "append-bytes": 900 * MIB }, expect.stringContaining("lower append-bytes in")],
+    [1024, null, { "append-bytes": 900 * MIB }, expect.stringContaining("with its append-bytes")],
   ])("of %i MiB, set to %s, with %j, is judged at the start", (mib, set, given, doubt) => {
     const shares = shareMemory(set, pod(mib));
-    expect(doubtOfMemory(shares, limitsWithin(shares, given, MIB), pod(mib))).toEqual(doubt);
+    expect(memoryShortfall(shares, limitsWithin(shares, given, MIB), pod(mib))).toEqual(doubt);
   });
 });

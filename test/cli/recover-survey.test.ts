@@ -113,7 +113,9 @@ describe("what may be lost", () => {
   test("is also what a log that has lost its end had acknowledged itself", () => {
     const lost = { file: "f", position: 0, what: "rot", index: 6 as LogIndex };
     const only = { ...surveyOf("a", 5, 2, "a"), lost };
-    expect(possibleLoss(only, [only])[0]).toBe("records from offset 4 on, if a acknowledged any");
+    expect(possibleLoss(only, [only])[0]).toMatch(
+      /any topic .*default, from offset 4 on\), if a acknowledged any/,
+    );
   });
 
   test("is nothing if every quorum includes one of the given nodes (5.4.3)", () => {

@@ -6,7 +6,7 @@ import path from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
-import { doubtOfPlace } from "../../src/agent/config/data-dir.ts";
+import { isTemporaryPlace } from "../../src/agent/config/data-dir.ts";
 import { encodeManifest, type Manifest } from "../../src/log/format/manifest.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { naming } from "../naming.ts";
@@ -167,7 +167,7 @@ describe("the data directory", () => {
     expect(placeOf()).toBe(path.join(data, "cairn"));
     writeFileSync(path.join(old, "manifest"), "");
     expect(placeOf()).toBe(old);
-    expect(doubtOfPlace(old)).toContain("move");
+    expect(isTemporaryPlace(old)).toBe(true);
     mkdirSync(path.join(data, "cairn"), { recursive: true });
     writeFileSync(path.join(data, "cairn", "manifest"), "");
     expect(placeOf()).toBe(path.join(data, "cairn"));
@@ -175,6 +175,6 @@ describe("the data directory", () => {
     vi.stubEnv("HOME", "/home/ann");
     vi.stubEnv("TMPDIR", folder);
     expect(placeOf()).toBe("/home/ann/.local/share/cairn");
-    expect(doubtOfPlace(placeOf())).toBeNull();
+    expect(isTemporaryPlace(placeOf())).toBe(false);
   });
 });

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import path from "node:path";
 import { pipeline } from "node:stream";
-import { expect, onTestFailed, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { quoted } from "../../src/base/encoding/shell-word.ts";
 import { serveS3 } from "../backup/s3-server.ts";
 import { repository, useProgram } from "../e2e/program.ts";
@@ -43,25 +43,38 @@ async function serveBucketOn(machine: Machine): Promise<void> {
   await machine.start(`node -e '${script}.listen(9000, () => console.log("open"))'`).says(/open/);
 }
 
-/** Resolves with the agent's pid on that machine. */
-async function setUp(machine: Machine, operator: Machine): Promise<number> {
+/** These machines have no data disk. test/machine runs all steps under systemd. */
+const [install = "", , unpack = "", start = ""] = blocksOf("On each machine", PAGE);
+
+/** In place of npm, which needs a registry, and of systemd. The agent gets none of the operator's variables. */
+const STAND_INS = `npm() { if [ $1 = install ]; then ${INSTALL}; else command npm "$@"; fi; }
+systemctl() {
+  case $1 in
+    start)
+      rm -f /root/log
+      env -i PATH="$PATH" AWS_EC2_METADATA_DISABLED=true setpriv --reuid cairn --regid cairn --clear-groups ${command} &> /root/log &
+      echo $! > /root/pid
+      until grep -qs '"serving"' /root/log; do kill -0 $! || { cat /root/log; return 1; }; sleep 0.2; done ;;
+    stop)
+      kill $(< /root/pid)
+      while [ -e /proc/$(< /root/pid)/exe ]; do sleep 0.2; done ;;
+  esac
+}`;
+
+/** Copies the machine's archive to it, and runs these steps there. */
+function setUp(machine: Machine, operator: Machine, ...steps: string[]): Promise<string> {
   const archive = `${machine.name}.tar`;
-  machine.run(
-    `${INSTALL}; echo ${operator.run(`base64 -w0 cluster/${archive}`)} | base64 -d > ${archive}`,
-  );
-  await type(machine, ...blocksOf("On each machine", PAGE));
-  // As under systemd, it gets none of the operator's variables.
-  const user = "setpriv --reuid cairn --regid cairn --clear-groups";
-  const agent = machine.start(
-    `env -i PATH="$PATH" AWS_EC2_METADATA_DISABLED=true ${user} ${command}`,
-  );
-  onTestFailed(() => console.error(agent.output.slice(-3000)));
-  return Number((await agent.says(/"pid":(\d+).*"msg":"serving"/))[1]);
+  machine.run(`echo ${operator.run(`base64 -w0 cluster/${archive}`)} | base64 -d > ${archive}`);
+  return type(machine, STAND_INS, ...steps);
 }
 
-test("three empty machines become a cluster without a finding", { timeout: 600_000 }, async ({
-  skip,
-}) => {
+function lose(machine: Machine): void {
+  machine.run("kill -KILL $(< pid); rm -r /etc/cairn /var/lib/cairn");
+}
+
+test("three empty machines become a cluster without a finding, and again after each loss", {
+  timeout: 1_800_000,
+}, async ({ skip }) => {
   if (whyNoMachines !== null) skip(whyNoMachines);
   const usr = path.join(requireDriver("kcat", skip), "../../../root/usr");
   const promtool = fetchTool("path", "prometheus", "promtool") ?? skip("promtool is missing");
@@ -78,9 +91,10 @@ test("three empty machines become a cluster without a finding", { timeout: 600_0
 
   await step("1. Create the secrets");
   await step("2. Write the configuration");
-  for (const n of [1, 2]) await setUp(await network.add(`n${n}`, `10.0.0.${n}`), operator);
-  const n3 = await network.add("n3", "10.0.0.3");
-  const pid = await setUp(n3, operator);
+  const add = (n: number) => network.add(`n${n}`, `10.0.0.${n}`);
+  const machines = [await add(1), await add(2), await add(3)] as const;
+  const [n1, n2, n3] = machines;
+  for (const machine of machines) await setUp(machine, operator, install, unpack, start);
   expect(await step("3. Add a topic and a user")).toMatch(/^hello$/m);
   expect(await step("4. Set up alerts")).toMatch(/\d\d rules found/);
   const scrape = `node -e 'fetch("http://" + process.argv[1] + "/metrics").then((r) => r.text()).then(console.log)'`;
@@ -91,10 +105,61 @@ test("three empty machines become a cluster without a finding", { timeout: 600_0
   expect(metrics.match(/^cairn_node_knows_leader 1$/gm)).toHaveLength(3);
   expect(await step("5. Try a restore, and check the cluster")).toMatch(/^hello$.*^no faults/ms);
 
+  const doctorSays = (text: string) =>
+    expect
+      .poll(() => type(operator, prelude, "cairn doctor || true"), {
+        timeout: 150_000,
+        interval: 5000,
+      })
+      .toContain(text);
+  const CONTENT = "no faults, no warnings";
+
   // A lost machine comes back by the same steps.
-  n3.run(`kill -KILL ${pid}; rm -r /etc/cairn /var/lib/cairn`);
-  expect(await type(operator, prelude, "! cairn doctor")).toContain("[member-unreachable]");
-  await setUp(n3, operator);
-  const doctor = () => type(operator, prelude, "cairn doctor");
-  await expect.poll(doctor, { timeout: 90_000, interval: 5000 }).toBe("no faults, no warnings\n");
+  lose(n3);
+  await doctorSays("[member-unreachable]");
+  await setUp(n3, operator, install, unpack, start);
+  await step("Renew the certificates");
+  for (const machine of machines) await setUp(machine, operator, unpack);
+  await doctorSays(CONTENT);
+
+  const startNewCluster = async (value: string): Promise<string> => {
+    const [newPath = "", ...rest] = blocksOf("Start the new cluster", PAGE);
+    await type(operator, prelude, newPath);
+    for (const machine of machines) await setUp(machine, operator, unpack, start);
+    await type(operator, prelude, ...rest);
+    await doctorSays(CONTENT);
+    expect(machines.map((machine) => machine.run("cat log")).join()).toContain('"backup-stored"');
+    const produce = `echo ${value} | cairn produce --topic orders --user shop --password-file shop.password > /dev/null`;
+    return type(
+      operator,
+      prelude,
+      produce,
+      "kcat -F kcat.conf -b 10.0.0.1:9092 -C -t orders -e | sort",
+    );
+  };
+
+  machines.forEach(lose);
+  for (const machine of machines) await setUp(machine, operator, install, unpack);
+  await type(n1, ...blocksOf("All machines are lost", PAGE));
+  expect(await startNewCluster("restored")).toBe("hello\nrestored\n");
+
+  [n2, n3].forEach(lose);
+  // `script` gives the question a terminal.
+  const recover = `set -e\n${STAND_INS}\n${blocksOf("The majority is lost", PAGE)}`;
+  expect(
+    await type(n1, `echo yes | SHELL=/bin/bash script -qec ${quoted(recover)} /dev/null`),
+  ).toContain("users (shop)");
+  for (const machine of [n2, n3]) await setUp(machine, operator, install, unpack);
+  expect(await startNewCluster("survived")).toBe("hello\nrestored\nsurvived\n");
+
+  // Mistakes that need a bucket, or another user, to show.
+  await type(n3, STAND_INS, "systemctl stop; chown root /var/lib/cairn/*.store");
+  expect(await type(n3, `! runuser -u cairn -- ${command} --check 2>&1`)).toContain("chown -R");
+  n3.run(
+    "chown -R cairn /var/lib/cairn; sed -i 's|vault/cairn-.*|vault/cairn|' /etc/cairn/cairn.yaml",
+  );
+  await type(n3, STAND_INS, start);
+  n2.run("echo wrong | tee /etc/cairn/s3/*");
+  for (const code of ["backup-paths-differ", "backup-path-taken", "backup-path-unreadable"])
+    await doctorSays(`[${code}]`);
 });

@@ -4,12 +4,12 @@ import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from "nod
 import path from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { keyOfFinding } from "../../src/base/findings.ts";
+import { keyOfFinding } from "../../src/base/problems.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
 const cwd = useFolder();
-const ports = await findFreePorts(7);
+const ports = await findFreePorts(8);
 const at = (name: string): string => path.join(cwd, name);
 const run = (line: string) => cairn(line.split(" "), { cwd, input: "secret" });
 const ask = (line: string) => run(`${line} --addr 127.0.0.1:${ports[0]} --certs-dir files`);
@@ -26,13 +26,17 @@ async function startAgent(n: number, more: string[] = [], env = {}): Promise<voi
 async function untilFound(...codes: string[]): Promise<void> {
   const found = async () => {
     const text = await (await fetch(`http://127.0.0.1:${ports[6]}/metrics`)).text();
-    return [...text.matchAll(/^cairn_finding\{finding="(.*?)".* 1$/gm)]
-      .map(([, code]) => code)
-      .sort();
+    return (
+      [...text.matchAll(/^cairn_finding\{finding="(.*?)".* 1$/gm)]
+        .map(([, code]) => code)
+        // It depends on the machine.
+        .filter((code) => code !== "few-descriptors")
+        .sort()
+    );
   };
   await expect
     .poll(found, { timeout: 40_000, interval: 500 })
-    .toEqual([...codes, "no-backup"].sort());
+    .toEqual([...codes, "no-backup", "data-dir-temporary", "authority-key-on-node"].sort());
 }
 
 beforeAll(async () => {
@@ -63,12 +67,14 @@ beforeAll(async () => {
 
 test("warnings leave the exit code at 0", SLOW, async () => {
   await ask("topics create orders");
+  await ask("topics create prices --cleanup compact");
   await untilFound("no-retention");
+  expect((await ask("doctor")).stdout).toContain("without a limit: orders [no-retention]");
   expect(await ask("settings set topic-retention-ms=7d")).toMatchObject({ code: 0 });
   await untilFound();
   expect(await ask("doctor")).toMatchObject({
     code: 0,
-    stdout: expect.stringMatching(/remedy: .*\nno faults, 1 warning\n$/),
+    stdout: expect.stringMatching(/remedy: .*\nno faults, \d+ warnings\n$/),
   });
 });
 
@@ -78,7 +84,7 @@ test("files that would stop a start are found at once, without their content", S
   rmSync(at("n2/n2-key.pem"));
   const { code, stdout } = await ask("doctor");
   expect(stdout).toContain(
-    "n2 would not start again, because of its config-file, certificates, access rules",
+    "n2: it would not start again: config-file, server certificate, peer certificate, access rules",
   );
   expect(stdout).not.toContain("mistyped");
   expect(code).toBe(1);
@@ -97,12 +103,18 @@ test(
     appendFileSync(at("n2/keys"), "2".repeat(64));
     await untilFound("rules-differ", "users-differ", "authorities-differ", "offload-keys-differ");
     const { code, stdout } = await ask("status");
-    expect(stdout.match(/different access rules: n1, n3 versus n2; copy/g)).toHaveLength(1);
+    expect(stdout.match(/different access rules: n1, n3 versus n2.*; copy/g)).toHaveLength(1);
     expect(code).toBe(0);
     cpSync(at("files"), at("n2"), { recursive: true });
     await untilFound();
   },
 );
+
+test("an edited configuration is judged before the restart", SLOW, async () => {
+  appendFileSync(at("n2/cairn.yaml"), "password-login: true\ntopic-retention-ms: 1d\n");
+  await untilFound("listeners-differ", "restart-needed", "setting-ignored");
+  cpSync(at("files/cairn.yaml"), at("n2/cairn.yaml"));
+});
 
 test("a user of the log is added to a file", SLOW, async () => {
   await ask("access enable");
@@ -133,13 +145,13 @@ test("a member is down, and returns with wrong settings and a wrong clock", SLOW
     at("clock.cjs"),
     "const { now } = Date; Date.now = () => now() + 350 * 86_400_000;",
   );
-  await restart(["--kafka-advertised-addr", "127.0.0.9:9092"], {
+  await restart(["--kafka-advertised-addr", `127.0.0.9:${ports[7]}`], {
     NODE_OPTIONS: `--require ${at("clock.cjs")}`,
   });
   const codes = ["address-not-in-certificate", "certificate-ends", "clock-wrong"];
   await untilFound(...codes);
   const { findings } = JSON.parse((await ask("doctor --json")).stdout);
   expect(findings.map(keyOfFinding)).toEqual(
-    expect.arrayContaining(codes.map((code) => `${code} n3`)),
+    expect.arrayContaining([...codes, "listener-unreachable"].map((code) => `${code} n3`)),
   );
 });

@@ -26,7 +26,7 @@ test("repeated kills show in the log, the status, the probes and the metrics", {
   await agent.says(/"became-leader"/);
   expect(
     JSON.stringify(await cairn(["status", "--plaintext", "--addr", `127.0.0.1:${rpc}`])),
-  ).toContain("restarting: ");
+  ).toContain("[restarting]");
   for (const [path, text] of [
     ["/livez", "restarting: "],
     ["/readyz", "restarting: "],

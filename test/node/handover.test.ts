@@ -1,7 +1,7 @@
 // To which voter a leader with a problem hands over, and how often it tries.
 import { expect, test } from "vitest";
-import type { Condition } from "../../src/base/conditions.ts";
 import { type Instant, millis } from "../../src/base/ids.ts";
+import type { Condition } from "../../src/base/problems.ts";
 import type { NodeContext } from "../../src/node/context.ts";
 import { Handover } from "../../src/node/health/handover.ts";
 

@@ -30,7 +30,7 @@ function operators(): AdminRequests {
     change: () => Promise.resolve(refused),
   };
   const refusal = ({ subject }: Caller) => (subject === "root" ? null : denied);
-  return new AdminRequests(requests, { refusal }, "mmap");
+  return new AdminRequests(requests, { refusal, decide: () => "denied" }, "mmap");
 }
 
 function withGossip(admin: AdminRequests): string[] {

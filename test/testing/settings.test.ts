@@ -17,7 +17,7 @@ test("values are read with their units, and wrong ones are refused", () => {
     expect(parseSetting("topic-retention-bytes", size)).toBe(10 << 20);
   for (const text of ["-1", "unlimited", "9223372036854775807"])
     expect(parseSetting("topic-retention-ms", text)).toBe(Number.MAX_SAFE_INTEGER);
-  for (const text of ["7", "", "7 days", "10M", "-2", "1.5d", "7dB", "5000B"])
+  for (const text of ["7", "", "7 days", "10M", "-2", "1,5d", "7dB", "5000B"])
     expect(parseSetting("topic-retention-ms", text)).toMatch(/^expected a time/);
   expect(parseSetting("topic-partitions", "unlimited")).toBe("expected a number, from 1 to 1000");
 });

@@ -172,6 +172,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has denied more than ten calls in five minutes"
           what_to_do: "The audit lines in its log name the subjects: a missing rule, or an attack."
+      - alert: CairnLoginsRefused
+        expr: increase(cairn_notices_total{job="cairn", what="login-refused"}[5m]) > 10
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has refused more than ten logins in five minutes"
+          what_to_do: "The events login-refused and kafka-connection-closed name the addresses: an old password, or an attack."
       - alert: CairnLogLinesDropped
         expr: increase(cairn_notices_dropped_total{job="cairn"}[15m]) > 0
         labels: { severity: warning }

@@ -366,6 +366,7 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
           ...status,
           version,
           findings,
+          kafkaListeners: status.members.find(({ id }) => id === status.name)?.kafkaAddress ?? "",
           limits,
           offload: offload.status,
           ...service.rights.status,

@@ -11,6 +11,7 @@ import type { Connection } from "../../kafka/broker/connection.ts";
 import type { BrokerContext } from "../../kafka/broker/handler.ts";
 import type { Listener } from "../../kafka/broker/listener.ts";
 import type { Passwords } from "../../kafka/broker/passwords.ts";
+import { LOGIN_FAILED } from "../../kafka/broker/passwords.ts";
 import { TimeIndex } from "../../kafka/broker/records/time-index.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { readInto } from "../peers/socket-reads.ts";
@@ -97,8 +98,11 @@ export class KafkaServer {
     this.#broker = new Broker(context, limits, {
       passwords: options.passwords,
       watcher: observers && watcherOf(observers),
-      disconnected: ({ host, subject }, why) =>
-        this.#refusals.warn("kafka-connection-closed", { remote: host, subject, why }),
+      disconnected: ({ host, subject }, why) => {
+        if (why.startsWith(LOGIN_FAILED))
+          telemetry.count?.({ level: "warn", what: "login-refused" });
+        this.#refusals.warn("kafka-connection-closed", { remote: host, subject, why });
+      },
       failed,
     });
     this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => this.#broker.expire());

@@ -35,6 +35,7 @@ export class RefusalLog {
     const quietFor = last === undefined ? Number.POSITIVE_INFINITY : nowMs - last.atMs;
     if (last !== undefined && quietFor < last.quietMs) {
       last.skipped++;
+      this.#telemetry.count?.({ level: "warn", what });
       return;
     }
     const skipped = last?.skipped ?? 0;

@@ -3,7 +3,7 @@
 // network. It shows no records.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { describeCondition } from "../../base/conditions.ts";
+import { type Condition, explainProblem } from "../../base/problems.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
 
@@ -17,7 +17,7 @@ export interface MetricsServerOptions {
   readonly isReady: () => boolean;
   readonly isAlive: () => boolean;
   /** Both probes list these after their verdict. */
-  readonly conditions?: () => readonly string[];
+  readonly conditions?: () => readonly Condition[];
 }
 
 const CONNECTIONS_MAX = 32;
@@ -65,7 +65,10 @@ export class MetricsServer {
 
   #probe(response: ServerResponse, isTrue: boolean, what: string): void {
     const conditions = this.#options.conditions?.() ?? [];
-    const lines = [isTrue ? what : `not ${what}`, ...conditions.map(describeCondition)];
+    const lines = [
+      isTrue ? what : `not ${what}`,
+      ...conditions.map((code) => `${code}: ${explainProblem(code)}`),
+    ];
     answer(response, isTrue ? 200 : 503, `${lines.join("\n")}\n`);
   }
 }

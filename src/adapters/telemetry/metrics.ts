@@ -107,11 +107,17 @@ export class CountingTelemetry implements Telemetry {
   constructor(metrics: Metrics, next: Telemetry) {
     this.#metrics = metrics;
     this.#next = next;
+    // Prometheus sees no increase in the first sample of a series, so an alert would miss the first burst.
+    metrics.notices.inc({ what: "login-refused", level: "warn" }, 0);
   }
 
   notice(notice: Notice): void {
-    this.#metrics.notices.inc({ what: notice.what, level: notice.level });
+    this.count(notice);
     this.#next.notice(notice);
+  }
+
+  count({ what, level }: Pick<Notice, "level" | "what">): void {
+    this.#metrics.notices.inc({ what, level });
   }
 }
 

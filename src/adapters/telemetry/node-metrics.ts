@@ -2,9 +2,8 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
-import { CONDITION_CODES } from "../../base/conditions.ts";
 import { kindOfLag } from "../../base/dead-letters.ts";
-import { type ClusterFinding, FINDINGS } from "../../base/findings.ts";
+import { AGENT_PROBLEMS, type ClusterFinding, CONDITION_CODES } from "../../base/problems.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
@@ -100,7 +99,7 @@ export class NodeMetrics {
     for (const condition of CONDITION_CODES)
       this.#set("cairn_node_condition", Number(conditions.includes(condition)), { condition });
     const found = new Set(this.#sources.findings?.().map(({ code }) => code));
-    for (const [finding, [level]] of Object.entries(FINDINGS))
+    for (const [finding, { level }] of Object.entries(AGENT_PROBLEMS))
       this.#set("cairn_finding", Number(found.has(finding)), { finding, level });
     this.#set("cairn_node_knows_leader", leader === null ? 0 : 1);
     this.#set("cairn_log_start_offset", startOffset);

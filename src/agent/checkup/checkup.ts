@@ -1,23 +1,25 @@
 // Keeps an agent's report of its setup current, and derives the cluster's findings from the reports
 // of all members. Findings block nothing.
 
-import type { X509Certificate } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { traceOf } from "../../adapters/disk/file-watch.ts";
-import type { Users } from "../../adapters/kafka/users.ts";
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import { type ClusterFinding, keyOfFinding } from "../../base/findings.ts";
 import { EMPTY_SETUP, type MemberSetup } from "../../base/member-setup.ts";
 import type { Notice } from "../../base/notice.ts";
+import { type ClusterFinding, keyOfFinding, type ProblemCode } from "../../base/problems.ts";
+import { isClusterSetting, withStandards } from "../../entries/cluster-settings.ts";
 import type { NodeHost } from "../../node/ports.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Need } from "../../service/access.ts";
 import type { Examination } from "../../service/requests/admin.ts";
+import type { AgentBackups } from "../agent-backups.ts";
 import type { AgentConfig } from "../config/config.ts";
-import { hostsMissingIn } from "../config/doubts.ts";
+import { fieldName, SETTINGS } from "../config/settings.ts";
 import type { AgentSecurity } from "../security/agent-security.ts";
-import { expiryOf } from "../security/certificate-expiry.ts";
-import { type AccessView, diagnose } from "./diagnosis.ts";
-import { digestsOf, filesOf, unusableOf } from "./own-files.ts";
+import type { AgentUsers } from "../security/agent-users.ts";
+import { diagnose } from "./diagnosis.ts";
+import { digestsOf, filesOf, type OwnFiles, readOwnFiles } from "./own-files.ts";
+import { allWarnings, type Warning } from "./start-warnings.ts";
 
 /** A fault is logged once it has lasted this many beats. Copying a file to all members takes a while. */
 const LASTING_BEATS = 12;
@@ -31,16 +33,22 @@ export interface CheckupParts {
   readonly version: string;
   readonly host: NodeHost;
   readonly security: AgentSecurity;
-  readonly users: () => Users;
-  readonly access?: () => AccessView;
-  readonly backupMs: () => number;
+  readonly users: Pick<AgentUsers, "ofFile" | "survey">;
+  readonly backups: Pick<AgentBackups, "newestMs" | "probe"> | null;
   readonly telemetry: Telemetry;
 }
 
 export class Checkup {
   readonly #parts: CheckupParts;
   #setup: MemberSetup;
-  #certificates: readonly X509Certificate[] = [];
+  /** The settings of the next start, if they are valid. */
+  #next: AgentConfig;
+  #contents: OwnFiles = {};
+  /** The steps at which the next start would fail. */
+  #failingSteps: readonly string[] = [];
+  #warnings: readonly Warning[] = [];
+  #bucketProblem: ProblemCode | null = null;
+  #probe: "due" | "running" | "done" = "due";
   #files: readonly string[];
   /** The state of the files when they were last read; null to read them again. */
   #trace: string | null = null;
@@ -52,6 +60,7 @@ export class Checkup {
   constructor(parts: CheckupParts) {
     const { config, version } = parts;
     this.#parts = parts;
+    this.#next = config;
     this.#files = filesOf(config);
     this.#setup = {
       ...EMPTY_SETUP,
@@ -61,40 +70,44 @@ export class Checkup {
     };
   }
 
-  get findings(): ClusterFinding[] {
-    const { host } = this.#parts;
+  findings(allows: (need: Need) => boolean = () => false): ClusterFinding[] {
+    const { host, users } = this.#parts;
     const survey = host.survey?.();
     if (!survey) return [];
     const { name, members, featureLevel } = host.status();
-    const setups = [{ ...this.#setup, name, clockAheadMs: 0 }, ...survey.setups];
-    const access = this.#parts.access?.();
     return diagnose({
-      ...survey,
-      access,
-      setups,
       self: name,
-      members,
-      featureLevel,
       nowMs: Date.now(),
+      featureLevel,
+      members,
+      setups: [{ ...this.#setup, name, clockAheadMs: 0 }, ...survey.setups],
+      unlimitedTopics: survey.unlimitedTopics,
+      users: users.survey(),
+      allows,
     });
   }
 
   /** For the status. It includes a file that was edited a moment ago. */
-  async examine(): Promise<Examination> {
+  async examine(allows: (need: Need) => boolean): Promise<Examination> {
     await Promise.race([this.#look(), sleep(FRESH_MS_MAX, null, { ref: false })]);
-    return { version: this.#parts.version, findings: this.findings };
+    return { version: this.#parts.version, findings: this.findings(allows) };
   }
 
   /** Call it when the node begins to serve, and then every few seconds. */
   beat(): void {
     const beat = ++this.#beats;
-    // The reason may have passed without a change of the file, as with too many open files.
-    if (this.#setup.unusable.length > 0 && beat % LASTING_BEATS === 0) this.#trace = null;
+    // These may change without a change of a file: a certificate ages, or too many files were open.
+    if (beat % LASTING_BEATS === 0) {
+      this.#warnings = [...allWarnings(this.#parts.config, this.#contents)];
+      if (this.#failingSteps.length > 0) this.#trace = null;
+      if (this.#bucketProblem !== null) this.#askForProbe();
+    }
+    void this.#probeBucket();
     void this.#look();
     this.#report();
     const before = this.#faults;
     this.#faults = new Map();
-    for (const fault of this.findings.filter(({ level }) => level === "fault")) {
+    for (const fault of this.findings().filter(({ level }) => level === "fault")) {
       const since = before.get(keyOfFinding(fault)) ?? beat;
       this.#faults.set(keyOfFinding(fault), since);
       const facts = { finding: fault.code, why: fault.what, remedy: fault.remedy };
@@ -105,8 +118,11 @@ export class Checkup {
 
   /** Call it with each event of the agent. */
   noticed({ what }: Notice): void {
-    if (what === "backup-failed") this.#setup = { ...this.#setup, backupFailedMs: Date.now() };
-    if (what === "backup-failed" || what === "backup-stored") this.#report();
+    if (what === "backup-failed" || what === "backup-stored") {
+      this.#setup = { ...this.#setup, backupFailedMs: what === "backup-failed" ? Date.now() : 0 };
+      this.#askForProbe();
+      this.#report();
+    }
     if (!what.endsWith("-reloaded")) return;
     this.#trace = null;
     void this.#look();
@@ -127,39 +143,82 @@ export class Checkup {
     if (traces.join() === this.#trace) return;
     this.#trace = traces.join();
     const { config, security, users } = this.#parts;
-    const unusable = await this.#unusable();
-    const digests = await digestsOf(config, security, users());
-    const { serverTls, peerTls } = security;
-    const uncertified = serverTls === null ? [] : hostsMissingIn(serverTls.cert, config);
-    const pems = [serverTls, peerTls].flatMap((each) => (each ? [each.cert, each.ca] : []));
-    this.#certificates = pems.flatMap((pem) => readCertificates(pem));
-    this.#setup = { ...this.#setup, unusable, digests, uncertified };
+    const isValid = this.#readNextConfig();
+    const next = await readOwnFiles(this.#next);
+    const { files } = isDeepStrictEqual(this.#next, config) ? next : await readOwnFiles(config);
+    // The agent goes on with these if their files are wrong.
+    const { rules, serverTls, peerTls } = security;
+    this.#contents = { ...files, rules, serverTls, peerTls, users: users.ofFile };
+    const isRenamed =
+      this.#next.nodeName !== config.nodeName && this.#next.dataDir === config.dataDir;
+    const failing = isRenamed ? ["node-name"] : [...next.faults.keys()];
+    this.#failingSteps = isValid ? failing : ["config-file", ...failing];
+    this.#warnings = [...allWarnings(config, this.#contents)];
+    this.#setup = {
+      ...this.#setup,
+      digests: digestsOf(config, this.#contents),
+      nextDigests: this.#failingSteps.length > 0 ? {} : digestsOf(this.#next, next.files),
+    };
+    this.#askForProbe();
     this.#report();
   }
 
-  async #unusable(): Promise<string[]> {
+  /** False if the next start would refuse its settings. */
+  #readNextConfig(): boolean {
     const { config, nextConfig } = this.#parts;
     try {
-      const next = nextConfig();
-      this.#files = [...new Set([config, next].flatMap(filesOf))];
-      const isRenamed = next.nodeName !== config.nodeName && next.dataDir === config.dataDir;
-      return isRenamed ? ["node-name"] : await unusableOf(next);
+      this.#next = nextConfig();
+      this.#files = [...new Set([config, this.#next].flatMap(filesOf))];
+      return true;
     } catch {
-      return ["config-file", ...(await unusableOf(config))];
+      this.#next = config;
+      return false;
+    }
+  }
+
+  #askForProbe(): void {
+    if (this.#probe === "done") this.#probe = "due";
+    void this.#probeBucket();
+  }
+
+  /** While other members take the backups, nothing else would show that this one cannot. */
+  async #probeBucket(): Promise<void> {
+    const { backups, host } = this.#parts;
+    const founding = host.status().founding?.id;
+    if (this.#probe !== "due" || backups === null || founding === undefined) return;
+    this.#probe = "running";
+    this.#bucketProblem = await backups.probe(founding);
+    this.#probe = "done";
+    this.#report();
+  }
+
+  *#ownProblems(): Generator<Warning> {
+    const { config, host } = this.#parts;
+    yield* this.#warnings;
+    for (const detail of this.#failingSteps) yield { what: "start-would-fail", detail };
+    const { backupFailedMs, backupEveryMs } = this.#setup;
+    if (this.#bucketProblem !== null) yield { what: this.#bucketProblem };
+    else if (Date.now() < backupFailedMs + backupEveryMs) yield { what: "backup-failed" };
+    if (config.featureLevel < host.status().featureLevel)
+      yield { what: "setting-ignored", detail: "feature-level" };
+    const inLog = host.survey?.()?.settings ?? {};
+    for (const name of SETTINGS.keys()) {
+      const field = fieldName(name) as keyof AgentConfig;
+      const next = this.#next[field];
+      if (isClusterSetting(name) && inLog[name] !== undefined) {
+        if (next !== null && next !== withStandards(inLog)[name])
+          yield { what: "setting-ignored", detail: name };
+      } else if (!isDeepStrictEqual(next, config[field]))
+        yield { what: "restart-needed", detail: name };
     }
   }
 
   #report(): void {
-    const expiries = this.#certificates.map((each) => expiryOf(each, Date.now()));
-    const [end = ""] = expiries
-      .flatMap(({ state, notAfter }) => (state === "valid" ? [] : notAfter))
-      .sort();
-    this.#setup = {
-      ...this.#setup,
-      certificateEnd: end.slice(0, 10),
-      backupMs: this.#parts.backupMs(),
-    };
-    const { host } = this.#parts;
+    const { host, backups } = this.#parts;
+    const problems: Record<string, string> = {};
+    for (const { what, detail = "" } of this.#ownProblems())
+      problems[what] = problems[what] ? `${problems[what]}, ${detail}` : detail;
+    this.#setup = { ...this.#setup, problems, backupMs: backups?.newestMs() ?? 0 };
     if (host.status().state === "serving") host.discovered({ kind: "setup", setup: this.#setup });
   }
 }

@@ -1,24 +1,34 @@
-// Derives the findings of src/base/findings.ts from what one member knows. It is a pure function.
+// Derives a cluster's problems (src/base/problems.ts) from what one member knows. It is a pure function.
 
 import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
-import { type ClusterFinding, FINDINGS, type FindingCode } from "../../base/findings.ts";
 import { parseKafkaAddresses } from "../../base/kafka-addresses.ts";
 import type { ReportedSetup } from "../../base/member-setup.ts";
+import {
+  type ClusterFinding,
+  findingOf,
+  isProblem,
+  type ProblemCode,
+} from "../../base/problems.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
+import { LIST_RIGHTS, type Need, topicNeed } from "../../service/access.ts";
+import { isLoopbackAddress } from "../config/member-names.ts";
 
-export interface AccessView {
+export interface UserSurvey {
   readonly isSuspended: boolean;
-  /** Whether the log and this member's users file share a name. */
-  readonly hasDoubledUser: boolean;
+  /** In both the log and this member's users file. */
+  readonly doubled: readonly string[];
+  /** With two credentials that are not known to be one password. */
+  readonly separate: readonly string[];
 }
 
 export interface ClusterView {
-  readonly access?: AccessView | undefined;
+  /** Whether the reader of the findings has a right. */
+  readonly allows: (need: Need) => boolean;
+  readonly users: UserSurvey;
   readonly self: string;
   readonly nowMs: number;
   readonly featureLevel: number;
-  /** Whether anything deletes, compacts or offloads records. */
-  readonly hasRetention: boolean;
+  readonly unlimitedTopics: readonly string[];
   readonly members: readonly Pick<
     MemberInfo,
     "id" | "address" | "standing" | "isUp" | "kafkaAddress"
@@ -27,19 +37,7 @@ export interface ClusterView {
   readonly setups: readonly ReportedSetup[];
 }
 
-const COMPARED = {
-  "rules-differ": "access rules",
-  "users-differ": "users or passwords",
-  "authorities-differ": "certificate authorities",
-  "listeners-differ": "ways for clients to connect",
-  "store-differs": "object stores",
-  "offload-keys-differ": "keys for offloaded records",
-  "backup-keys-differ": "keys for backups",
-  "gossip-keys-differ": "keys for gossip",
-} as const;
-
-export type Compared = keyof typeof COMPARED;
-
+const NAMES_MAX = 100;
 /** Far more than a report takes to arrive. */
 const CLOCKS_APART_MS_MAX = 10_000;
 /** A backup may take this long beyond its next turn. */
@@ -50,9 +48,9 @@ type Findings = Generator<ClusterFinding>;
 export function diagnose(given: ClusterView): ClusterFinding[] {
   const view = { ...given, setups: given.setups.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
   return [
-    ofFiles,
+    ofMembers,
     ofDifferences,
-    ofAccess,
+    ofUsers,
     ofVoters,
     ofAddresses,
     ofClocks,
@@ -62,32 +60,21 @@ export function diagnose(given: ClusterView): ClusterFinding[] {
   ].flatMap((check) => [...check(view)]);
 }
 
-function finding(code: FindingCode, members: readonly string[], what: string): ClusterFinding {
-  const [level, remedy] = FINDINGS[code];
-  return { code, level, members, what, remedy };
+function* ofMembers({ setups }: ClusterView): Findings {
+  for (const { name, problems } of setups)
+    for (const [code, detail] of Object.entries(problems))
+      if (isProblem(code)) yield findingOf(code, [name], detail);
 }
 
-function* ofFiles({ setups }: ClusterView): Findings {
-  for (const { name, unusable, uncertified, certificateEnd } of setups) {
-    if (unusable.length > 0)
-      yield finding(
-        "start-would-fail",
-        [name],
-        `${name} would not start again, because of its ${unusable.join(", ")}`,
-      );
-    if (uncertified.length > 0)
-      yield finding(
-        "address-not-in-certificate",
-        [name],
-        `${name} sends clients to ${uncertified.join(", ")}, which its certificate lacks`,
-      );
-    if (certificateEnd !== "")
-      yield finding(
-        "certificate-ends",
-        [name],
-        `a certificate or authority of ${name} is valid only until ${certificateEnd}`,
-      );
-  }
+/** Every client may read findings, so they only count the names that it may not see. */
+function* naming(
+  code: ProblemCode,
+  names: readonly string[],
+  maySee: (name: string) => boolean,
+): Findings {
+  const shown = names.slice(0, NAMES_MAX).filter(maySee);
+  if (shown.length < names.length) shown.push(`${names.length - shown.length} not named here`);
+  if (names.length > 0) yield findingOf(code, [], shown.join(", "));
 }
 
 /** The names that have each value. */
@@ -102,38 +89,39 @@ function grouped(
 
 /** It blames nobody: the one member that differs may have the only right file. */
 function* ofDifferences({ setups }: ClusterView): Findings {
-  for (const [code, things] of Object.entries(COMPARED)) {
-    const groups = [...grouped(setups.map(({ name, digests }) => [name, digests[code]])).values()];
-    const sides = groups.map((names) => names.join(", ")).join(" versus ");
-    if (groups.length > 1)
-      yield finding(code as Compared, [], `members have different ${things}: ${sides}`);
+  const codes = new Set(
+    setups.flatMap(({ digests, nextDigests }) => Object.keys({ ...digests, ...nextDigests })),
+  );
+  for (const code of [...codes].filter(isProblem)) {
+    const sidesBy = (digestOf: (setup: ReportedSetup) => string | undefined): string[] =>
+      [...grouped(setups.map((setup) => [setup.name, digestOf(setup)])).values()].map((names) =>
+        names.join(", "),
+      );
+    const now = sidesBy(({ digests }) => digests[code]);
+    const next = sidesBy(({ digests, nextDigests }) => nextDigests[code] ?? digests[code]);
+    if (now.length > 1) yield findingOf(code, [], now.join(" versus "));
+    else if (next.length > 1)
+      yield findingOf(
+        code,
+        [],
+        `${next.join(" versus ")}, once they have read their changed files`,
+      );
   }
 }
 
-/** It names no user, because every client may read findings. */
-function* ofAccess({ access }: ClusterView): Findings {
-  if (access?.isSuspended)
-    yield finding(
-      "access-suspended",
-      [],
-      "the log's users and rules are suspended since a restore",
-    );
-  if (access?.hasDoubledUser)
-    yield finding(
-      "user-doubled",
-      [],
-      "a user is in both the log and the users file, and only the file's password counts",
-    );
+function* ofUsers({ users, allows }: ClusterView): Findings {
+  if (users.isSuspended) yield findingOf("access-suspended", []);
+  yield* naming("user-doubled", users.doubled, () => allows(LIST_RIGHTS));
+  yield* naming("passwords-separate", users.separate, () => allows(LIST_RIGHTS));
 }
 
 function* ofVoters({ self, members }: ClusterView): Findings {
   for (const { id, isUp, standing } of members)
     if (!isUp && id !== self && standing !== "none")
-      yield finding("member-unreachable", [id], `${self} cannot reach ${id}`);
+      yield findingOf("member-unreachable", [id], `${self} has no link to it`);
   const voters = members.filter(({ standing }) => standing === "voter").length;
-  if (voters === 1) yield finding("one-voter", [], "the cluster stops if its only voter fails");
-  if (voters === 2)
-    yield finding("two-voters", [], "the cluster stops if either of its two voters fails");
+  if (voters === 1) yield findingOf("one-voter", []);
+  if (voters === 2) yield findingOf("two-voters", []);
 }
 
 function* ofAddresses({ members }: ClusterView): Findings {
@@ -145,12 +133,16 @@ function* ofAddresses({ members }: ClusterView): Findings {
       ),
     );
   for (const [address, names] of grouped(advertised))
-    if (names.length > 1)
-      yield finding(
-        "address-shared",
-        names,
-        `${names.join(", ")} advertise the same address, ${address}`,
-      );
+    if (names.length > 1) yield findingOf("address-shared", names, address);
+  const listeners = members.flatMap(({ id, kafkaAddress }) =>
+    parseKafkaAddresses(kafkaAddress).map((listener) => ({ ...listener, id })),
+  );
+  const remote = new Set(
+    listeners.flatMap(({ name, address }) => (isLoopbackAddress(address) ? [] : name)),
+  );
+  for (const { id, name, address } of listeners)
+    if (remote.has(name) && isLoopbackAddress(address))
+      yield findingOf("address-is-loopback", [id], address);
 }
 
 /** A clock is wrong unless most clocks agree with it. */
@@ -162,11 +154,7 @@ function* ofClocks({ setups }: ClusterView): Findings {
       .map((other) => Math.abs(other.clockAheadMs - clockAheadMs))
       .filter((ms) => ms > CLOCKS_APART_MS_MAX);
     if (2 * gaps.length < clocks.length) continue;
-    yield finding(
-      "clock-wrong",
-      [name],
-      `the clock of ${name} differs from others by ${Math.round(Math.min(...gaps) / 1000)} s`,
-    );
+    yield findingOf("clock-wrong", [name], `by ${Math.round(Math.min(...gaps) / 1000)} s`);
   }
 }
 
@@ -178,33 +166,23 @@ function* ofBackups({ setups, nowMs }: ClusterView): Findings {
       backupFailedMs >= newestMs + backupEveryMs ||
       nowMs - (newestMs || startedMs) > 2 * backupEveryMs + BACKUP_SLACK_MS,
   );
-  const what =
+  const age =
     newestMs === 0
-      ? "no member knows of a backup"
-      : `the newest backup is ${((nowMs - newestMs) / 3_600_000).toFixed(1)} hours old`;
-  if (isOverdue) yield finding("backup-overdue", [], what);
-  else if (newestMs === 0) yield finding("no-backup", [], what);
+      ? "none is known"
+      : `the newest is ${((nowMs - newestMs) / 3_600_000).toFixed(1)} hours old`;
+  if (isOverdue) yield findingOf("backup-overdue", [], age);
+  else if (newestMs === 0) yield findingOf("no-backup", []);
 }
 
-function* ofRetention({ hasRetention }: ClusterView): Findings {
-  if (!hasRetention)
-    yield finding(
-      "no-retention",
-      [],
-      "nothing deletes, compacts or offloads records, so the disks will fill up",
-    );
+function ofRetention({ unlimitedTopics, allows }: ClusterView): Findings {
+  return naming("no-retention", unlimitedTopics, (name) => allows(topicNeed(name, "describe")));
 }
 
 function* ofVersions({ setups, members, featureLevel }: ClusterView): Findings {
   const versions = [...grouped(setups.map(({ name, version }) => [name, version]))];
   const each = versions.map(([version, names]) => `${version} on ${names.join(", ")}`).join("; ");
   const isFounded = members.some(({ standing }) => standing === "voter");
-  if (versions.length > 1)
-    yield finding("versions-differ", [], `members run different versions: ${each}`);
+  if (versions.length > 1) yield findingOf("versions-differ", [], each);
   else if (isFounded && featureLevel < FEATURE_LEVEL_MAX)
-    yield finding(
-      "upgrade-unfinished",
-      [],
-      `the feature level is ${featureLevel}, and this version has ${FEATURE_LEVEL_MAX}`,
-    );
+    yield findingOf("upgrade-unfinished", [], `${featureLevel} of ${FEATURE_LEVEL_MAX}`);
 }

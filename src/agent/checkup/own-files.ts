@@ -1,23 +1,29 @@
-// Reads a running agent's files as its next start would, and makes the digests that members compare.
-// Unlike `cairn agent --check`, it touches neither the data directory nor a store: they may hang.
+// Reads an agent's files with the code of its start, and makes the digests that members compare. It
+// touches neither the data directory nor a store: they may hang.
 
 import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
 import path from "node:path";
 import { readPolicyLines } from "../../adapters/access/policy-lines.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
-import { credentialsIn, readObjectKeys } from "../../adapters/object-store/open.ts";
+import { readObjectKeys } from "../../adapters/object-store/open.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import { BackupKeys } from "../../backup/bucket/keys.ts";
+import { describeError, Failure } from "../../base/failure.ts";
+import type { ProblemCode } from "../../base/problems.ts";
+import { AgentBackups } from "../agent-backups.ts";
 import type { AgentConfig } from "../config/config.ts";
-import { type AgentSecurity, openRules, readPems } from "../security/agent-security.ts";
+import { openStoreOf } from "../node-assembly.ts";
+import { type AccessRules, openRules, readPems } from "../security/agent-security.ts";
+import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
+import type { TlsPems } from "../security/tls-files.ts";
 import { readUsers } from "../security/users-file.ts";
-import type { Compared } from "./diagnosis.ts";
 
 export function filesOf(config: AgentConfig): string[] {
   const { serverTls, peerTls, s3CredentialsDir: folder } = config;
   const files = [
     ...Object.entries(config).flatMap(([name, value]) => (name.endsWith("File") ? [value] : [])),
     ...[serverTls, peerTls].flatMap((tls) => Object.values(tls ?? {})),
+    ...authorityKeysOf(config),
     ...["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(
       (name) => folder && path.join(folder, name),
     ),
@@ -25,43 +31,99 @@ export function filesOf(config: AgentConfig): string[] {
   return [...new Set(files.filter((file) => typeof file === "string"))];
 }
 
-/** The names of the settings whose files cannot be used. */
-export async function unusableOf(config: AgentConfig): Promise<string[]> {
-  const { kafkaUsersFile, s3CredentialsDir, aclModelFile, aclPolicyFile } = config;
-  const readers: Record<string, (config: AgentConfig) => unknown> = {
-    certificates: () => [readPems(config, "server"), readPems(config, "peer")],
-    "access rules": () => (aclModelFile ?? aclPolicyFile) && openRules(config),
-    "kafka-users-file": () => kafkaUsersFile && readUsers(kafkaUsersFile, ""),
-    "s3-credentials-dir": () => s3CredentialsDir && credentialsIn(s3CredentialsDir),
-    "offload-key-file": offloadKeysOf,
-    "backup-key-file": backupKeysOf,
-    "gossip-keyring-file": gossipKeysOf,
-  };
-  const unusable: string[] = [];
-  for (const [name, read] of Object.entries(readers))
-    if ((await attempt(() => read(config))) === undefined) unusable.push(name);
-  return unusable;
+/** Where `cairn certs` leaves the authority's key: beside its certificate. */
+function authorityKeysOf({ serverTls, peerTls }: AgentConfig): string[] {
+  return [serverTls, peerTls].flatMap((tls) =>
+    tls ? certificateFiles(path.dirname(tls.ca), AUTHORITY_BASE).key : [],
+  );
 }
 
-/** Of what is in use. Comments, spaces and the order of lines do not count. */
-export async function digestsOf(
+/** What a start reads. A field is absent if its file is wrong, or if the agent does not use the feature. */
+export interface OwnFiles {
+  serverTls?: TlsPems | null;
+  peerTls?: TlsPems | null;
+  hasAuthorityKey?: boolean;
+  rules?: AccessRules;
+  users?: Users;
+  gossipKeys?: readonly string[];
+  offloadKeys?: readonly string[];
+  backupKeys?: readonly string[];
+}
+
+/** By what they read. Each throws what the start would throw. */
+export type StartSteps = Readonly<
+  Record<string, (config: AgentConfig) => OwnFiles | Promise<OwnFiles>>
+>;
+
+export const FILE_STEPS: StartSteps = {
+  "server certificate": (config) => ({ serverTls: readPems(config, "server") }),
+  "peer certificate": (config) => ({
+    peerTls: readPems(config, "peer"),
+    hasAuthorityKey: authorityKeysOf(config).some(existsSync),
+  }),
+  "access rules": async (config) => ({ rules: await openRules(config) }),
+  "kafka-users-file": ({ kafkaUsersFile: file }) => ({
+    users: file === null ? new Map() : readUsers(file, "kafka-users-file"),
+  }),
+  "gossip-keyring-file": async ({ gossip }) => {
+    if (gossip === null) return {};
+    const { openKeyring } = await import("../agent-discovery.ts");
+    return { gossipKeys: openKeyring(gossip.keyringFile)?.list() ?? [] };
+  },
+  "offload settings": async (config) => {
+    const { offloadTo, offloadKeyFile: file } = config;
+    if (offloadTo === null) return {};
+    (await openStoreOf(config, false))?.close();
+    const keys = file === null ? [null] : readObjectKeys(file, "offload-key-file");
+    return { offloadKeys: keys.map((key) => key?.id ?? "") };
+  },
+  "backup settings": async (config) => {
+    if (config.backup === null) return {};
+    return {
+      backupKeys: await new AgentBackups(config, config.backup, {
+        notice: () => undefined,
+      }).keyIds(),
+    };
+  },
+};
+
+/** Runs all steps. `faults` has the messages of those that failed, by step. */
+export async function readOwnFiles(
   config: AgentConfig,
-  security: AgentSecurity,
-  users: Users,
-): Promise<Record<string, string>> {
-  const { rules, serverTls, peerTls } = security;
-  const model = rules.model.text.replace(/#.*|\s/g, "");
-  const policy = readPolicyLines(rules.policy.text).map(({ kind, fields }) => [kind, fields]);
-  const sets: Record<Compared, readonly unknown[] | null | undefined> = {
-    "rules-differ": config.allowEveryone ? [] : [model, ...policy],
+  steps: StartSteps = FILE_STEPS,
+): Promise<{ files: OwnFiles; faults: Map<string, readonly string[]> }> {
+  const files: OwnFiles = {};
+  const faults = new Map<string, readonly string[]>();
+  for (const [name, step] of Object.entries(steps)) {
+    try {
+      Object.assign(files, await step(config));
+    } catch (error) {
+      faults.set(
+        name,
+        error instanceof Failure ? error.lines : [`${name}: ${describeError(error)}`],
+      );
+    }
+  }
+  return { files, faults };
+}
+
+/** By the problem that a difference is. Comments, spaces and the order of lines do not count. */
+export function digestsOf(config: AgentConfig, files: OwnFiles): Record<string, string> {
+  const { rules, users, serverTls, peerTls } = files;
+  const lines = rules && [
+    rules.model.text.replace(/#.*|\s/g, ""),
+    ...readPolicyLines(rules.policy.text).map(({ kind, fields }) => [kind, fields]),
+  ];
+  const sets: Partial<Record<ProblemCode, readonly unknown[] | null | undefined>> = {
+    "rules-differ": config.allowEveryone ? [] : lines,
     // A new password has a new salt. A digest of the keys would help to guess it.
-    "users-differ": [...users].flatMap(([name, each]) =>
-      Object.values(each).map(({ salt }) => [name, salt.toString("hex")]),
-    ),
+    "users-differ":
+      users &&
+      [...users].flatMap(([name, each]) =>
+        Object.values(each).map(({ salt }) => [name, salt.toString("hex")]),
+      ),
     "authorities-differ": [serverTls, peerTls].flatMap((pems, kind) =>
-      pems === null
-        ? []
-        : readCertificates(pems.ca).map(({ fingerprint256 }) => [kind, fingerprint256]),
+      pems ? readCertificates(pems.ca).map(({ fingerprint256 }) => [kind, fingerprint256]) : [],
     ),
     "listeners-differ": [
       config.passwordLogin,
@@ -72,9 +134,10 @@ export async function digestsOf(
       ]),
     ],
     "store-differs": [config.offloadTo?.replace(/\/+$/, "")],
-    "offload-keys-differ": await attempt(() => offloadKeysOf(config)),
-    "backup-keys-differ": await attempt(() => backupKeysOf(config)),
-    "gossip-keys-differ": await attempt(() => gossipKeysOf(config)),
+    "offload-keys-differ": files.offloadKeys,
+    "backup-keys-differ": files.backupKeys,
+    "backup-paths-differ": config.backup && [config.backup.to.replace(/\/+$/, "")],
+    "gossip-keys-differ": files.gossipKeys,
   };
   return Object.fromEntries(
     Object.entries(sets).flatMap(([code, set]) => (set ? [[code, digestOf(set)]] : [])),
@@ -84,28 +147,4 @@ export async function digestsOf(
 function digestOf(set: readonly unknown[]): string {
   const lines = [...new Set(set.map((item) => JSON.stringify(item)))].sort();
   return createHash("sha256").update(lines.join("\n")).digest("hex").slice(0, 16);
-}
-
-/** Undefined if it throws. */
-function attempt<Result>(read: () => Result | Promise<Result>): Promise<Result | undefined> {
-  return Promise.resolve()
-    .then(read)
-    .catch(() => undefined);
-}
-
-/** This and the next two are null for a member that does not use the feature. */
-function offloadKeysOf({ offloadTo, offloadKeyFile: file }: AgentConfig): string[] | null {
-  if (offloadTo === null) return null;
-  return file === null ? [""] : readObjectKeys(file, "").map((key) => key?.id ?? "");
-}
-
-function backupKeysOf({ backup }: AgentConfig): readonly string[] | null {
-  return backup && (backup.keyFile === null ? [] : BackupKeys.read(backup.keyFile, "").ids);
-}
-
-async function gossipKeysOf({ gossip }: AgentConfig): Promise<readonly string[] | null> {
-  return (
-    gossip &&
-    ((await import("../agent-discovery.ts")).openKeyring(gossip.keyringFile)?.list() ?? [])
-  );
 }

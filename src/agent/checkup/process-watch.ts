@@ -6,7 +6,7 @@ import { readFile, rm } from "node:fs/promises";
 import path from "node:path";
 import { getHeapStatistics } from "node:v8";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { CONDITIONS, type Condition } from "../../base/conditions.ts";
+import { type Condition, explainProblem } from "../../base/problems.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 export const WATCH_EVERY_MS = 5000;
@@ -66,7 +66,7 @@ export class ProcessWatch {
     if (holds === this.conditions.includes(condition)) return;
     const others = this.conditions.filter((other) => other !== condition);
     this.conditions = holds ? [...others, condition] : others;
-    const why = CONDITIONS[condition];
+    const why = explainProblem(condition);
     if (holds)
       telemetry.notice({ level: "warn", what: "condition-began", facts: { condition, why } });
     else telemetry.notice({ level: "info", what: "condition-ended", facts: { condition } });

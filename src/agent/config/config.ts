@@ -21,7 +21,7 @@ import {
 } from "./member-names.ts";
 import { hostMemory, limitsWithin, type MemoryShares, shareMemory } from "./memory-shares.ts";
 import type { BindAddress, PeerAddress } from "./setting-values.ts";
-import type { SettingValues } from "./settings.ts";
+import type { SettingName, SettingValues } from "./settings.ts";
 
 export interface TlsFiles {
   readonly cert: string;
@@ -128,7 +128,7 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
   const { values } = settings;
   const { certsDir, electionTimeoutMs } = values;
   const place = buildMembers(settings);
-  const everything = certsDir === null || place === null ? null : filesIn(certsDir, place);
+  const everything = certsDir === null ? null : filesIn(certsDir, values.nodeName ?? "");
   const serverTls = tlsFilesOf(settings, "server", everything);
   const peerTls = tlsFilesOf(settings, "peer", everything);
   const hasPeers = place !== null && (place.members.length > 1 || place.gossip !== null);
@@ -156,7 +156,7 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
     heartbeatMs,
     limits: limitsWithin(memory, values.limits ?? {}, values.recordBytesMax),
     memory,
-    kafka: buildKafka(settings, place?.address ?? "", serverTls !== null || securesLinks),
+    kafka: place && buildKafka(settings, place.address, serverTls !== null || securesLinks),
     ...firstSettingsOf(settings),
     backup: buildBackup(settings),
     serverTls,
@@ -164,10 +164,34 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
   } as const;
   checkStores(settings, rest.dataDir);
   if (place === null) return null;
+  checkPorts(settings, place, rest.kafka);
   // COMPAT 0.1a: it read a cluster-id of 0042 as 42. A log that was created as 42 keeps that id.
   const older = settings.otherMeaningOf("cluster-id");
   const isOlder = typeof older === "string" && identityOfLog(rest.dataDir)?.clusterId === older;
   return { ...values, ...place, ...rest, ...(isOlder ? { clusterId: older } : {}) };
+}
+
+/** Refuses two listeners on one port. */
+function checkPorts(settings: GivenSettings, place: Place, kafka: KafkaConfig | null): void {
+  const taken: { setting: SettingName; host: string; port: number }[] = [];
+  const covers = (wide: string, host: string): boolean =>
+    wide === host || wide === "::" || (wide === "0.0.0.0" && !host.includes(":"));
+  const take = (setting: SettingName, address: { host: string; port: number } | null): void => {
+    if (address === null) return;
+    const { host, port } = address;
+    const other = taken.find(
+      (each) => each.port === port && (covers(each.host, host) || covers(host, each.host)),
+    );
+    if (other)
+      settings.refuse(setting, `${other.setting} has the port ${port}, too: choose another`);
+    taken.push({ setting, host, port });
+  };
+  take("rpc-port", { host: place.listenHost, port: place.listenPort });
+  take("bind-addr", splitAddress(place.gossip?.bindAddr ?? ""));
+  take("rest-addr", settings.values.restAddr);
+  take("metrics-addr", settings.values.metricsAddr);
+  for (const listener of kafka?.listeners ?? [])
+    take(listener.name === "" ? "kafka-addr" : "kafka-listeners", listener);
 }
 
 function firstSettingsOf(settings: GivenSettings): Pick<AgentConfig, "firstSettings"> {
@@ -337,7 +361,7 @@ function buildGossip(
 }
 
 /** The files that `cairn certs` creates for a node. */
-function filesIn(directory: string, { nodeName }: Place): TlsFiles {
+function filesIn(directory: string, nodeName: string): TlsFiles {
   const own = certificateFiles(directory, nodeName);
   return { ...own, ca: certificateFiles(directory, AUTHORITY_BASE).cert };
 }

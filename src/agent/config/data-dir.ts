@@ -18,11 +18,8 @@ export function defaultDataDir(): string {
   return hasOwnLog(older) && !hasOwnLog(place) ? older : place;
 }
 
-/** Why the operator should move the log to another place, or null. */
-export function doubtOfPlace(dataDir: string): string | null {
-  if (![tmpdir(), "/tmp", "/var/tmp"].some((folder) => isIn(folder, dataDir))) return null;
-  const cure = "stop the node, move the directory to a lasting place, and set data-dir to it";
-  return `the system deletes files there at a restart or after days: ${cure}`;
+export function isTemporaryPlace(dataDir: string): boolean {
+  return [tmpdir(), "/tmp", "/var/tmp"].some((folder) => isIn(folder, dataDir));
 }
 
 /** The node and the cluster with which the log in a directory began. Null if there is none. */

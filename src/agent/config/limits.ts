@@ -2,6 +2,7 @@
 // in the configuration file. `npm run docs` copies their comments into the reference.
 
 import { z } from "zod";
+import { parseCount, parseSize, parseTime } from "../../base/encoding/units.ts";
 import { refuse } from "./setting-values.ts";
 
 interface Limit {
@@ -101,14 +102,19 @@ export const limits = z.unknown().transform((value, context): Partial<Limits> =>
     if (seen.has(name)) return refuse(context, `${name} is given twice`);
     seen.add(name);
     const { low, high } = LIMITS[limit];
-    const number = Number(text);
-    if (!/^\d{1,15}$/.test(text) || number < low || number > high) {
+    const number = parseLimit(limit, text);
+    if (Number.isNaN(number) || number < low || number > high) {
       return refuse(context, `${name}: expected a whole number from ${low} to ${high}`);
     }
     given[limit] = number;
   }
   return given;
 });
+
+function parseLimit(name: LimitName, text: string): number {
+  if (name.endsWith("-ms")) return parseTime(text);
+  return name.endsWith("-bytes") ? parseSize(text) : parseCount(text);
+}
 
 function pairsOf(value: unknown): [string, string][] | null {
   if (typeof value === "string") {

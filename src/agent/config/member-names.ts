@@ -39,6 +39,10 @@ export function isLoopback(host: string): boolean {
   return /^127(\.\d{1,3}){3}$/.test(host) || host === "::1" || host === "localhost";
 }
 
+export function isLoopbackAddress(address: string): boolean {
+  return isLoopback(splitAddress(address)?.host ?? "");
+}
+
 /** Derives a cluster id of 32 hex digits from words that all members know. */
 export function clusterIdOf(words: string): string {
   return createHash("sha256").update(`cairn cluster ${words}`).digest("hex").slice(0, 32);

@@ -98,7 +98,7 @@ export function limitsWithin(
 }
 
 /** Why the node may run out of memory under load; null if its limits fit. */
-export function doubtOfMemory(
+export function memoryShortfall(
   shares: MemoryShares,
   limits: Limits,
   host: HostMemory,
@@ -106,13 +106,13 @@ export function doubtOfMemory(
   const mib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
   const { totalBytes, entryCacheBytes, objectCacheBytes, readAheadBytes, compactionBytes } = shares;
   if (totalBytes > host.bytes)
-    return `memory-bytes is ${mib(totalBytes)}, but the process may use only ${mib(host.bytes)}: lower it`;
+    return `memory-bytes is ${mib(totalBytes)}, but the process may use only ${mib(host.bytes)}`;
   const caches = entryCacheBytes + objectCacheBytes + readAheadBytes + compactionBytes;
   const pools = POOLS.reduce((sum, name) => sum + limits[name], caches);
   // A freed buffer stays in memory until the next garbage collection.
   const neededBytes = BASE_BYTES + 1.4 * pools;
   if (neededBytes <= totalBytes) return null;
   const raised = POOLS.filter((name) => limits[name] > SHARES[name] * totalBytes);
-  const remedy = raised.length === 0 ? "" : `, or lower ${raised.join(", ")} in limits`;
-  return `under load the node needs ${mib(neededBytes)}, but has ${mib(totalBytes)}: give it more memory${remedy}`;
+  const cause = raised.length === 0 ? "" : ` with its ${raised.join(", ")}`;
+  return `it needs ${mib(neededBytes)}${cause}, but has ${mib(totalBytes)}`;
 }

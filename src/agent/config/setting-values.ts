@@ -5,6 +5,7 @@ import path from "node:path";
 import { z } from "zod";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitHostPort } from "../../base/address.ts";
+import { parseCount, parseSize, parseTime } from "../../base/encoding/units.ts";
 import { ANY_RACK } from "../../base/kafka-addresses.ts";
 import {
   CLUSTER_SETTINGS,
@@ -66,14 +67,12 @@ const onOff = z.union(
 );
 
 const DURATION_RULE = "expected a number with s, m, h or d, such as 15m";
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1e3, m: 60e3, h: 3600e3, d: 86_400e3 };
 
 /** 10 seconds to 10 years, in ms. */
 const duration = z.string({ error: DURATION_RULE }).transform((value, context): number => {
-  const [, digits = "", unit = ""] = /^(\d{1,6})([smhd])$/.exec(value.trim()) ?? [];
-  const ms = Number(digits) * (UNIT_MS[unit] ?? 0);
+  const ms = parseTime(value.trim(), Number.NaN);
   if (ms >= 10_000 && ms <= 3650 * 86_400_000) return ms;
-  const message = ms === 0 ? DURATION_RULE : "expected 10s to 3650d";
+  const message = Number.isNaN(ms) ? DURATION_RULE : "expected 10s to 3650d";
   return refuse(context, message);
 });
 
@@ -214,17 +213,22 @@ const UNITS = {
   N: "a number of voters",
 } as const;
 
-/** A whole number. */
+const PARSERS: Readonly<Record<keyof typeof UNITS, (text: string) => number>> = {
+  MS: parseTime,
+  BYTES: parseSize,
+  SECONDS: (text) => parseTime(text, 1000) / 1000,
+  PORT: parseCount,
+  N: parseCount,
+};
+
+/** A whole number. A time or a size may have a unit. */
 export function amount(
   argument: keyof typeof UNITS,
   low: number,
   high: number = Number.MAX_SAFE_INTEGER,
 ): Kind<number> {
   const error = `expected ${UNITS[argument]} from ${low} to ${high}`;
-  const digits = z
-    .string({ error })
-    .regex(/^\d{1,15}$/, { error })
-    .transform(Number);
+  const digits = z.string({ error }).transform((given) => PARSERS[argument](given));
   const isInRange = (value: number) => Number.isSafeInteger(value) && value >= low && value <= high;
   return kind(
     argument,

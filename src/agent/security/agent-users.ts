@@ -5,6 +5,9 @@ import type { Users } from "../../adapters/kafka/users.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Access } from "../../service/access.ts";
 import type { LogService } from "../../service/log-service.ts";
+import type { RightsLease } from "../../service/rights/lease.ts";
+import { isOnePassword } from "../../service/rights/validation.ts";
+import type { UserSurvey } from "../checkup/diagnosis.ts";
 import { Reloader } from "./reload.ts";
 import { readUsers } from "./users-file.ts";
 
@@ -12,15 +15,37 @@ export class AgentUsers {
   readonly sasl: Sasl;
   ofFile: Users = new Map();
   readonly #access: Access;
+  readonly #lease: RightsLease;
+  /** PERF: listing all users takes milliseconds, so the result is kept until the log changes them. */
+  #separate: { readonly version: unknown; readonly names: readonly string[] } | null = null;
   #reloader: Reloader | null = null;
 
   constructor({ access, rights }: LogService) {
     this.#access = access;
+    this.#lease = rights.lease;
     this.sasl = new Sasl(
       () => this.ofFile,
       (name) => access.isRole(name),
       rights.lease,
     );
+  }
+
+  /** For the checkup. */
+  survey(): UserSurvey {
+    const view = this.#lease.views?.committed;
+    const version = view?.summary();
+    if (view !== undefined && this.#separate?.version !== version) {
+      const all = [...new Set(view.all().credentials.map(({ user }) => user))];
+      this.#separate = {
+        version,
+        names: all.filter((user) => !isOnePassword(view.credentialsOf(user))),
+      };
+    }
+    return {
+      isSuspended: version?.mode === "suspended",
+      doubled: [...this.ofFile.keys()].filter((name) => this.#access.hasUser(name)),
+      separate: this.#separate?.names ?? [],
+    };
   }
 
   /** Reads the file now, and whenever it changes. Throws a CommandError. */

@@ -91,7 +91,7 @@ export function checkPeerCertificate(pems: TlsPems, files: TlsFiles, nodeName: s
 /** There are several while one authority replaces another. TLS trusts each only up to its root. */
 function readAuthorities(pem: Buffer): readonly X509Certificate[] {
   const all = readCertificates(pem);
-  if (!all.some(({ ca }) => ca)) throw new Error("has no certificate of an authority");
+  if (!all.some(({ ca }) => ca)) throw new Error("contains no CA certificate");
   const incomplete = all.find(
     (one) =>
       one.ca &&

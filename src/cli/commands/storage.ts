@@ -142,6 +142,7 @@ export function addRestore(root: Command): void {
         "s3://bucket/path, or - for standard input. It is a new cluster of one node, with a new " +
         "cluster id. DIR is filled only if the whole backup is intact.",
     )
+    .option("--config-file <FILE>", "the agent's; gives the name, address, stores and keys")
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
     .addOption(
       rare("--exact", "refuse an --until that cannot be restored exactly").conflicts(
@@ -152,7 +153,7 @@ export function addRestore(root: Command): void {
     .addOption(rare("--if-empty", "do nothing if DIR has a log"))
     .addOption(rare("--if-node <NAME>", "do nothing unless --node-name is NAME"))
     .option("--node-name <NAME>", "the node's name [as in the backup; required for tar]")
-    .option("--address <HOST:PORT>", "where other members reach it [as in the backup]")
+    .option("--address <HOST:PORT>", "where other members reach it [as for that name]")
     .option("--json", "print one JSON object at the end")
     .notes(`Example:
   cairn restore backup-monday /var/lib/cairn

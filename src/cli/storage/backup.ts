@@ -10,6 +10,7 @@ import type { VerifiedBackup } from "../../backup/restore.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { BackupCopy } from "../../backup/take.ts";
 import { type BackupTarget, STREAM, withTarget } from "../../backup/tar.ts";
+import { parseSize } from "../../base/encoding/units.ts";
 import { type BackupHead, type CairnClient, CairnError } from "../../client/client.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -27,7 +28,6 @@ export interface BackupFlags extends ClusterFlags, BucketFlags {
 
 /** With a lower rate the node would close the stream, as if the client had gone. */
 const RATE_MIN = 64 * 1024;
-const UNITS: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
 
 export async function runBackup(flags: BackupFlags, version: string): Promise<void> {
   if (flags.to === undefined) {
@@ -105,9 +105,8 @@ function withAdvice(error: CairnError): Error {
 /** Bytes per second. Null for no limit. */
 export function rateOf(text: string | undefined): number | null {
   if (text === undefined) return null;
-  const [, digits = "", unit = ""] = /^(\d+(?:\.\d+)?)([KMG]?)$/i.exec(text) ?? [];
-  const rate = Number(digits) * (UNITS[unit.toUpperCase()] ?? 1);
-  if (digits !== "" && rate >= RATE_MIN) return rate;
+  const rate = parseSize(text);
+  if (rate >= RATE_MIN) return rate;
   const form = "bytes a second, 64K at least, such as 20M";
   throw new CommandError(`--rate: expected ${form}, got "${text}"`, EXIT.usage);
 }

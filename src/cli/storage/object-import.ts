@@ -160,6 +160,10 @@ async function targetOf(client: CairnClient, topic: string, partitions: number) 
     if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
     // The cluster's limit by size did not apply to these records.
     await client.createTopic(topic, { partitions, settings: { retentionBytes: null } });
+    printNote(
+      `warning: created ${topic} with ${partitions} partitions, the fewest that hold these records. The objects do not say how many the original had. ` +
+        `If it had more, run \`cairn topics configure ${topic} --partitions N\` before producers start, or keys will change their partition`,
+    );
     return client.describeTopic(topic);
   });
   if (target.partitions.length >= partitions) return target;

@@ -6,11 +6,11 @@
 
 import { randomBytes } from "node:crypto";
 import { stat } from "node:fs/promises";
-import { connect } from "node:net";
 import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import { acceptsConnection } from "../../adapters/sockets/probe.ts";
 import { type NeededObjects, objectsNeededBy } from "../../backup/objects.ts";
-import { splitHostPort } from "../../base/address.ts";
+import { type SuspendedAccess, suspendedIn } from "../../backup/restore.ts";
 import type { Damage } from "../../base/faults.ts";
 import type { LogIndex, MemberId, Term, WallMs } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
@@ -44,7 +44,7 @@ import {
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { grouped, printNote, printResult } from "../../terminal/terminal.ts";
-import { startHint } from "../hints.ts";
+import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
 
 export interface RecoverFlags extends ConfirmFlags {
@@ -85,6 +85,7 @@ export interface Recovered extends Plan {
   readonly objects: NeededObjects | null;
   /** The lost records between offloaded and local ones. */
   readonly gaps: readonly string[];
+  readonly suspended: SuspendedAccess | null;
 }
 
 export async function runRecover(
@@ -109,7 +110,7 @@ export async function recover(
     for (const line of describePlan(plan)) remark(line);
     await confirm("Create the new cluster?", "nothing was written", flags);
     const { state, gaps } = await make(plan);
-    return { ...plan, objects: objectsNeededBy(state), gaps };
+    return { ...plan, objects: objectsNeededBy(state), gaps, suspended: suspendedIn(state) };
   } finally {
     for (const found of surveyed.filter(isUsable)) await found.close();
     for (const lock of locks) await lock.release();
@@ -158,7 +159,10 @@ async function planFor(
     const clusters = [first, other].map(({ directory, membership, identity }) => {
       return `${directory} of ${membership.founding?.id ?? identity.clusterId}`;
     });
-    throw new CommandError(`these are of different clusters: ${clusters.join(", ")}`, EXIT.usage);
+    throw new CommandError(
+      `the directories belong to different clusters: ${clusters.join(", ")}`,
+      EXIT.usage,
+    );
   }
   const chosen = greatest(found);
   await checkNoQuorum(chosen, found);
@@ -199,7 +203,9 @@ async function checkNoQuorum(chosen: SurveyedLog, found: readonly SurveyedLog[])
   const isAtHand = (id: MemberId): boolean => found.some(({ member }) => member === id);
   const voting = found.filter(({ lost }) => lost === null).map(({ member }) => member);
   const away = membership.members.filter(({ id }) => !isAtHand(id));
-  const answers = await Promise.all(away.map(({ address }) => isAnswered(address)));
+  const answers = await Promise.all(
+    away.map(({ address }) => acceptsConnection(address, ANSWER_MS_MAX)),
+  );
   const reached = new Set(away.filter((_, at) => answers[at]).map(({ id }) => id));
   if (!canElectLeader(membership, found, (id) => reached.has(id))) return;
   const present = membership.voters.filter((id) => voting.includes(id)).map(nameOf);
@@ -249,21 +255,6 @@ async function partFor(
   throw new CommandError(`--part ${wanted}: the log has parts 1 to ${parts.length}`, EXIT.usage);
 }
 
-function isAnswered(address: string): Promise<boolean> {
-  const place = splitHostPort(address, 0);
-  if (place === null) return Promise.resolve(false);
-  return new Promise((resolve) => {
-    const socket = connect({ host: place.host, port: place.port });
-    const end = (isOpen: boolean): void => {
-      socket.destroy();
-      resolve(isOpen);
-    };
-    socket.setTimeout(ANSWER_MS_MAX, () => end(false));
-    socket.once("connect", () => end(true));
-    socket.once("error", () => end(false));
-  });
-}
-
 function freeInto({ into }: RecoverFlags, chosen: SurveyedLog): Promise<string> {
   const directory = into ?? `${path.resolve(chosen.directory)}-recovered`;
   return freeDirectory(directory, `--into ${directory}`, "log");
@@ -281,7 +272,8 @@ function describePlan(plan: Plan): string[] {
   const { chosen, found, unusable, empty, into, identity, term, mayBeLost } = plan;
   const rows = found.flatMap((each) => {
     const { directory, identity: own, end, lost, missing } = each;
-    const place = `last entry ${end.index} of term ${end.term}, ${grouped(end.endOffset)} records`;
+    const records = end.endOffset > 0 ? `, ${grouped(end.endOffset)} records in default` : "";
+    const place = `last entry ${end.index} of term ${end.term}${records}`;
     const row = `  ${directory}  ${own.nodeName}, ${place}${each === chosen ? "  <-" : ""}`;
     if (missing !== null) return [row, `    ${missing.file}: ${missing.what}`];
     if (lost === null) return [row];
@@ -409,7 +401,8 @@ const placeOf = ({ index, term, endOffset }: LogPoint) => {
 };
 
 async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
-  const { into, identity, gaps } = plan;
+  const { into, identity, gaps, suspended } = plan;
+  if (suspended !== null) printNote(describeSuspended(suspended));
   const borrowed = describeBorrowed(plan.objects);
   for (const where of gaps)
     printNote(`warning: the records ${where} are lost; readers skip them after the offloaded ones`);
@@ -417,6 +410,12 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
   await printResult(flags, { directory: into, ...recordOf(plan), ...offloaded }, [
     `${into} is a cluster of one.`,
     ...borrowed.lines,
-    ...startHint(identity.nodeName, addressOf(plan), into, borrowed.flags),
+    ...describeNextSteps({
+      name: identity.nodeName,
+      address: addressOf(plan),
+      directory: into,
+      storeFlags: borrowed.flags,
+      isSuspended: suspended !== null,
+    }),
   ]);
 }

@@ -4,6 +4,7 @@
 import { randomBytes } from "node:crypto";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
+import type { SettingValues } from "../../agent/config/settings.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import {
   bucketSource,
@@ -45,8 +46,8 @@ import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
 import { finish } from "../../offline/procedure.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
-import { startHint } from "../hints.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
+import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import {
   describeBorrowed,
   describeNeeds,
@@ -56,6 +57,7 @@ import {
 } from "./offloaded.ts";
 
 export interface RestoreFlags extends BucketFlags, ObjectFlags {
+  readonly configFile?: string;
   readonly allowMissing?: boolean;
   readonly until?: string;
   readonly exact?: boolean;
@@ -130,7 +132,8 @@ function withSources<Result>(
       key === null ? await chosenBackup(bucket, untilMs) : await namedBackup(bucket, key);
     const keyIds = keyIdsOf(backup);
     if (bucket.keys !== null && keyIds.length === 0) {
-      const what = "this backup is not encrypted; if you expect that, leave the flag out";
+      const what =
+        "this backup is not encrypted; if you expect that, leave the flag out, and any --config-file with a key";
       throw new CommandError(`--key-file: ${what}`, EXIT.usage);
     }
     if (bucket.keys !== null && keyIds.some((id) => id !== bucket.keys?.first.id)) {
@@ -152,13 +155,47 @@ const olderHint = (address: string): string => `the last backup before that time
 export async function runRestore(
   from: string,
   directory: string,
-  flags: RestoreFlags,
+  given: RestoreFlags,
 ): Promise<void> {
+  const flags = { ...(await flagsOfAgent(given)), ...given };
   const skip = (why: string) => printResult(flags, { skipped: why }, `not restored: ${why}`);
   const { ifNode, ifEmpty, nodeName } = flags;
   if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
   if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
   await printRestored(await restore(from, directory, flags, warnOf), flags);
+}
+
+/** What the agent with `--config-file` would use on this machine. */
+async function flagsOfAgent({
+  configFile,
+  nodeName,
+  address,
+}: RestoreFlags): Promise<RestoreFlags> {
+  if (configFile === undefined) return {};
+  const { loadAgentConfig } = await import("../../agent/config/config.ts");
+  const own: Record<string, unknown> = { "config-file": configFile };
+  if (nodeName !== undefined) own["node-name"] = nodeName;
+  // A node with a name and address of its own, as for a trial, need not be among the file's peers.
+  if (nodeName !== undefined && address !== undefined) {
+    const { GivenSettings } = await import("../../agent/config/given-settings.ts");
+    const { values, problems } = new GivenSettings(own, process.env, (key) => `--${key}`);
+    if (problems.length > 0) throw new CommandError(problems, EXIT.usage);
+    return storeFlagsOf(values);
+  }
+  const config = loadAgentConfig(own, process.env);
+  return { ...storeFlagsOf(config), nodeName: config.nodeName, address: config.address };
+}
+
+function storeFlagsOf(settings: SettingValues): RestoreFlags {
+  const {
+    s3Endpoint,
+    s3CredentialsDir,
+    backupKeyFile: keyFile,
+    offloadTo,
+    offloadKeyFile,
+  } = settings;
+  const flags = { s3Endpoint, s3CredentialsDir, keyFile, offloadTo, offloadKeyFile };
+  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== null));
 }
 
 export interface Restored extends RestoredLog {
@@ -264,13 +301,7 @@ async function printRestored(
     printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
   }
   if (losses.newer !== null) printNote(describeNewer(losses.newer, flags).join("\n"));
-  if (losses.suspended !== undefined) {
-    const { users, rules } = losses.suspended;
-    printNote(
-      `warning: the log's users (${users.join(", ") || "none"}) and its ${rules} rules are suspended, because the backup lacks later revocations\n` +
-        "start the cluster, check `cairn access list`, and run `cairn access resume`",
-    );
-  }
+  if (losses.suspended !== undefined) printNote(describeSuspended(losses.suspended));
   const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));
   if (isWhole && endsBefore({ manifest, check }, untilOf(flags.until) ?? 0)) {
@@ -280,6 +311,13 @@ async function printRestored(
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
     ...borrowed.lines,
-    ...startHint(nodeName, end.address, into, borrowed.flags),
+    ...describeNextSteps({
+      name: nodeName,
+      address: end.address,
+      directory: into,
+      configFile: flags.configFile,
+      storeFlags: borrowed.flags,
+      isSuspended: losses.suspended !== undefined,
+    }),
   ]);
 }

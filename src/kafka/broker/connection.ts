@@ -14,6 +14,7 @@ import { Frames } from "./frames.ts";
 import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
+import { LOGIN_FAILED } from "./passwords.ts";
 import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
 import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
 import { type CatchUps, RackReads } from "./records/rack-reads.ts";
@@ -409,7 +410,7 @@ export class Connection {
       this.#reads.readAhead();
     }
     const { failure } = this.#session;
-    if (failure !== null) this.close(`authentication failed: ${failure.why}`, failure.user);
+    if (failure !== null) this.close(`${LOGIN_FAILED}: ${failure.why}`, failure.user);
     this.#advance();
   }
 }

@@ -18,3 +18,6 @@ export type SaslStep =
   | { readonly kind: "busy"; readonly isBehind?: true }
   /** `why` is for the operator, not for the client. */
   | { readonly kind: "refused"; readonly user: string | null; readonly why: string };
+
+/** How the reason for closing a connection begins after a refused login. */
+export const LOGIN_FAILED = "authentication failed";

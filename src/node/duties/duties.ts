@@ -6,9 +6,9 @@
 // turns, and their deadlines are not computed again. Any other event wakes them all. If an event
 // failed to, they would only act late, so the simulator checks for that (Node.checkTurn).
 
-import type { Condition } from "../../base/conditions.ts";
 import type { Fault } from "../../base/faults.ts";
 import { earlier, type Instant, type MemberId, NEVER } from "../../base/ids.ts";
+import type { Condition } from "../../base/problems.ts";
 import type { EntryHead, LogPoint } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";

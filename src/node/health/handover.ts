@@ -2,8 +2,8 @@
 // so leadership does not circle when all members have the same problem. A leader that cannot commit
 // at all, or whose disk hangs, is Raft's concern (src/raft/stalls.ts, src/raft/disk-health.ts).
 
-import { CONDITIONS, type Condition } from "../../base/conditions.ts";
 import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../../base/ids.ts";
+import { type Condition, explainProblem } from "../../base/problems.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -95,7 +95,7 @@ export class Handover implements Duty {
     this.#pause = Math.min(Math.max(2 * this.#pause, options.electionTimeoutMax), PAUSE_MAX);
     this.#notBefore = after(now, this.#pause as Micros);
     this.#isTransferring = true;
-    output.notice("warn", "hands-over", { to: nameOf(to), reason, why: CONDITIONS[reason] });
+    output.notice("warn", "hands-over", { to: nameOf(to), reason, why: explainProblem(reason) });
     replica.transferLeadership(now, to, ({ kind }) => {
       this.#isTransferring = false;
       this.#failures = kind === "completed" ? 0 : this.#failures + 1;

@@ -1,8 +1,8 @@
-// Collects this member's conditions (src/base/conditions.ts), logs when they begin and end, and
+// Collects this member's conditions (src/base/problems.ts), logs when they begin and end, and
 // exchanges them with the voters. A healthy member need not report, so silence counts as health.
 
-import { CONDITION_CODES, CONDITIONS, type Condition } from "../../base/conditions.ts";
 import { after, type Instant, type LogIndex, type MemberId, NEVER } from "../../base/ids.ts";
+import { CONDITION_CODES, type Condition, explainProblem } from "../../base/problems.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
@@ -84,7 +84,7 @@ export class Health implements Duty {
       const [had, has] = [this.conditions.includes(condition), conditions.includes(condition)];
       if (had && !has) output.notice("info", "condition-ended", { condition });
       if (has && !had)
-        output.notice("warn", "condition-began", { condition, why: CONDITIONS[condition] });
+        output.notice("warn", "condition-began", { condition, why: explainProblem(condition) });
     }
     this.conditions = conditions;
   }

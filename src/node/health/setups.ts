@@ -1,11 +1,13 @@
 // Exchanges the setups of agents between all members, in the report of health.ts. The node does not
 // act on them. Its agent repeats its own every few seconds, so this duty needs no timer.
 
+import { RETRY_TOPIC } from "../../base/dead-letters.ts";
 import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids.ts";
 import { EMPTY_SETUP, type MemberSetup, type ReportedSetup } from "../../base/member-setup.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
-import { withClusterDefaults } from "../../entries/cluster-settings.ts";
-import { CLUSTER_DEFAULT, TOPIC_SETTINGS } from "../../entries/topics.ts";
+import type { SettingChanges } from "../../entries/cluster-settings.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
@@ -16,15 +18,13 @@ const KEPT = millis(30_000);
 /** COMPAT 0.2: it sends no report, and its hello shows that. */
 const OLDER = { ...EMPTY_SETUP, version: "0.2 or older", clockAheadMs: 0 };
 
-const NEW_TOPIC = {
-  settings: { ...TOPIC_SETTINGS, retentionMs: CLUSTER_DEFAULT, retentionBytes: CLUSTER_DEFAULT },
-};
-
 export interface Survey {
   /** Of the other members that are up. */
   readonly setups: readonly ReportedSetup[];
-  /** Whether any setting deletes, compacts or offloads records. */
-  readonly hasRetention: boolean;
+  /** The topics whose records nothing deletes, compacts or offloads. */
+  readonly unlimitedTopics: readonly string[];
+  /** The settings of the cluster for which the log has a value. */
+  readonly settings: SettingChanges;
 }
 
 export class Setups implements Duty {
@@ -77,7 +77,12 @@ export class Setups implements Duty {
         ? (this.#reported.get(id)?.setup ?? [])
         : { ...OLDER, name: nameOf(id) };
     });
-    return { setups, hasRetention: hasRetention(this.#context) };
+    const { settings, committed } = this.#context.replica.state;
+    return {
+      setups,
+      unlimitedTopics: unlimitedTopics(this.#context),
+      settings: settings.changesAt(committed.index),
+    };
   }
 
   #forgetOld(now: Instant): void {
@@ -85,18 +90,26 @@ export class Setups implements Duty {
   }
 }
 
-function hasRetention({ options, replica: { state } }: NodeContext): boolean {
-  if ((options.retentionMs ?? options.retentionBytes) !== null) return true;
-  const cluster = state.settings.committed;
-  const offloads = cluster["topic-offload"] === 1;
-  const topics = state.topics.count === 0 ? [NEW_TOPIC] : state.topics.all;
-  return topics.some(({ settings }) => {
-    const { retentionMs, retentionBytes, cleanup, offload } = withClusterDefaults(
-      settings,
-      cluster,
-    );
+function unlimitedTopics({ options, replica: { state } }: NodeContext): string[] {
+  const { topics, committed } = state;
+  const isLimited = (topic: Topic | null): boolean => {
+    if (topic === null) return false;
+    const { retentionMs, retentionBytes, cleanup } = topics.settingsOf(topic);
     return (
-      (retentionMs ?? retentionBytes) !== null || cleanup !== "delete" || (offload ?? offloads)
+      (retentionMs ?? retentionBytes) !== null ||
+      cleanup !== "delete" ||
+      topics.localRetentionOf(topic) !== null
     );
-  });
+  };
+  const names = topics.all
+    // Workers trim their retry topics.
+    .filter(
+      (topic) => topic.name !== DEFAULT_TOPIC && !isLimited(topic) && !RETRY_TOPIC.test(topic.name),
+    )
+    .map(({ name }) => name);
+  // Every cluster has the topic `default`, so it counts only once it is used.
+  const isDefaultLimited =
+    (options.retentionMs ?? options.retentionBytes) !== null ||
+    isLimited(topics.get(DEFAULT_TOPIC));
+  return isDefaultLimited || committed.endOffset === 0 ? names : [DEFAULT_TOPIC, ...names];
 }

@@ -228,8 +228,9 @@ export function possibleLoss(chosen: Survey, found: readonly Survey[]): string[]
   };
   if (!areQuorum(membership, (id) => !isAtHand(id))) return [];
   const gone = membership.members.filter(({ id }) => !isAtHand(id)).map(({ id }) => nameOf(id));
+  const ofDefault = end.endOffset > 0 ? ` (in default, from offset ${end.endOffset} on)` : "";
   return [
-    `records from offset ${end.endOffset} on, if ${gone.join(" and ")} acknowledged any`,
+    `records of any topic after entry ${end.index}${ofDefault}, if ${gone.join(" and ")} acknowledged any`,
     "changes of the membership that only they have",
   ];
 }

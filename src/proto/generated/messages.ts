@@ -495,6 +495,11 @@ export interface StatusResponse {
   readonly version: string;
   /** What this member finds wrong with the cluster's setup. */
   readonly findings: readonly Finding[];
+  /**
+   * Where Kafka clients reach this member, such as INSIDE://n1:9092,OUTSIDE://example.org:19092. A listener
+   * without a name is only host:port. Empty without listeners, and from releases up to 0.3.
+   */
+  readonly kafkaListeners: string;
 }
 export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   name: wire.text(1),
@@ -525,6 +530,7 @@ export const StatusResponse = wire.message<StatusResponse>("StatusResponse", {
   accessSuspended: wire.bool(36),
   version: wire.text(37),
   findings: wire.repeated(wire.nested(38, Finding)),
+  kafkaListeners: wire.text(39),
 });
 
 /** What kind of cluster adopts. */

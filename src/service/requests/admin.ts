@@ -3,8 +3,8 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
-import type { ClusterFinding } from "../../base/findings.ts";
 import { type Micros, millis, type NodeId, type Offset } from "../../base/ids.ts";
+import type { ClusterFinding } from "../../base/problems.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import {
   type FeedMessage,
@@ -33,6 +33,9 @@ export interface Examination {
   readonly version: string;
   readonly findings: readonly ClusterFinding[];
 }
+
+/** Findings name only the topics and users for which `allows` is true. */
+export type Examine = (allows: (need: Need) => boolean) => Promise<Examination>;
 
 export interface StatusAnswer {
   readonly kind: "status";
@@ -71,15 +74,15 @@ const CHANGE_TIMEOUT: Micros = millis(3_600_000);
 
 export class AdminRequests {
   /** An agent replaces it. */
-  examine: () => Promise<Examination> = async () => ({ version: "", findings: [] });
+  examine: Examine = async () => ({ version: "", findings: [] });
   readonly #node: Pick<NodeRequests, "ask" | "change" | "status" | "limits">;
-  readonly #access: Pick<Access, "refusal">;
+  readonly #access: Pick<Access, "refusal" | "decide">;
   readonly #indexKind: string;
   #gossip: GossipControls | null = null;
 
   constructor(
     node: Pick<NodeRequests, "ask" | "change" | "status" | "limits">,
-    access: Pick<Access, "refusal">,
+    access: Pick<Access, "refusal" | "decide">,
     indexKind: string,
   ) {
     this.#node = node;
@@ -107,7 +110,11 @@ export class AdminRequests {
   /** The same with what the agent finds. */
   async examinedStatus(caller: Caller): Promise<(StatusAnswer & Examination) | Faulted> {
     const answer = this.status(caller);
-    return answer.kind === "fault" ? answer : { ...answer, ...(await this.examine()) };
+    if (answer.kind === "fault") return answer;
+    return {
+      ...answer,
+      ...(await this.examine((need) => this.#access.decide(caller, need) === "allowed")),
+    };
   }
 
   /** Resolves once the change is committed. */

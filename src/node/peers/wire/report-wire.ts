@@ -1,9 +1,9 @@
 // What a member reports about itself to the others, as bytes (docs/formats.md). It has codes and
 // digests, never the text of an error.
 
-import { type Condition, isCondition } from "../../../base/conditions.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
 import { type MemberSetup, setupOf } from "../../../base/member-setup.ts";
+import { type Condition, isCondition } from "../../../base/problems.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 export interface ReportMessage {

@@ -1,0 +1,299 @@
+// Every problem that Cairn reports to an operator, with its level, meaning and remedy. The agent's start,
+// `agent --check`, `status`, `doctor`, the console, the metrics and the reference all read this table.
+// Its three parts differ only in who notices the problem.
+
+interface Problem {
+  /** A warning may be what the operator intends. */
+  readonly level: "fault" | "warning";
+  readonly meaning: string;
+  readonly remedy: string;
+}
+
+const fault = (meaning: string, remedy: string): Problem => ({ level: "fault", meaning, remedy });
+const warning = (meaning: string, remedy: string): Problem => ({
+  level: "warning",
+  meaning,
+  remedy,
+});
+
+/** A running member cannot do all its work. Members tell each other, and choose their leader by it. */
+const CONDITIONS = {
+  "disk-hung": fault("its disk does not complete operations", "check the volume"),
+  "log-incomplete": fault(
+    "its log lacks entries, or is a copy",
+    "keep the other members up until it has caught up",
+  ),
+  "disk-full": fault("writes wait for room on its disk", "add space"),
+  "withholds-records": fault(
+    "it cannot serve some records until it has repaired or compacted them",
+    "wait, and read its log if this lasts",
+  ),
+  "disk-nearly-full": fault(
+    "its disk has little or no room left for records",
+    "add space, or delete a topic, trim one or lower its retention (`cairn topics list --sizes`)",
+  ),
+  "snapshot-unreadable": fault("it cannot read what a lagging member needs", "check its disk"),
+  "wrong-store": fault(
+    "it cannot read the offloaded records",
+    "compare its offload settings and keys with those of the others",
+  ),
+  "commit-stalled": fault(
+    "entries wait, and its commit index stands still",
+    "check the disks, and the MTU between the members",
+  ),
+  "memory-low": fault("it uses nearly all its memory", "give it more, or lower its limits"),
+  restarting: fault(
+    "it has crashed or was killed three times within an hour",
+    "read the end of its previous log, and check whether it ran out of memory",
+  ),
+};
+
+/** Agents find these in their own setup and in those of the others (src/agent/checkup). */
+export const AGENT_PROBLEMS = {
+  "start-would-fail": fault(
+    "it would not start again",
+    "run its command with --check, which names the mistake, and correct that before a restart",
+  ),
+  "member-unreachable": fault(
+    "it cannot be reached",
+    "start it, check the network and its log, or remove it from the cluster",
+  ),
+  "rules-differ": fault(
+    "members have different access rules",
+    "copy the right file to every member (acl-policy-file, acl-model-file), and compare allow-everyone",
+  ),
+  "users-differ": fault(
+    "members have different users or passwords",
+    "copy the right file to every member (kafka-users-file)",
+  ),
+  "authorities-differ": fault(
+    "members have different certificate authorities",
+    "copy the right file to every member (ca.pem)",
+  ),
+  "listeners-differ": fault(
+    "members have different ways for clients to connect",
+    "give every member the same Kafka listeners and the same password-login",
+  ),
+  "store-differs": fault(
+    "members have different object stores",
+    "set offload-to on every member to the store that has the objects",
+  ),
+  "backup-paths-differ": fault(
+    "members back up to different paths",
+    "give every member the same backup-to",
+  ),
+  "offload-keys-differ": fault(
+    "members have different keys for offloaded records",
+    "give every member all keys, and remove none that is still needed (offload-key-file)",
+  ),
+  "backup-keys-differ": fault(
+    "members have different keys for backups",
+    "give every member all keys, and remove none that is still needed (backup-key-file)",
+  ),
+  "gossip-keys-differ": fault(
+    "members have different keys for gossip",
+    "give every member all keys, and remove none that is still needed (`cairn keys install`)",
+  ),
+  "address-shared": fault(
+    "they advertise the same address",
+    "let each member advertise an address of its own",
+  ),
+  "address-is-loopback": fault(
+    "it sends Kafka clients to their own machine, and other members do not",
+    "correct its kafka-advertised-listeners",
+  ),
+  "address-not-in-certificate": fault(
+    "it sends clients to a host that its certificate lacks",
+    "correct the advertised address, or renew the certificate with its present hosts and this one",
+  ),
+  "certificate-ends": fault(
+    "its certificate or authority ends soon",
+    "find it with `cairn certs show`, and renew it (docs/security.md, Rotation)",
+  ),
+  "clock-wrong": fault("its clock differs from most others", "synchronize the clocks with NTP"),
+  "backup-overdue": fault(
+    "a backup that was due has failed or is late",
+    "look for backup-failed and backup-delayed in the members' logs",
+  ),
+  "backup-path-unreadable": fault(
+    "it cannot read the path of its backups",
+    "check its s3-endpoint and credentials, and the bucket",
+  ),
+  "backup-path-taken": fault(
+    "its backup-to has the backups of another cluster, as after a restore",
+    "set backup-to to a new path on every member, and restart them one at a time",
+  ),
+  "access-suspended": fault(
+    "the log's users and rules are suspended since a restore",
+    "check `cairn access list`, repeat lost changes, and run `cairn access resume`",
+  ),
+  "two-voters": fault("the cluster stops if either of its two voters fails", "add a third voter"),
+  "one-voter": warning(
+    "the cluster stops if its only voter fails",
+    "add two more members, unless a backup is enough",
+  ),
+  "user-doubled": warning(
+    "users are in both the log and the users file, and only the file's password counts",
+    "compare `cairn users list` with `cairn access list`, and remove the user from the file",
+  ),
+  "passwords-separate": warning(
+    "users have two SCRAM credentials, and changing one through Kafka's API leaves the other valid",
+    "set each password again with `cairn access add-user NAME`; clients go on if it is the same",
+  ),
+  "no-backup": warning(
+    "no member knows of a backup",
+    "set backup-to and wait for the first backup, unless you run `cairn backup` yourself",
+  ),
+  "backup-failed": warning(
+    "its last attempt at a backup failed",
+    "look for backup-failed in its log",
+  ),
+  "no-retention": warning(
+    "topics grow without a limit",
+    "set the cluster's topic-retention-ms, or the retention of each topic (for `default`, the agents' retention-ms); that deletes older records at once",
+  ),
+  "versions-differ": warning(
+    "members run different versions",
+    "run the same version on every member (docs/upgrading.md)",
+  ),
+  "upgrade-unfinished": warning(
+    "the feature level is lower than this version allows",
+    "once you need no way back, remove any setting feature-level and run `cairn upgrade finish`",
+  ),
+  "restart-needed": warning(
+    "its configuration file has changes that count only after a restart",
+    "restart it, or undo them",
+  ),
+  "setting-ignored": warning(
+    "its configuration has other values than the cluster, whose values count",
+    "change the cluster's with `cairn settings set`, or correct the configuration",
+  ),
+  "authority-key-on-node": warning(
+    "it has the key of the certificate authority, with which a thief can be anyone",
+    "move ca-key.pem to a safe place off the members",
+  ),
+  "data-dir-temporary": warning(
+    "its data directory is where the system deletes files at a restart or after days",
+    "stop the node, move the directory to a lasting place, and set data-dir to it",
+  ),
+  "address-not-reachable": warning(
+    "others cannot connect to the address that it advertises",
+    "set advertise-addr to an address of this node",
+  ),
+  "limits-exceed-memory": warning(
+    "it may run out of memory under load",
+    "give it more memory, or lower memory-bytes or its limits",
+  ),
+  "few-descriptors": warning(
+    "it has too few file descriptors for all its connections",
+    "raise the limit of open files (ulimit -n, LimitNOFILE), or lower connections in limits",
+  ),
+  "everyone-allowed": warning(
+    "every client may read, change and delete everything",
+    "remove allow-everyone, unless this is for development",
+  ),
+  "no-transport-security": warning(
+    "without certificates no client of gRPC or REST can prove who it is, and every call is refused",
+    "set certs-dir",
+  ),
+  "kafka-without-tls": warning(
+    "others on the network can read and change the records and PLAIN passwords of a listener",
+    "use SSL or SASL_SSL, or keep that network private",
+  ),
+  "access-rules-doubtful": warning(
+    "its policy is empty, or part of it has no effect",
+    "correct the lines that its log and --check name",
+  ),
+  recording: warning(
+    "it records every event, in a file that grows fast",
+    "remove the setting record",
+  ),
+};
+
+/** Commands and the console see these in a member's answer, or from where they run. */
+const CLIENT_PROBLEMS = {
+  "not-serving": fault("it does not serve", "read its log"),
+  "no-leader": fault("it knows no leader", "start a majority of the voters, and check the network"),
+  "log-trouble": fault("its log needs attention", "see docs/operate.md, Troubleshooting"),
+  "offload-trouble": fault("offloading is held up", "see docs/offloading.md"),
+  "clusters-differ": fault(
+    "the members belong to different clusters",
+    "check the addresses, and see docs/operate.md, Cluster identity",
+  ),
+  "permission-denied": fault(
+    "it denies this command",
+    "compare its rules with those of the others",
+  ),
+  unauthenticated: fault(
+    "it refuses this command's login",
+    "compare its users with those of the others",
+  ),
+  "listener-unreachable": fault(
+    "its Kafka listener cannot be reached from here, although that of another member can",
+    "check its firewall and its advertised address",
+  ),
+  "listener-not-examined": warning(
+    "neither its Kafka listener nor that of another member can be reached from here",
+    "check the firewall and the advertised addresses, or run this where the clients are",
+  ),
+  "client-certificate-ends": warning(
+    "the certificate of this command ends soon",
+    "renew it with `cairn certs client NAME --renew`",
+  ),
+  "not-examined": warning(
+    "it is older than 0.3, or embedded in a program",
+    "upgrade it, or compare its files yourself",
+  ),
+};
+
+export const PROBLEMS = { ...CONDITIONS, ...AGENT_PROBLEMS, ...CLIENT_PROBLEMS };
+
+export type ProblemCode = keyof typeof PROBLEMS;
+export type Condition = keyof typeof CONDITIONS;
+
+export const CONDITION_CODES = Object.keys(CONDITIONS) as readonly Condition[];
+
+export function isCondition(code: unknown): code is Condition {
+  return CONDITION_CODES.includes(code as Condition);
+}
+
+export function isProblem(code: string): code is ProblemCode {
+  return Object.hasOwn(PROBLEMS, code);
+}
+
+/** The meaning and the remedy in one line. */
+export function explainProblem(code: ProblemCode, detail = ""): string {
+  const { meaning, remedy } = PROBLEMS[code];
+  return `${meaning}${detail && ` (${detail})`}: ${remedy}`;
+}
+
+/** A problem that a cluster has now. Its code and level may be those of a later release. */
+export interface ClusterFinding {
+  readonly code: string;
+  readonly level: string;
+  /** Empty if it concerns the whole cluster. */
+  readonly members: readonly string[];
+  readonly what: string;
+  readonly remedy: string;
+}
+
+export function findingOf(
+  code: ProblemCode,
+  members: readonly string[],
+  detail = "",
+): ClusterFinding {
+  const { level, meaning, remedy } = PROBLEMS[code];
+  const what = [members.join(", "), meaning, detail].filter(Boolean).join(": ");
+  return { code, level, members, what, remedy };
+}
+
+/** The same for all members that see the finding, although their texts may differ. */
+export function keyOfFinding({ code, members }: ClusterFinding): string {
+  return `${code} ${members}`;
+}
+
+/** The findings of several members, each once, with faults first. */
+export function mergeFindings(all: readonly ClusterFinding[]): ClusterFinding[] {
+  const distinct = [...new Map(all.map((each) => [keyOfFinding(each), each])).values()];
+  return distinct.sort((a, b) => Number(b.level === "fault") - Number(a.level === "fault"));
+}
