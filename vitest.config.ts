@@ -55,18 +55,6 @@ function suite(name: string, include: string[], exclude: string[] = []) {
   };
 }
 
-/** One guest at a time. Under emulation, a step takes minutes. */
-const machine = {
-  test: {
-    name: "machine",
-    include: filesIn(["machine"]),
-    globalSetup: "test/machine/setup.ts",
-    fileParallelism: false,
-    testTimeout: 3_600_000,
-    hookTimeout: 3_600_000,
-  },
-};
-
 export default defineConfig({
   test: {
     globalSetup: "test/build.ts",
@@ -75,7 +63,21 @@ export default defineConfig({
     projects: [
       suite("unit", ["test/**/*.test.ts"], filesIn([...Object.values(FOLDERS).flat(), "machine"])),
       ...Object.entries(FOLDERS).map(([name, folders]) => suite(name, filesIn(folders))),
-      machine,
+      machineSuite(),
     ],
   },
 });
+
+/** One guest at a time. Under emulation, a step takes minutes. */
+function machineSuite() {
+  return {
+    test: {
+      name: "machine",
+      include: filesIn(["machine"]),
+      globalSetup: "test/machine/setup.ts",
+      fileParallelism: false,
+      testTimeout: 3_600_000,
+      hookTimeout: 3_600_000,
+    },
+  };
+}

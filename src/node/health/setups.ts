@@ -1,7 +1,7 @@
 // Exchanges the setups of agents between all members, in the report of health.ts. The node does not
 // act on them. Its agent repeats its own every few seconds, so this duty needs no timer.
 
-import { RETRY_TOPIC } from "../../base/dead-letters.ts";
+import { parseRetryTopic } from "../../base/dead-letters.ts";
 import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids.ts";
 import { EMPTY_SETUP, type MemberSetup, type ReportedSetup } from "../../base/member-setup.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
@@ -104,7 +104,8 @@ function unlimitedTopics({ options, replica: { state } }: NodeContext): string[]
   const names = topics.all
     // Workers trim their retry topics.
     .filter(
-      (topic) => topic.name !== DEFAULT_TOPIC && !isLimited(topic) && !RETRY_TOPIC.test(topic.name),
+      (topic) =>
+        topic.name !== DEFAULT_TOPIC && !isLimited(topic) && parseRetryTopic(topic.name) === null,
     )
     .map(({ name }) => name);
   // Every cluster has the topic `default`, so it counts only once it is used.
