@@ -53,8 +53,9 @@ describe("refusals", () => {
   test("are logged once a second for each reason, with the count of those left out", () => {
     let nowMs = 10;
     const reported: Notice[] = [];
+    let counted = 0;
     const refusals = new RefusalLog(
-      { notice: (notice) => void reported.push(notice) },
+      { notice: (notice) => void reported.push(notice), count: () => counted++ },
       () => nowMs,
     );
     for (let knock = 0; knock < 50; knock++) refusals.warn("stranger", { remote: `r${knock}` });
@@ -66,6 +67,7 @@ describe("refusals", () => {
       ["another", { remote: "s", untold: 0 }],
       ["stranger", { remote: "late", untold: 49 }],
     ]);
+    expect(counted).toBe(49);
   });
 });
 

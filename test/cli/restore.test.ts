@@ -194,6 +194,11 @@ describe.each([0, 11])("a backup of the entries after %i", (baseIndex) => {
     expect([check.entries, check.point.index]).toEqual([40 - baseIndex, 40]);
   });
 
+  test("gives a node with another name no address of a member", async () => {
+    const { end } = await restore(stand(backupOf(baseIndex)), into, { nodeName: "n9" });
+    expect(end.address).toBe("");
+  });
+
   test("that was cut short anywhere in its tar stream is refused", async () => {
     const whole = await tarOf(backupOf(baseIndex));
     const file = path.join(folder, `short-${baseIndex}.tar`);

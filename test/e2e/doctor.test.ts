@@ -150,7 +150,16 @@ test("a member is down, and returns with wrong settings and a wrong clock", SLOW
   });
   const codes = ["address-not-in-certificate", "certificate-ends", "clock-wrong"];
   await untilFound(...codes);
-  const { findings } = JSON.parse((await ask("doctor --json")).stdout);
+  // A member that stands still at first is waited for. The command's own certificate ends, too.
+  agents[3]?.child.kill("SIGSTOP");
+  const line = `doctor --json --addr 127.0.0.1:${ports[2]} --certs-dir files`;
+  const doctor = start(line.split(" "), {
+    cwd,
+    env: { NODE_OPTIONS: `--require ${at("clock.cjs")}` },
+  });
+  await doctor.says(/s more/).finally(() => agents[3]?.child.kill("SIGCONT"));
+  const { findings } = JSON.parse((await doctor.ended).stdout);
+  expect(findings).toContainEqual(expect.objectContaining({ code: "client-certificate-ends" }));
   expect(findings.map(keyOfFinding)).toEqual(
     expect.arrayContaining([...codes, "listener-unreachable"].map((code) => `${code} n3`)),
   );

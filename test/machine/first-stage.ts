@@ -9,6 +9,7 @@ import { cleanEnvironment, repository } from "../e2e/program.ts";
 
 /** Copies what the last stage needs to `into`. `folder` is an empty one to work in. */
 export function buildFirstStage(folder: string, into: string): void {
+  process.stderr.write("building the first stage of the image\n");
   const buildah = openBuildah(folder);
   const policy = `--signature-policy=${folder}/policy.json`;
   writeFileSync(`${folder}/policy.json`, '{ "default": [{ "type": "insecureAcceptAnything" }] }');

@@ -27,7 +27,7 @@ beforeAll(async () => {
   buildFirstStage(folder, path.join(inject("jobFolder"), "stage"));
   await guest.boot();
   await guest.run(`cp -r /job/prefix/lib/node_modules/cairnlog/deploy .; systemctl start docker
-    ${build} --quiet --build-context build=/job/stage`);
+    ${build} --progress plain --build-context build=/job/stage`);
 });
 
 test("three nodes elect a leader, and serve the commands of the page", async () => {

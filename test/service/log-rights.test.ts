@@ -278,6 +278,7 @@ test.each([
   ["read", "group/a; b", "--group 'a; b'"],
   ["read", "group/*", "allows the operation read"],
   ["write", "transaction/cairn/17", "--transaction 'cairn/*'"],
+  ["write", "transaction/cairn/bills.retry/17", "--transaction 'cairn/bills.retry/*'"],
   ["alter", "cluster", "--operation alter --whole-cluster"],
   ["read", "topic/secret", "cairn access revoke '*' --operation all --topic 'sec*' --denial"],
   ["read", "cursor/c", "p, ann, cursor/c, consume"],

@@ -48,7 +48,8 @@ export class Checkup {
   #failingSteps: readonly string[] = [];
   #warnings: readonly Warning[] = [];
   #bucketProblem: ProblemCode | null = null;
-  #probe: "due" | "running" | "done" = "due";
+  #isProbeDue = true;
+  #isProbing = false;
   #files: readonly string[];
   /** The state of the files when they were last read; null to read them again. */
   #trace: string | null = null;
@@ -177,7 +178,7 @@ export class Checkup {
   }
 
   #askForProbe(): void {
-    if (this.#probe === "done") this.#probe = "due";
+    this.#isProbeDue = true;
     void this.#probeBucket();
   }
 
@@ -185,10 +186,11 @@ export class Checkup {
   async #probeBucket(): Promise<void> {
     const { backups, host } = this.#parts;
     const founding = host.status().founding?.id;
-    if (this.#probe !== "due" || backups === null || founding === undefined) return;
-    this.#probe = "running";
+    if (!this.#isProbeDue || this.#isProbing || backups === null || founding === undefined) return;
+    this.#isProbeDue = false;
+    this.#isProbing = true;
     this.#bucketProblem = await backups.probe(founding);
-    this.#probe = "done";
+    this.#isProbing = false;
     this.#report();
   }
 

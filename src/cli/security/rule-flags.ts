@@ -133,7 +133,9 @@ export function mayDependOn(kept: AccessRule, removed: AccessRule): boolean {
   if (kept.host !== removed.host && kept.host !== EVERY && removed.host !== EVERY) return false;
   const keeps = (type: ResourceType, operation: Operation): boolean =>
     kept.resourceType === type && [operation, "all"].includes(kept.operation);
-  if (removed.resourceType === "transaction") return keeps("topic", "write");
+  // No producer needs the transactions in which a group moves its retries.
+  if (removed.resourceType === "transaction")
+    return keeps("topic", "write") && !removed.name.endsWith(".retry/");
   if (removed.resourceType === "group") return keeps("topic", "read");
   // A worker reads its topics, and writes its dead letters.
   return (

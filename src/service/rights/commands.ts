@@ -34,8 +34,9 @@ export function hintForDenial(rule: AccessRule, { operation }: Use): string {
 export function hintForMissingRule(subject: string, { type, name, operation }: Use): string {
   const why = `no rule in the log allows the operation ${operation}`;
   if (!isPlain(subject) || !isPlain(name)) return why;
-  // Cairn's client draws a new transactional id at each start.
-  const pattern = type === "transaction" && name.startsWith("cairn/") ? "cairn/*" : name;
+  // Cairn's client ends each transactional id with a new random part.
+  const pattern =
+    type === "transaction" && name.startsWith("cairn/") ? name.replace(/[^/]*$/, "*") : name;
   return `${why}; to allow it: cairn access allow ${quoted(subject)} --operation ${operation} ${resourceFlag(type, pattern)}`;
 }
 
