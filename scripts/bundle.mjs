@@ -37,9 +37,11 @@ export async function writeBundles() {
   const entries = Object.values(exports)
     .filter((entry) => typeof entry === "object")
     .map((entry) => [path.basename(entry.default, ".js"), moduleOf(entry)]);
+  // sim/start.ts loads it.
+  entries.push(["sim-main", path.join(dist, "sim", "main.js")]);
   const [command] = await Promise.all([
     bundle("command", { main: path.join(dist, "src", "main.js") }, OUTSIDE_COMMAND),
-    bundle("library", Object.fromEntries(entries), /^[@a-z][^:]/),
+    bundle("library", Object.fromEntries(entries), /^[@a-z][^:]|\.\.\/test\/mutants\//),
   ]);
   chmodSync(path.join(root, bin.cairn), 0o755);
   writeFileSync(LICENSES, licensesOf(command.output.flatMap((chunk) => chunk.moduleIds)));

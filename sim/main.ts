@@ -57,6 +57,7 @@ import {
   describePlan,
   describeViolation,
 } from "./observe/report.ts";
+import { RunSummary, summarizePlan } from "./observe/summary.ts";
 import { Trace } from "./observe/trace.ts";
 import type { Plan } from "./plan/plan.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
@@ -87,7 +88,7 @@ interface Options {
 }
 
 /** Runs the command and returns its exit code. */
-export async function main(args: readonly string[], print: Print): Promise<number> {
+export async function main(args: readonly string[], print: Print = printLine): Promise<number> {
   if (args[0] === "shrink") return shrinkMain(args.slice(1), print);
   const command = makeCommand();
   return runCommand(command, args, print, () => {
@@ -138,12 +139,10 @@ function makeCommand(): Command {
       ),
     )
     .addOption(
-      rare("--diff <seed>", "compare this seed with itself --without a mishap").argParser(
-        parseSeed,
-      ),
+      rare("--diff <seed>", "compare this seed with itself --without a fault").argParser(parseSeed),
     )
     .addOption(
-      rare("--without <mishap>", "its number in the plan, or its kind; with --diff or --plan"),
+      rare("--without <fault>", "its number in the plan, or its kind; with --diff or --plan"),
     )
     .addOption(
       rare(
@@ -160,7 +159,7 @@ function makeCommand(): Command {
         "only draw the plans of --seeds; print each row's share, and rows that never met",
       ),
     )
-    .option("--verbose", "print all rows")
+    .option("--verbose", "also print the options, every event and the digest")
     .addOption(rare("--json", "print one line of JSON"))
     .addHelpText("after", `\n${EXAMPLE}\n\nExit: ${EXITS}`);
   return addHelpAll(command, `\nProfiles:\n${describeProfiles()}`);
@@ -169,6 +168,8 @@ function makeCommand(): Command {
 const EXAMPLE = `Example:
   ${SIM_COMMAND} --seed 42
   ${SIM_COMMAND} shrink --seed 42    # make a failing plan small`;
+
+const MORE = "more:   add --verbose for all events and options, or --draw run.svg for a picture";
 
 const EXITS =
   "0 pass, 1 safety, 2 liveness, 3 crash, 4 unknown (the run proves nothing),\n" +
@@ -308,11 +309,13 @@ async function runAndPrint(
   run: RunPlan,
   observers: readonly Observer[],
 ): Promise<number> {
-  if (options.json !== true) for (const line of describePlan(plan)) print(line);
-  const trace = new Trace();
+  const isVerbose = options.verbose === true;
+  const describe = isVerbose ? describePlan : summarizePlan;
+  if (options.json !== true) for (const line of describe(plan)) print(line);
+  const [trace, summary] = [new Trace(), new RunSummary()];
   const sketch = options.draw === undefined ? null : new DrawingRecorder();
   const began = performance.now();
-  const report = await run(plan, [trace, ...(sketch?.observers ?? []), ...observers]);
+  const report = await run(plan, [trace, summary, ...(sketch?.observers ?? []), ...observers]);
   const wallMs = performance.now() - began;
   if (options.draw !== undefined && sketch !== null)
     writeDrawing(options.draw, drawingOf(sketch, report, name));
@@ -320,14 +323,19 @@ async function runAndPrint(
     print(JSON.stringify({ ...report, wallMs: Math.round(wallMs) }));
     return EXIT_CODES[report.verdict];
   }
-  print("");
-  for (const line of trace.lines(options.verbose === true)) print(line);
-  print("");
-  for (const line of describeLosses(report)) print(line);
-  for (const line of describeViolation(report)) print(line);
-  print(`digest ${report.digest}, ${report.events} events`);
-  print(`replay: ${SIM_COMMAND} ${again}`);
-  print(describeOutcome(report, name, wallMs));
+  const lines = [
+    "",
+    ...(isVerbose ? trace.lines(true) : trace.story()),
+    "",
+    ...summary.lines(plan, report),
+    "",
+    ...describeLosses(report),
+    ...describeViolation(report),
+    isVerbose ? `digest ${report.digest}, ${report.events} events` : MORE,
+    `replay: ${SIM_COMMAND} ${again}`,
+    describeOutcome(report, name, wallMs),
+  ];
+  for (const line of lines) print(line);
   return EXIT_CODES[report.verdict];
 }
 
@@ -499,4 +507,4 @@ function randomSeed(): string {
 }
 
 if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href)
-  process.exitCode = await main(process.argv.slice(2), printLine);
+  process.exitCode = await main(process.argv.slice(2));

@@ -2,6 +2,7 @@
 // wrong usage.
 
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
+import { watchRepeatedFlags } from "../../src/terminal/repeated-flags.ts";
 import { readText } from "../../src/terminal/text-file.ts";
 
 import { BadPlan, decodePlan, type Plan } from "../plan/plan.ts";
@@ -53,7 +54,10 @@ export async function runCommand(
     writeErr: (text) => complain(text.trimEnd()),
   });
   try {
+    const repeatedFlags = watchRepeatedFlags(command);
     command.parse([...args], { from: "user" });
+    const [repeated] = repeatedFlags();
+    if (repeated !== undefined) throw new UsageError(`${repeated}: can be given only once`);
     return await run();
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : EXIT_USAGE;

@@ -2,6 +2,7 @@
 // sim/observe/trace.ts formats the events in between.
 
 import { whyEmpty } from "../checks/non-vacuity.ts";
+import { PROPERTIES, type Property } from "../checks/violation.ts";
 import { isOperatorTask } from "../clients/operator.ts";
 import { fuzzersOf, type NetworkProfile, type Plan, type PlannedMishap } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
@@ -125,7 +126,10 @@ export function describeViolation(report: RunReport): string[] {
   const where = violation.node === null ? "" : ` on ${violation.node}`;
   const at = `${(violation.at / 1_000_000).toFixed(6)} s${where}`;
   const facts = violation.facts.map((fact, place) => `  ${place + 1}. ${fact}`);
-  return [`${verdict}: ${violation.property} does not hold, at ${at}`, ...facts];
+  // A user's observer may report properties of its own.
+  const sentence: string | undefined = PROPERTIES[violation.property as Property];
+  const rule = sentence === undefined ? [] : [`  The rule: ${sentence}`];
+  return [`${verdict}: ${violation.property} does not hold, at ${at}`, ...facts, ...rule];
 }
 
 /** How many runs reached each rare situation, three per line. */

@@ -1,23 +1,49 @@
-// Shows a run as a table with a column for each node and a row for each event. At the end the most
-// important rows are chosen.
+// Tells the events of a run, as a short story or as a table with a column for each node. If there are
+// too many, the most important ones are chosen.
 
 import type { MemberId, NodeId, Term } from "../../src/base/ids.ts";
 import { type Membership, NO_MEMBERS, nameOf } from "../../src/entries/cluster-members.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
-import type { Moment } from "../plan/plan.ts";
+import type { Moment, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import { plural } from "./format.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
 const LINES_MAX = 60;
+/** With the summary around it, the story fits a tall terminal. */
+const STORY_LINES_MAX = 32;
+/** Lighter rows are routine, such as the first starts and the progress of the log. */
+const STORY_WEIGHT_MIN = 2;
 /** One row of progress for this many committed entries. */
 const PROGRESS_STEP = 50;
 
 export const LEGEND =
   "+ started  * leads  x crashed  # lost power  - stopped  = paused  ~ disk damaged  < truncated  | cut  c committed  m members  . up";
+
+const MOMENT_WORDS: Readonly<Record<Moment, string>> = {
+  "vote-durable": "has just stored a vote",
+  "first-commit": "has just made its first commit as leader",
+  "segment-roll": "is starting a new log file",
+  truncation: "is truncating its log",
+  "election-won": "has just won an election",
+  install: "is installing a snapshot",
+  checkpoint: "is writing a checkpoint",
+  trim: "is deleting old records",
+  joint: "is in the middle of a membership change",
+};
+
+const FAILURE_WORDS: Readonly<Record<PlannedOutsider["how"], string>> = {
+  power: "it has no power",
+  pause: "its process is frozen",
+  cut: "its network is down",
+  deaf: "it receives nothing",
+  silent: "nothing that it sends arrives",
+  "disk-hang": "its disk hangs",
+  "small-frames": "its network passes only small messages",
+};
 
 interface Row {
   readonly at: number;
@@ -67,9 +93,9 @@ export class Trace implements Observer {
     this.#lastIndexes.delete(node.name);
     for (const log of this.#logs.values()) if (log.leader === node.name) log.leader = null;
     const losses = [
-      loss.lostBytes > 0 ? `${plural(loss.lostBytes, "byte")} lost` : "",
+      loss.lostBytes > 0 ? `${plural(loss.lostBytes, "unsynced byte")} lost` : "",
       loss.tornWrites > 0 ? `${plural(loss.tornWrites, "write")} torn` : "",
-      loss.lostNames > 0 ? `${plural(loss.lostNames, "name")} undone` : "",
+      loss.lostNames > 0 ? `${plural(loss.lostNames, "directory change")} undone` : "",
     ].filter((text) => text !== "");
     const what = kind === "power" ? "loses power" : "crashes";
     const details = losses.length > 0 ? `: ${losses.join(", ")}` : "";
@@ -82,11 +108,13 @@ export class Trace implements Observer {
   }
 
   momentStruck(node: Computer, moment: Moment): void {
-    this.#add(4, `${node.name} crashes at the moment ${moment}`, "x", [node.name]);
+    this.#add(4, `${node.name} ${MOMENT_WORDS[moment]}`, "x", [node.name]);
   }
 
   bitsRotted(node: Computer, bits: number): void {
-    this.#add(4, `${plural(bits, "bit")} flip on the disk of ${node.name}`, "~", [node.name]);
+    this.#add(4, `${plural(bits, "bit flips", "bits flip")} on the disk of ${node.name}`, "~", [
+      node.name,
+    ]);
   }
 
   writeLost(node: Computer, how: LostWrite): void {
@@ -123,20 +151,21 @@ export class Trace implements Observer {
   }
 
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
-    const arrow = isBothWays ? "<-x->" : "-x->";
-    this.#add(4, `cut: ${from.join(" ")} ${arrow} ${to.join(" ")}`, "|", from);
+    const kind = isBothWays ? "partition" : "one-way partition";
+    this.#add(4, `${kind}: ${from.join(", ")} cannot reach ${to.join(", ")}`, "|", from);
   }
 
   pathsMended(from: readonly NodeId[], to: readonly NodeId[]): void {
-    this.#add(2, `healed: ${from.join(" ")} and ${to.join(" ")}`, ".", from);
+    this.#add(2, `the partition between ${from.join(", ")} and ${to.join(", ")} ends`, ".", from);
   }
 
   healed(): void {
-    this.#add(5, "all mishaps are over", ".", []);
+    this.#add(5, "all temporary faults end", ".", []);
   }
 
   nodeLeftOutside(node: Computer, how: string): void {
-    this.#add(5, `${node.name} fails for good: ${how}`, "x", [node.name]);
+    const why = FAILURE_WORDS[how as PlannedOutsider["how"]];
+    this.#add(5, `${node.name} fails for good: ${why}`, "x", [node.name]);
   }
 
   nodeSpared(node: Computer): void {
@@ -183,8 +212,10 @@ export class Trace implements Observer {
     const { committedMembership, transferTo } = raft;
     if (committedMembership !== log.members) {
       const [before, now] = [log.members, committedMembership].map(describeMembership);
+      const weight = log.members === NO_MEMBERS ? 1 : 3;
       log.members = committedMembership;
-      if (before !== now) this.#add(3, `${node.name} commits the members ${now}`, "m", [node.name]);
+      if (before !== now)
+        this.#add(weight, `${node.name} commits the members ${now}`, "m", [node.name]);
     }
     if (transferTo !== null && transferTo !== log.transferTo)
       this.#add(3, `${node.name} transfers its leadership to ${nameOf(transferTo)}`, "*", [
@@ -200,6 +231,17 @@ export class Trace implements Observer {
       this.#logs.set(founding, log);
     }
     return log;
+  }
+
+  /** The main events, each with its time. */
+  story(): string[] {
+    const notable = this.#rows.filter(({ weight }) => weight >= STORY_WEIGHT_MIN);
+    const rows = chooseRows(notable, STORY_LINES_MAX);
+    const lines = rows.map(
+      ({ at, what }) => `${(at / 1_000_000).toFixed(3).padStart(6)} s  ${what}`,
+    );
+    const left = notable.length - rows.length;
+    return left === 0 ? lines : [...lines, `          (${plural(left, "event")} left out)`];
   }
 
   /** At most 60 lines; with `isVerbose` all of them. */

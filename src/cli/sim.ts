@@ -10,7 +10,7 @@ import { programName } from "./hints.ts";
 
 /** Passes all flags on, in order. The exit code is the simulator's. */
 export async function runSim(flags: readonly string[]): Promise<void> {
-  const simulator = fileURLToPath(new URL("../../sim/main.js", import.meta.url));
+  const simulator = fileURLToPath(new URL("../../sim/start.js", import.meta.url));
   const env = { ...process.env, CAIRN_SIM_COMMAND: `${programName()} sim` };
   const child = spawn(process.execPath, [simulator, ...flags], { stdio: "inherit", env });
   // Ctrl-C reaches the child, too. Wait until it exits.

@@ -18,7 +18,7 @@ const commands = shellBlocks
 
 const folder = useFolder();
 const sim = (flags: readonly string[]) =>
-  spawnSync(process.execPath, [path.join(root, "dist/sim/main.js"), ...flags], {
+  spawnSync(process.execPath, [path.join(root, "dist/sim/start.js"), ...flags], {
     encoding: "utf8",
     cwd: folder,
   });

@@ -82,21 +82,23 @@ test("`cairn sim` prints its own commands, and errors on standard error", () => 
 const quiet = { format: 1, seed: "quiet", nodes: 3, mishaps: [], healAtMs: 1000 };
 
 describe("npm run sim", () => {
-  test("prints the options, at most 60 rows, the digest, how to run it again, and the verdict", async () => {
+  test("says what ran, what was injected and checked, how to run it again, and the verdict", async () => {
     const { code, lines } = await run("--seed", "40");
     expect(code).toBe(0);
-    expect(lines.some((line) => line.startsWith("legend   + started"))).toBe(true);
-    const rows = lines.slice(lines.indexOf("") + 1, lines.lastIndexOf(""));
-    expect(rows[0]).toMatch(/^ +time {2}n0 n1 n2/);
-    expect(rows.length).toBeGreaterThan(10);
-    expect(rows.length).toBeLessThanOrEqual(60);
-    expect(lines.at(-3)).toMatch(/^digest [0-9a-f]{16}, \d+ events$/);
+    const text = lines.join("\n");
+    expect(text).toMatch(
+      /^Cluster +\d nodes.*^Workload +appends.*leads term.*^Injected.*^Checked/ms,
+    );
+    expect(text).not.toMatch(/mishap|respite|per mille|digest/);
+    expect(lines.length).toBeLessThanOrEqual(60);
     expect(lines.at(-2)).toBe("replay: npm run sim -- --seed 40");
     expect(lines.at(-1)).toMatch(/^PASS seed 40:/);
   });
 
-  test("prints every row with --verbose", async () => {
+  test("prints the options, every row and the digest with --verbose", async () => {
     const { lines } = await run("--seed", "40", "--verbose");
+    expect(lines.some((line) => line.startsWith("legend   + started"))).toBe(true);
+    expect(lines.at(-3)).toMatch(/^digest [0-9a-f]{16}, \d+ events$/);
     expect(lines.join("\n")).not.toContain("left out");
     expect(lines.filter((line) => /^ +\d+\.\d{3} /.test(line)).length).toBeGreaterThan(0);
   });
@@ -110,7 +112,7 @@ describe("npm run sim", () => {
   test("runs a plan from a file and prints why it was kept", async () => {
     const { code, lines } = await run("--plan", SCENARIO);
     expect(code).toBe(0);
-    expect(lines[0]).toMatch(/^why {6}A node grants its vote and loses power/);
+    expect(lines[0]).toMatch(/^Why {7}A node grants its vote and loses power/);
     expect(lines.at(-1)).toMatch(/^PASS plan .*vote-forgotten-by-power-loss\.json: 3 nodes, /);
   });
 
@@ -148,6 +150,7 @@ describe("npm run sim", () => {
     [["--seeds", "0"], "Expected at least 1"],
     [["--seed", "1", "--seeds", "2"], "choose one of --seed and --seeds"],
     [["--plan", "no-such-plan.json"], "no-such-plan.json: ENOENT"],
+    [["--seed", "1", "--seed", "2"], "--seed: can be given only once"],
     [["--colour"], "unknown option '--colour'"],
     [["stray"], "too many arguments"],
   ])("exits with 64 for %j", async (args, message) => {
@@ -205,7 +208,7 @@ describe("a failing run", () => {
     ]);
     expect(EXIT_CODES[report.verdict]).toBe(1);
     expect(describeViolation(report)).toEqual([
-      expect.stringMatching(/^safety: unseen does not hold, at 0\.5\d+ s on n\d$/),
+      expect.stringMatching(/^safety: unseen does not hold, at \d\.\d+ s on n\d$/),
       "  1. n0 was seen",
       "  2. n0 must not be seen",
     ]);
@@ -230,7 +233,7 @@ describe("a profile", () => {
   test("is part of the command that repeats a seed", async () => {
     const { lines } = await run("--seed", "3", "--profile", "calm");
     expect(lines).toContain("replay: npm run sim -- --seed 3 --profile calm");
-    expect(lines.find((line) => line.startsWith("mishaps"))).toContain("none");
+    expect(lines.find((line) => line.startsWith("Injected"))).not.toMatch(/crash|partition/);
   });
 
   test("is refused for an unknown name, and for one that is never drawn", async () => {
