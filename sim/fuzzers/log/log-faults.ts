@@ -1,5 +1,11 @@
-// The faults of a log that runs alone: damaged files (log-damage.ts) and failing operations. It
-// checks that each failure and each report of damage has a cause.
+// Injects disk errors into the log's fuzzer (log-run.ts), and checks that the log reports only trouble
+// that such an error or a damaged file (log-damage.ts) explains.
+//
+// A log that has lost a sealed segment opens behind the gap, and "lacks its start" until a peer has
+// refilled it. That needs an intact checkpoint behind the gap. Without one, it is cut at the gap:
+//
+//   | segment | gap | segment | segment |
+//                  ^ gapEnd    ^ checkpoint
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import type { Fault } from "../../../src/base/faults.ts";
@@ -12,26 +18,34 @@ import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/log/protoco
 import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
 import type { DiskSpell } from "../../world/disk-errors.ts";
 import { demand } from "../expectations.ts";
+import { drawWeighted } from "../weights.ts";
 import { LogDamage } from "./log-damage.ts";
 import type { SlowLog } from "./slow-log.ts";
 
-const FILES = [undefined, undefined, ".store", ".index", ".topics", ".checkpoint", ".tmp"];
+/** A failed write or sync closes the log, whereas it must survive bad reads. So those are more frequent. */
+const ERRORS = { read: 2, misread: 2, write: 1, sync: 1 };
+/** The error strikes after about 30 operations, deep in a task, or after about 3, near its start. */
+const FAILURES_PER_MILLE = [30, 300];
+/** Errors for any file (undefined) nearly always strike a store, so most aim at one kind of file. */
+const FILE_ENDINGS = [undefined, undefined, ".store", ".index", ".topics", ".checkpoint", ".tmp"];
 
-const baseOf = (file: string) => file.split(".")[0];
+/** The files of a segment differ only in their endings. */
+const segmentOf = (file: string) => file.split(".")[0];
 
 export class LogFaults {
   readonly damage: LogDamage;
   readonly #host: SlowLog;
   readonly #prng: Prng;
-  #spell: DiskSpell | null = null;
-  /** How many operations of this life had failed when the spell began. */
-  #metBefore = 0;
+  /** The errors that the disk may cause now. They end with the first one that strikes. */
+  #errors: DiskSpell | null = null;
+  /** How many operations of this life had failed when those errors began. */
+  #failuresBefore = 0;
   /** Whether the log has lacked its start since it was last repaired. */
-  #hasLacked = false;
+  #hasLackedStart = false;
   /** The corrupt entries after the last event. */
-  #listed: readonly CorruptEntry[] = [];
-  /** A trim may have ended the refill. The next opening need not know of that trim. */
-  #wasOpenedLacking = false;
+  #corruptEntries: readonly CorruptEntry[] = [];
+  /** The last opening lacked its start. So may the next, if it forgets the trim that ended the refill. */
+  #wasOpenedWithoutStart = false;
   /** The last entry that the log lacked when it was opened; null if none, or if it is refilled. */
   #gapEnd: LogIndex | null = null;
   /** Whether the log was opened without an intact checkpoint for that gap since the restart. */
@@ -50,11 +64,13 @@ export class LogFaults {
     return this.#host.disk.errors.met > 0;
   }
 
-  get isAnyCause(): boolean {
+  /** Whether any error or damage could make a search fail. */
+  get hasAnyFault(): boolean {
     const { isInStores, checkpoints, freshCaches } = this.damage;
     return this.hasMetErrors || isInStores || checkpoints.size > 0 || freshCaches.size > 0;
   }
 
+  /** Whether the log may rightly open without its last entries. */
   get mayHaveLostEnd(): boolean {
     return this.damage.beforeLoss !== null || this.#isCutAtGap;
   }
@@ -65,10 +81,7 @@ export class LogFaults {
     this.#isCutAtGap = false;
   }
 
-  /**
-   * Call it before each opening. An unfinished refill leaves a gap between segments. The log can
-   * open after the gap only with a checkpoint that covers it; otherwise it is cut there.
-   */
+  /** Notes whether the next opening has to cut the log at its gap. Call it before each opening. */
   beforeOpening(): void {
     const gapEnd = this.#gapEnd;
     if (gapEnd === null) return;
@@ -79,29 +92,33 @@ export class LogFaults {
     this.#wasGapUncovered ||= covering.length > 0 && areCorrupt;
   }
 
-  /** One of the next operations fails. An opening does not misread: it may refuse for that. */
+  /** Makes one of the next operations fail, or return wrong bytes. */
   failSoon(): void {
     const [prng, { disk, log }] = [this.#prng, this.#host];
-    this.calm();
-    const error = prng.pick(["read", "read", "misread", "misread", "write", "sync"] as const);
+    this.stopErrors();
+    const error = drawWeighted(prng, ERRORS);
+    // An opening, or a second wrong read, could not tell a misread from real damage.
     if (error === "misread" && (log.status().state !== "open" || disk.hasMisread)) return;
-    this.#spell = { error, failPerMille: prng.pick([30, 300]), files: prng.pick(FILES) };
-    this.#metBefore = disk.errors.met;
-    disk.errors.begin(this.#spell);
+    this.#errors = {
+      error,
+      failPerMille: prng.pick(FAILURES_PER_MILLE),
+      files: prng.pick(FILE_ENDINGS),
+    };
+    this.#failuresBefore = disk.errors.met;
+    disk.errors.begin(this.#errors);
   }
 
-  /** No more operations fail. */
-  calm(): void {
-    if (this.#spell !== null) this.#host.disk.errors.end(this.#spell);
-    this.#spell = null;
+  stopErrors(): void {
+    if (this.#errors !== null) this.#host.disk.errors.end(this.#errors);
+    this.#errors = null;
   }
 
   /** The log is complete, and no read is under way. */
   repaired(): void {
-    this.#hasLacked = false;
+    this.#hasLackedStart = false;
   }
 
-  /** Whether a read may fail like this. */
+  /** Whether an injected error or damage explains this failure of the log. */
   explains(fault: Fault): boolean {
     const { damage } = this;
     const { disk } = this.#host;
@@ -110,31 +127,35 @@ export class LogFaults {
       const { file, what } = fault;
       // A read rebuilds the caches of a segment once. It gives up if they fail again.
       if (this.hasMetErrors && what.includes(".topics")) return true;
-      if ([...damage.freshCaches].some((cache) => baseOf(cache) === baseOf(file))) return true;
+      if ([...damage.freshCaches].some((cache) => segmentOf(cache) === segmentOf(file)))
+        return true;
       return disk.hasMisread || damage.isIn(file) || damage.checkpoints.has(file);
     }
-    const isMending = fault.code === "not-serving" && fault.state === "mending";
-    return isMending && (this.#hasLacked || damage.isInStores || disk.hasMisread);
+    const isRecovering = fault.code === "not-serving" && fault.state === "mending";
+    return isRecovering && (this.#hasLackedStart || damage.isInStores || disk.hasMisread);
   }
 
-  /** Call it after each event. */
+  /** Checks the outputs of an event. Call it after each one. */
   stepped(outputs: readonly LogOutput[]): void {
     const { disk, log } = this.#host;
-    if (disk.errors.met > this.#metBefore) this.calm();
+    if (disk.errors.met > this.#failuresBefore) this.stopErrors();
     for (const { refused, poisoned, opened, trimmed, refilled } of outputs) {
       if (refused !== null) demand(this.#mayRefuse(refused), "a refusal has a cause", refused);
       if (poisoned !== null) demand(this.explains(poisoned), "a failure has a cause", poisoned);
-      if (opened !== null) this.#opened(opened);
+      if (opened !== null) this.#checkOpening(opened);
       if (refilled !== null) this.#gapEnd = null;
       if (trimmed !== null) this.#checkBase(trimmed.base);
     }
     if (log.corruptEntries.length > 0) this.#checkCorrupt();
     if (outputs.every(({ opened }) => opened === null)) this.#checkRestored();
-    this.#listed = [...log.corruptEntries];
-    this.#hasLacked ||= log.lacksStart;
+    this.#corruptEntries = [...log.corruptEntries];
+    this.#hasLackedStart ||= log.lacksStart;
   }
 
-  /** Peers can repair bodies at any time, and sealed segments after the next opening. */
+  /**
+   * Whether the log may give up its directory. An open log may do so for damage outside the bodies of
+   * entries, which only an opening can repair. An opening may do so for a damaged end or checkpoint.
+   */
   #mayRefuse(refusal: OpenRefusal): boolean {
     const { damage } = this;
     if (refusal.kind === "disk-failed") return this.hasMetErrors;
@@ -145,7 +166,8 @@ export class LogFaults {
     return damage.stores.has(file) || (this.hasMetErrors && damage.isIn(file));
   }
 
-  #opened({ lost, missing, skipped, hardState, base, end }: LogOpened): void {
+  /** Checks that an opening has cut, left out and skipped only what is damaged. */
+  #checkOpening({ lost, missing, skipped, hardState, base, end }: LogOpened): void {
     const { stores, checkpoints } = this.damage;
     const isCut = lost !== null || hardState.loss !== undefined;
     this.#isCutAtGap ||= isCut && this.#wasGapUncovered && end.index < (this.#gapEnd ?? 0);
@@ -153,17 +175,17 @@ export class LogFaults {
     this.#gapEnd = missing === null ? null : base.index;
     demand(!isCut || this.mayHaveLostEnd, "only a log with a damaged end is cut", lost);
     demand(lost === null || hardState.loss !== undefined, "the hard state records a loss", lost);
-    const mayLack = stores.size > 0 || checkpoints.size > 0 || isCut || this.#wasOpenedLacking;
+    const mayLack = stores.size > 0 || checkpoints.size > 0 || isCut || this.#wasOpenedWithoutStart;
     demand(missing === null || mayLack, "only a damaged log lacks its start", missing);
-    this.#wasOpenedLacking = missing !== null;
+    this.#wasOpenedWithoutStart = missing !== null;
     const areCorrupt = skipped.every(({ file }) => checkpoints.has(file));
     demand(areCorrupt, "only corrupt checkpoints are skipped", skipped);
   }
 
-  /** An entry that stays in its place is no longer listed only if its body is right and durable. */
+  /** An entry may leave the list of corrupt ones only by leaving the log, or by a durable repair. */
   #checkRestored(): void {
     const { disk, log } = this.#host;
-    for (const entry of this.#listed) {
+    for (const entry of this.#corruptEntries) {
       const { head, segment, position } = entry;
       if (log.corruptEntries.includes(entry) || !log.memory()?.segments.includes(segment)) continue;
       if (head.index <= log.start.index || head.index > log.durableIndex) continue;
@@ -174,6 +196,7 @@ export class LogFaults {
     }
   }
 
+  /** After a trim the log depends on one checkpoint, so the trim must notice if that is corrupt. */
   #checkBase({ index }: LogPoint): void {
     const file = checkpointFile(index);
     if (!this.damage.unverified.has(file)) return;
@@ -181,6 +204,7 @@ export class LogFaults {
     demand(equalBytes(read, written), "a trim verifies the checkpoint at the new start", index);
   }
 
+  /** Checks the list of corrupt entries, by which peers repair the log. */
   #checkCorrupt(): void {
     const { disk, log } = this.#host;
     const indexes = log.corruptEntries.map(({ head }) => head.index);

@@ -336,7 +336,7 @@ export class LogRun {
   /** With a peer and a few restarts the log must become complete again. */
   #repair(faults: LogFaults): void {
     const host = this.#host;
-    faults.calm();
+    faults.stopErrors();
     for (let round = 0; ; round++) {
       demand(round < REPAIR_ROUNDS_MAX, "a log is repaired", host.log.status());
       host.settle();
@@ -405,7 +405,7 @@ export class LogRun {
       this.#demandAnswers();
     }
     host.disk.crash(how === "process" ? how : "power");
-    faults?.calm();
+    faults?.stopErrors();
     if (isHarmed && memory !== null && how !== "process") {
       const isClean = how === "close" && !this.#hasFailed && !host.wasFull && !this.#lacksStart;
       if (isClean && prng.chance(2, 3)) faults.damage.loseEnd(memory);
@@ -437,7 +437,7 @@ export class LogRun {
       if (this.#isOpen && faults !== null) break;
       host.work(1);
     }
-    faults?.calm();
+    faults?.stopErrors();
     if (faults?.hasMetErrors === true || (!this.#isOpen && prng.chance(1, 3))) {
       host.disk.crash(faults !== null && prng.chance(1, 2) ? "process" : "power");
       this.#begin();
@@ -515,8 +515,8 @@ export class LogRun {
       for (const read of reads)
         this.#reads.answered(read, read.kind === "failed" && faults?.explains(read.fault) === true);
       for (const { trims } of excess)
-        this.#searches.found(trims, faults?.isAnyCause === true, this.#host.wasFull);
-      for (const each of output.sizes) this.#searches.measured(each, faults?.isAnyCause === true);
+        this.#searches.found(trims, faults?.hasAnyFault === true, this.#host.wasFull);
+      for (const each of output.sizes) this.#searches.measured(each, faults?.hasAnyFault === true);
       for (const each of received) this.#received(each);
     }
     if (this.#reads.openCount === 0 && !this.#searches.isBusy) faults?.damage.freshCaches.clear();

@@ -1,6 +1,8 @@
-// Runs the planning of membership changes alone. Nodes fail, restart, move and lose their
-// directories between the changes, and some changes are given up half way. Each step must be safe,
-// and a change that is possible must end with what was asked for.
+// Fuzzes `planChange` (src/node/membership/change-plan.ts), which turns a requested change of members
+// into the next step for Raft. Between two changes, nodes fail, move and lose their disks. It checks that
+//
+//   - each step keeps a majority that is up, and touches only the members that the change names;
+//   - a change waits or is refused only for a reason, and otherwise ends with what was asked for.
 
 import type { MemberId, NodeId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
@@ -19,59 +21,79 @@ import {
   planChange,
 } from "../../../src/node/membership/change-plan.ts";
 import { demand, demandSame } from "../expectations.ts";
+import { drawWeighted } from "../weights.ts";
 
+/** Three voters at first, and two spare nodes, so that one change can bring in several. */
 const NAMES = ["a", "b", "c", "d", "e"] as NodeId[];
 const ID = "1".repeat(32);
 const FOUNDING = { id: ID, at: 0, clusterId: ID, isNamedLater: false, madeOf: null } as Founding;
+const FIRST_VOTERS = 3;
+/** The longest change adds learners in one step, and promotes them in the next. */
 const STEPS_MAX = 2;
+/** Half of the inputs are changes. Moves and wipes are rare, because only a change undoes them. */
+const INPUTS = { change: 6, move: 1, wipe: 1, "set-state": 4 };
+/** Most nodes are up, or nearly every change would wait. */
+const STATES = { up: 3, down: 1, "old-log": 1 };
+/** After one step in this many the change is given up, so that later ones meet half-done work. */
+const GIVEN_UP_EVERY = 6;
 
 interface Node extends Member {
+  /** Counts the starts of its process. */
   readonly start: number;
-  /** "hindered": it answers, but has a log that keeps it from joining. */
-  readonly state: "up" | "down" | "hindered";
+  /** "old-log": it answers, but has a log that keeps it from joining. */
+  readonly state: "up" | "down" | "old-log";
 }
 
+/** "owed": a learner that has replaced a voter, and gets its vote once it has caught up. */
 type Role = "voter" | "learner" | "owed" | "none";
 
 export class ChangePlanRun {
   readonly #prng: Prng;
   readonly #nodes = new Map<NodeId, Node>();
   #membership: Membership;
-  /** The processes that an operator has removed or demoted, and not added or promoted again. */
-  readonly #left = new Map<MemberId, number>();
-  #self: MemberId;
+  /** The `start` of each node that an operator has removed or demoted. Discovery must not undo that. */
+  readonly #removedByOperator = new Map<MemberId, number>();
+  #leader: MemberId;
 
   constructor(prng: Prng) {
     this.#prng = prng;
     for (const name of NAMES) {
       this.#nodes.set(name, { id: memberId(name, "1"), address: name, start: 1, state: "up" });
     }
-    const voters = NAMES.slice(0, 3).map((name) => ({ id: memberId(name, "1"), address: name }));
+    const voters = NAMES.slice(0, FIRST_VOTERS).map((name) => ({
+      id: memberId(name, "1"),
+      address: name,
+    }));
     this.#membership = membershipOf(voters, [], FOUNDING);
-    this.#self = voters[0]?.id as MemberId;
+    this.#leader = voters[0]?.id as MemberId;
   }
 
   step(): void {
     const prng = this.#prng;
     const name = prng.pick(NAMES);
     const node = this.#node(name);
-    const what = prng.below(12);
-    const start = node.start + 1;
-    if (what < 6) this.#perform(this.#draw(name));
-    else if (node.id === this.#self) return;
-    else if (what === 6) this.#nodes.set(name, { ...node, start, address: `${name}:${start}` });
-    else if (what === 7) this.#nodes.set(name, { ...node, start, id: memberId(name, `${start}`) });
-    else
-      this.#nodes.set(name, { ...node, state: prng.pick(["up", "up", "up", "down", "hindered"]) });
+    const input = drawWeighted(prng, INPUTS);
+    if (input === "change") this.#perform(this.#drawChange(name));
+    // The leader does the planning, so it stays as it is.
+    else if (node.id !== this.#leader) this.#nodes.set(name, this.#nodeAfter(input, node));
   }
 
+  #nodeAfter(input: "move" | "wipe" | "set-state", node: Node): Node {
+    const [name, start] = [nameOf(node.id), node.start + 1];
+    if (input === "move") return { ...node, start, address: `${name}:${start}` };
+    if (input === "wipe") return { ...node, start, id: memberId(name, `${start}`) };
+    return { ...node, state: drawWeighted(this.#prng, STATES) };
+  }
+
+  /** Each change is checked when it is made, so nothing is left. */
   end(): void {}
 
-  #draw(name: NodeId): Change {
+  /** Many of these make no sense for the present members, and must be refused. */
+  #drawChange(name: NodeId): Change {
     const prng = this.#prng;
     const by = prng.chance(1, 3) ? ({ byDiscovery: true } as const) : {};
     const withName = prng.pick([name, prng.pick(NAMES)]);
-    const [names, count] = [prng.shuffled(NAMES), prng.below(5)];
+    const [names, count] = [prng.shuffled(NAMES), prng.below(NAMES.length)];
     const { address } = this.#node(name);
     return prng.pick<Change>([
       { kind: "add", name, address, asVoter: true, ...by },
@@ -83,6 +105,7 @@ export class ChangePlanRun {
     ]);
   }
 
+  /** Plans and commits steps until the change is done, stops, or is given up. */
   #perform(change: Change): void {
     const before = this.#membership;
     for (let count = 0; ; count++) {
@@ -90,28 +113,29 @@ export class ChangePlanRun {
       const facts = [change, this.#membership, step];
       if (step.kind === "done") break;
       if (step.kind !== "propose") {
-        demand(this.#mayStop(change, step.kind), "a possible change goes on", ...facts);
+        const hasReason = step.kind === "waits" ? this.#mayWait(change) : this.#mayRefuse(change);
+        demand(hasReason, "a possible change goes on", ...facts);
         return;
       }
       demand(count < STEPS_MAX, "a change ends", ...facts);
       const names = [...step.target.voters, ...step.target.learners].map(({ id }) => nameOf(id));
       if (new Set(names).size < names.length) {
-        // Raft refuses this target.
+        // The successor is still listed with its lost disk. Raft refuses such a step.
         const isTaken = change.kind === "replace" && change.withName !== change.name;
         demand(isTaken && this.#isWiped(change.withName), "a name appears once", ...facts);
         return;
       }
       const { voters, learners, leftToOperator = this.#membership.leftToOperator } = step.target;
-      this.#enter(change, membershipOf(voters, learners, FOUNDING, leftToOperator));
-      if (this.#prng.chance(1, 6)) return;
+      this.#commitStep(change, membershipOf(voters, learners, FOUNDING, leftToOperator));
+      if (this.#prng.chance(1, GIVEN_UP_EVERY)) return;
     }
     const after = this.#membership;
-    demand(this.#isDone(change, before), "a change does what it says", change, before, after);
+    demand(this.#hasItsEffect(change, before), "a change does what it says", change, before, after);
     demand(this.#plan(change, false).kind !== "propose", "a change can be repeated", change, after);
   }
 
   #plan(change: Change, isBegun: boolean): ChangeStep {
-    const self = this.#self;
+    const self = this.#leader;
     const others = [...this.#nodes.values()].filter(({ id }) => id !== self && this.#isUp(id));
     const view = {
       self,
@@ -127,7 +151,7 @@ export class ChangePlanRun {
   }
 
   /** Checks one step, and commits it. */
-  #enter(change: Change, next: Membership): void {
+  #commitStep(change: Change, next: Membership): void {
     const last = this.#membership;
     const demandOfStep = (isKept: boolean, what: string) =>
       demand(isKept, what, change, last, next);
@@ -143,7 +167,10 @@ export class ChangePlanRun {
       const { id, start, state } = this.#node(name);
       if (from === to && was?.id === is?.id && was?.address === is?.address) continue;
       demandOfStep(namesIn(change).includes(name), "other members stay as they are");
-      demandOfStep(isOperator || to === "none" || !this.#isLeft(name), "discovery undoes nothing");
+      demandOfStep(
+        isOperator || to === "none" || !this.#isRemovedByOperator(name),
+        "discovery undoes nothing",
+      );
       if (is !== undefined && is.id !== was?.id) {
         const isFit = is.id === id && state === "up";
         demandOfStep(isFit && to !== "voter", "a new member answers, and is a learner first");
@@ -151,39 +178,41 @@ export class ChangePlanRun {
       const isOwedStill = from === "owed" && new Set(namesIn(change)).size === 1;
       demandOfStep(!isOwedStill || to !== "learner", "a member stays owed its vote");
       const isLowered = to === "none" || (from === "voter" && to === "learner");
-      if (isLowered && isOperator && was?.id === id) this.#left.set(id, start);
-      else if (to === "voter" || from === "none") this.#left.delete(id);
+      if (isLowered && isOperator && was?.id === id) this.#removedByOperator.set(id, start);
+      else if (to === "voter" || from === "none") this.#removedByOperator.delete(id);
     }
     this.#membership = next;
-    if (up.length > 0) this.#self = this.#prng.pick(up);
+    // Any voter may plan the next step.
+    if (up.length > 0) this.#leader = this.#prng.pick(up);
   }
 
-  /** Whether there is a reason to wait, or to refuse the change. */
-  #mayStop(change: Change, how: "waits" | "refused"): boolean {
+  /** A change may wait for a node that it names, for a member that is down, or for another leader. */
+  #mayWait(change: Change): boolean {
+    const { members } = this.#membership;
+    if (namesIn(change).some((name) => this.#node(name).state !== "up")) return true;
+    if (members.some(({ id }) => !this.#isUp(id))) return true;
+    // The leader knows itself only from the membership, which may lack it or have its old address.
+    const listed = members.find(({ id }) => id === this.#leader);
+    return listed?.address !== this.#node(nameOf(this.#leader)).address;
+  }
+
+  /** A change may be refused if it names no member, leaves no voter, or adds a node that must not join. */
+  #mayRefuse(change: Change): boolean {
     const membership = this.#membership;
-    const { voters, members } = membership;
-    const named = namesIn(change);
-    if (how === "waits") {
-      const isMissed = named.some((name) => this.#node(name).state !== "up");
-      const isLeaderGone = members.every(({ id }) => id !== this.#self);
-      const hasLeaderMoved = members.some(({ id, address }) => {
-        return id === this.#self && address !== this.#node(nameOf(id)).address;
-      });
-      return (
-        isMissed || isLeaderGone || hasLeaderMoved || members.some(({ id }) => !this.#isUp(id))
-      );
-    }
+    const { voters } = membership;
     if (change.kind === "set" || change.kind === "identify") {
       return change.kind === "set" && change.voters.length === 0;
     }
     const { kind, name } = change;
     if (kind === "add")
-      return this.#isWiped(name) || (change.byDiscovery === true && this.#isLeft(name));
+      return (
+        this.#isWiped(name) || (change.byDiscovery === true && this.#isRemovedByOperator(name))
+      );
     const role = roleIn(membership, name);
     return role === "none" || (role === "voter" && voters.length === 1 && kind !== "promote");
   }
 
-  #isDone(change: Change, before: Membership): boolean {
+  #hasItsEffect(change: Change, before: Membership): boolean {
     const after = this.#membership;
     if (change.kind === "identify") return true;
     if (change.kind === "set") {
@@ -199,13 +228,18 @@ export class ChangePlanRun {
       const isRight = (is === "voter") === (change.asVoter || was === "voter");
       return isRight && member?.id === id && member.address === address;
     }
-    if (change.kind !== "replace") return is === "learner" || is === "owed";
-    const { name, withName } = change;
-    const isIn = memberIn(after, withName)?.id === this.#node(withName).id;
-    const hasVote = was === "voter" || roleIn(before, withName) === "voter";
-    const isRight = hasVote === (roleIn(after, withName) === "voter");
-    const isOwed = was === "owed" || roleIn(before, withName) === "owed";
-    return isIn && (isRight || (isOwed && !hasVote)) && (name === withName || is === "none");
+    if (change.kind === "replace") return this.#isReplaced(change.name, change.withName, before);
+    return is === "learner" || is === "owed";
+  }
+
+  /** The successor votes if either node did before. If a vote was only owed, it may still be owed. */
+  #isReplaced(name: NodeId, successor: NodeId, before: Membership): boolean {
+    const after = this.#membership;
+    if (memberIn(after, successor)?.id !== this.#node(successor).id) return false;
+    if (name !== successor && roleIn(after, name) !== "none") return false;
+    const formerRoles = [roleIn(before, name), roleIn(before, successor)];
+    const isVoter = roleIn(after, successor) === "voter";
+    return formerRoles.includes("voter") ? isVoter : !isVoter || formerRoles.includes("owed");
   }
 
   #node(name: NodeId): Node {
@@ -227,9 +261,9 @@ export class ChangePlanRun {
     return member !== undefined && member.id !== this.#node(name).id;
   }
 
-  #isLeft(name: NodeId): boolean {
+  #isRemovedByOperator(name: NodeId): boolean {
     const { id, start } = this.#node(name);
-    return this.#left.get(id) === start;
+    return this.#removedByOperator.get(id) === start;
   }
 }
 

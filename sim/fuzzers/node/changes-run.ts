@@ -1,7 +1,10 @@
-// Runs the changes of members of a node alone. Nodes come and go, lose their disks and lag for
-// minutes, while operators ask for changes and the leadership comes and goes. A request must be
-// answered truly, in time and not too soon. Now and then all is calm, and the leader must complete
-// the automatic changes although nothing else happens.
+// Fuzzes the queue of membership changes (src/node/membership/changes.ts). The fuzzer plays everything
+// around it: the operator, the other nodes, the clock, and Raft, which commits a proposed step when an
+// input says so. It checks that
+//
+//   - each request gets one true answer, in order, and is given up neither too soon nor too late;
+//   - a leader that is left alone makes the automatic changes: it gives the cluster an identity,
+//     replaces a member that has lost its disk, and gives that member its vote back.
 
 import type { Fault } from "../../../src/base/faults.ts";
 import {
@@ -31,35 +34,75 @@ import type { Then } from "../../../src/node/replica/pending.ts";
 import type { Answer, MembershipChange } from "../../../src/ports/client-requests.ts";
 import type { MembershipTarget, Refusal, Verdict } from "../../../src/raft/protocol.ts";
 import { demand } from "../expectations.ts";
+import { drawWeighted } from "../weights.ts";
 
 const SELF = memberId("a" as NodeId, "1");
+/** Three of these are voters at first, so one is left to be added. */
 const NAMES = ["b", "c", "d", "e"] as NodeId[];
 const NOT_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 const FOUNDING: Founding = {
-  ...{ id: "f".repeat(32), clusterId: "c".repeat(32), at: 0 as WallMs },
-  ...{ isNamedLater: true, madeOf: null },
+  id: "f".repeat(32),
+  clusterId: "c".repeat(32),
+  at: 0 as WallMs,
+  isNamedLater: true,
+  madeOf: null,
 };
 const CLUSTER_INFO = {
-  ...{ clusterId: FOUNDING.clusterId, isClusterIdGiven: false },
-  ...{ hasLog: true, founding: null, members: [] },
+  clusterId: FOUNDING.clusterId,
+  isClusterIdGiven: false,
+  hasLog: true,
+  founding: null,
+  members: [],
 };
 const COMMITTED: Verdict = {
-  ...{ kind: "committed", proposalId: 0 },
-  ...{ index: 1 as LogIndex, term: 1 as Term, offset: 0 as Offset },
+  kind: "committed",
+  proposalId: 0,
+  index: 1 as LogIndex,
+  term: 1 as Term,
+  offset: 0 as Offset,
 };
 
-/** The time between two turns. */
-const TICK = millis(1000);
-/** How long a change waits for progress, and the time between two automatic replacements. */
-const PATIENCE = millis(30_000);
-/** How long a change waits for a node to answer, and the pause of an automatic one. */
-const SHORT_PATIENCE = millis(5000);
+// These repeat the limits of changes.ts, so that a change there is noticed.
+/** How long a change may make no progress. It is also the time between two automatic replacements. */
+const PROGRESS_TIMEOUT = millis(30_000);
+/** How long a change waits for a node to answer. It is also the pause after a failed automatic change. */
+const ANSWER_TIMEOUT = millis(5000);
+/** The requests that may wait behind the running one. */
 const WAITING_MAX = 16;
+
+/** The clock advances in these steps, which are short beside both timeouts. */
+const TICK = millis(1000);
+/** A wait begins up to a tick late, and its end is noticed up to a tick late. */
+const LATENESS = 2 * TICK;
+/** Below both timeouts, just above the shorter one, and just above the longer one. */
+const WAITS_IN_TICKS = [1, 3, 6, 6, 33];
+/** Every other node may need a replacement, each with its pause and one attempt that times out. */
+const SETTLING_MAX = NAMES.length * 2 * PROGRESS_TIMEOUT;
+/** One turn may end all waiting requests, with a few calls for each. More calls are an endless loop. */
+const CALLS_A_TURN_MAX = 4 * WAITING_MAX;
+/** Inputs cost less than those of other fuzzers, which take the same number of steps. */
+const INPUTS_A_STEP = 3;
+
+/** Commits are three times as frequent as requests, because a change takes several steps. */
+const LEADER_INPUTS = {
+  request: 4,
+  "up-or-down": 2,
+  wipe: 3,
+  lag: 1,
+  commit: 12,
+  "change-role": 2,
+  wait: 13,
+  settle: 3,
+};
+/** A follower has little to do, so it soon leads again. */
+const FOLLOWER_INPUTS = { ...LEADER_INPUTS, "change-role": 10, wait: 5 };
 
 interface OtherNode {
   readonly name: NodeId;
+  /** Counts its data directories. Each one makes it another member with the same name. */
   instance: number;
   isUp: boolean;
+  /** Raft refuses to promote it. */
   isBehind: boolean;
 }
 
@@ -69,7 +112,7 @@ interface Request {
   /** Whether a step of it is in the log. "maybe": the step may be an automatic one. */
   isAppended: boolean | "maybe";
   /** When such a step was last committed. */
-  advancedAt: number | null;
+  committedAt: number | null;
 }
 
 export class ChangesRun {
@@ -88,48 +131,67 @@ export class ChangesRun {
   #committed: Membership;
   /** The step that waits for its commit, and the request that it belongs to, if that is sure. */
   #proposed: { readonly then: Then<Verdict>; readonly request: Request | undefined } | null = null;
-  /** Counts the changes of links and of leadership, and the count at the last call. */
-  #seen = 0;
-  #lastSeen = -1;
+  /** Grows when a link or the leadership changes, which wakes the queue. */
+  #viewVersion = 0;
+  #lastViewVersion = -1;
   /** When a change last ended or had a step committed. */
-  #movedAt = 0;
+  #progressAt = 0;
 
   constructor(prng: Prng) {
     this.#prng = prng;
+    // Automatic replacement is the default, and has the most rules.
     this.#replacesWiped = prng.chance(7, 8);
     this.#changes = new Changes(this.#replacesWiped, this.#output);
     const voters = [SELF, ...this.#nodes.slice(0, 3).map(idOf)].map(memberOf);
+    // A log from an old release has no identity, and the leader must add one.
     this.#membership = membershipOf(voters, [], prng.chance(1, 2) ? FOUNDING : undefined);
     this.#committed = this.#membership;
   }
 
-  /** Inputs are cheap here, so a step has several. */
   step(): void {
-    for (let left = 3; left > 0; left--) this.#drawInput();
+    for (let left = INPUTS_A_STEP; left > 0; left--) {
+      this.#drawInput();
+      this.#turn();
+    }
   }
 
   #drawInput(): void {
     const prng = this.#prng;
     const node = prng.pick(this.#nodes);
-    const what = prng.below(40);
-    if (what < 4) this.#request(drawChange(prng));
-    else if (what < 9) {
-      if (what < 6) node.isUp = !node.isUp;
-      else Object.assign(node, { instance: node.instance + 1, isUp: true, isBehind: true });
-      this.#seen++;
-    } else if (what < 10) node.isBehind = !node.isBehind;
-    else if (what < 22) this.#commit();
-    else if (what < (this.#isLeader ? 24 : 32)) this.#changeRole();
-    else if (what < 37) this.#pass(prng.pick([1, 3, 6, 6, 33]));
-    else this.#calm();
-    this.#turn();
+    switch (drawWeighted(prng, this.#isLeader ? LEADER_INPUTS : FOLLOWER_INPUTS)) {
+      case "request":
+        this.#request(drawChange(prng));
+        break;
+      case "up-or-down":
+        node.isUp = !node.isUp;
+        this.#viewVersion++;
+        break;
+      case "wipe":
+        Object.assign(node, { instance: node.instance + 1, isUp: true, isBehind: true });
+        this.#viewVersion++;
+        break;
+      case "lag":
+        node.isBehind = !node.isBehind;
+        break;
+      case "commit":
+        this.#commit();
+        break;
+      case "change-role":
+        this.#changeRole();
+        break;
+      case "wait":
+        this.#passTicks(prng.pick(WAITS_IN_TICKS));
+        break;
+      case "settle":
+        this.#settle();
+    }
   }
 
   /** In the end more requests arrive than may wait, and the node stops. */
   end(): void {
-    this.#calm();
+    this.#settle();
     for (let nth = 0; nth < WAITING_MAX + 2; nth++) this.#request(drawChange(this.#prng));
-    demand(this.#open.length <= WAITING_MAX + 1, "only so many changes wait");
+    demand(this.#open.length <= WAITING_MAX + 1, "the queue of changes is bounded");
     this.#turn();
     if (this.#prng.chance(1, 2)) this.#commit();
     this.#changes.abandon({ code: "not-serving", state: "stopping" });
@@ -140,30 +202,33 @@ export class ChangesRun {
   #request(change: MembershipChange): void {
     if (!this.#isLeader) return;
     const requestId = ++this.#requests as RequestId;
-    this.#open.push({ requestId, askedAt: this.#now, isAppended: false, advancedAt: null });
+    this.#open.push({ requestId, askedAt: this.#now, isAppended: false, committedAt: null });
     this.#changes.request(this.#now as Instant, { kind: "change-membership", requestId, change });
     this.#takeAnswers();
   }
 
-  /** The leadership may end in the same turn. */
+  /** Commits the last step in the log. The queue takes no turn yet, so the leadership may end first. */
   #commit(): void {
     const proposed = this.#proposed;
     if (this.#committed === this.#membership) return;
-    [this.#committed, this.#proposed, this.#movedAt] = [this.#membership, null, this.#now];
-    if (proposed?.request !== undefined) proposed.request.advancedAt = this.#now;
+    this.#committed = this.#membership;
+    this.#proposed = null;
+    this.#progressAt = this.#now;
+    if (proposed?.request !== undefined) proposed.request.committedAt = this.#now;
     proposed?.then(COMMITTED, this.#now as Instant);
   }
 
+  /** An open step has three fates: it is committed just in time, stays in the log, or is truncated. */
   #changeRole(): void {
     if (this.#prng.chance(1, 4)) this.#commit();
     this.#isLeader = !this.#isLeader;
-    this.#seen++;
+    this.#viewVersion++;
     this.#proposed?.then({ kind: "unknown", proposalId: 0 }, this.#now as Instant);
     this.#proposed = null;
     if (this.#prng.chance(1, 3)) this.#membership = this.#committed;
   }
 
-  #pass(ticks: number): void {
+  #passTicks(ticks: number): void {
     for (let left = ticks; left > 0; left--) {
       this.#now += TICK;
       this.#turn();
@@ -172,24 +237,26 @@ export class ChangesRun {
   }
 
   /** All nodes catch up, and each step is committed. Links and leadership stay as they are. */
-  #calm(): void {
+  #settle(): void {
     if (!this.#isLeader) return;
     for (const node of this.#nodes) node.isBehind = false;
-    let since = this.#now;
-    for (let undone = this.#undone(); this.#open.length > 0 || undone !== null; ) {
+    let idleSince = this.#now;
+    let due = this.#dueAutomaticChange();
+    while (this.#open.length > 0 || due !== null) {
       this.#commit();
-      this.#pass(1);
-      if (this.#open.length > 0) since = this.#now;
-      // An attempt that cannot succeed may come first, and a pause after it.
-      const dueAt = Math.max(since, this.#movedAt) + (undone?.pause ?? 0) + 2 * SHORT_PATIENCE;
-      const isLate = this.#now > Math.min(dueAt + 2 * TICK, since + 2 * NAMES.length * PATIENCE);
-      demand(!isLate, "a leader completes automatic changes by itself", undone?.what);
-      undone = this.#undone();
+      this.#passTicks(1);
+      // The operator's requests come first.
+      if (this.#open.length > 0) idleSince = this.#now;
+      const beginsAt = Math.max(idleSince, this.#progressAt) + (due?.pause ?? 0);
+      // An attempt for a node that is down may come first, and a pause after it.
+      const deadline = Math.min(beginsAt + 2 * ANSWER_TIMEOUT + LATENESS, idleSince + SETTLING_MAX);
+      demand(this.#now <= deadline, "a leader completes automatic changes by itself", due?.what);
+      due = this.#dueAutomaticChange();
     }
   }
 
   /** The most urgent automatic change that is possible, and how long it may be put off. */
-  #undone(): { readonly what: string; readonly pause: number } | null {
+  #dueAutomaticChange(): { readonly what: string; readonly pause: number } | null {
     const { members, founding } = this.#membership;
     const up = this.#nodes.filter(({ isUp }) => isUp).map(idOf);
     if (founding === undefined && members.every(({ id }) => id === SELF || up.includes(id)))
@@ -198,25 +265,28 @@ export class ChangesRun {
     const owed = members.find(({ id, isOwedVote }) => isOwedVote === true && up.includes(id));
     if (owed !== undefined) return { what: `${owed.id} is owed a vote`, pause: 0 };
     const wiped = members.find(({ id }) => up.some((each) => isSuccessor(each, id)));
-    return wiped === undefined ? null : { what: `${wiped.id} has lost its disk`, pause: PATIENCE };
+    return wiped === undefined
+      ? null
+      : { what: `${wiped.id} has lost its disk`, pause: PROGRESS_TIMEOUT };
   }
 
-  /** A node calls the part only after an event, at its deadline, or if it asks for that. */
+  /** Calls the queue only when a real node would, so that a forgotten deadline shows as a stall. */
   #turn(): void {
     const [changes, now] = [this.#changes, this.#now as Instant];
     this.#takeAnswers();
     for (let count = 0; count === 0 || changes.deadline <= now; count++) {
-      demand(count < 4 * WAITING_MAX, "an alarm does not ring for ever");
+      demand(count < CALLS_A_TURN_MAX, "an alarm does not ring for ever");
       changes.follow(this.#membership);
-      const isAwake = this.#seen !== this.#lastSeen || changes.deadline <= now;
-      this.#lastSeen = this.#seen;
-      if ((isAwake || changes.isOutdated) && changes.isDue(now, this.#seen)) this.#advance(now);
+      const isAwake = this.#viewVersion !== this.#lastViewVersion || changes.deadline <= now;
+      this.#lastViewVersion = this.#viewVersion;
+      if ((isAwake || changes.isOutdated) && changes.isDue(now, this.#viewVersion))
+        this.#advance(now);
       this.#takeAnswers();
     }
     const [first] = this.#open;
     if (first === undefined || this.#proposed !== null) return;
     demand(changes.deadline <= now + TICK, "a change that waits is tried again");
-    const dueAt = Math.max(first.askedAt, this.#movedAt) + PATIENCE + 2 * TICK;
+    const dueAt = Math.max(first.askedAt, this.#progressAt) + PROGRESS_TIMEOUT + LATENESS;
     demand(now <= dueAt, "a change without progress is given up in time");
   }
 
@@ -225,7 +295,7 @@ export class ChangesRun {
       const { id: member, address } = memberOf(idOf(node));
       return node.isUp ? [{ member, address, awaits: false, clusterInfo: CLUSTER_INFO }] : [];
     });
-    this.#changes.advance(now, this.#seen, {
+    this.#changes.advance(now, this.#viewVersion, {
       self: SELF,
       isLeader: this.#isLeader,
       membership: this.#membership,
@@ -240,10 +310,11 @@ export class ChangesRun {
     });
   }
 
+  /** Plays Raft: refuses the step or appends it, and notes to which request it may belong. */
   #propose(target: MembershipTarget, then: Then<Verdict>): void {
     const before = this.#membership;
     demand(this.#isLeader && this.#proposed === null, "a leader proposes one step at a time");
-    const why = this.#against(target);
+    const why = this.#refusalOf(target);
     if (why !== null) {
       then({ kind: "refused", proposalId: 0, why, leader: SELF }, this.#now as Instant);
       return;
@@ -259,7 +330,7 @@ export class ChangesRun {
     const mayBeAutomatic =
       founding !== before.founding || (this.#replacesWiped && (isReplacement || isPromotion));
     const [first] = this.#open;
-    demand(mayBeAutomatic || first !== undefined, "a step has a reason", target);
+    demand(mayBeAutomatic || first !== undefined, "a step is requested or automatic", target);
     if (first !== undefined && first.isAppended !== true)
       first.isAppended = mayBeAutomatic ? "maybe" : true;
     this.#membership = membershipOf(voters, learners, founding, leftToOperator);
@@ -267,7 +338,7 @@ export class ChangesRun {
   }
 
   /** Why Raft refuses the step; null if it appends it. */
-  #against(target: MembershipTarget): Refusal | null {
+  #refusalOf(target: MembershipTarget): Refusal | null {
     if (this.#committed !== this.#membership) return "not-ready";
     const names = [...target.voters, ...target.learners].map(({ id }) => nameOf(id));
     if (new Set(names).size < names.length) return "invalid";
@@ -283,13 +354,13 @@ export class ChangesRun {
       const at = this.#open.findIndex(({ requestId }) => requestId === answer.requestId);
       const [request] = at < 0 ? [] : this.#open.splice(at, 1);
       demand(request !== undefined, "a request has one answer", answer);
-      if (at === 0) this.#movedAt = this.#now;
+      if (at === 0) this.#progressAt = this.#now;
       this.#checkAnswer(answer, request, at);
     }
   }
 
   /** `ahead`: the requests before this one that have no answer. */
-  #checkAnswer(answer: Answer, { isAppended, askedAt, advancedAt }: Request, ahead: number): void {
+  #checkAnswer(answer: Answer, { isAppended, askedAt, committedAt }: Request, ahead: number): void {
     if (answer.kind !== "fault") {
       demand(this.#committed === this.#membership, "a change is done when it is committed");
       demand(ahead === 0, "changes are made in the order of their requests");
@@ -299,11 +370,16 @@ export class ChangesRun {
     if (fault.code === "outcome-unknown")
       demand(isAppended !== false, "the outcome of a change is known if no step was appended");
     else if (fault.code !== "change-refused")
-      demand(isAppended !== true, "a change with a step in the log is not refused so", fault);
-    if (fault.code === "overloaded") demand(ahead >= WAITING_MAX, "so many changes may wait");
+      demand(
+        isAppended !== true,
+        "a change with a step in the log is not reported as undone",
+        fault,
+      );
+    if (fault.code === "overloaded")
+      demand(ahead >= WAITING_MAX, "a change is refused as overload only by a full queue");
     if (fault.code === "not-leader") demand(!this.#isLeader, "a leader takes changes");
     if (fault.code !== "change-refused" || !fault.what.startsWith(GIVEN_UP)) return;
-    const dueAt = advancedAt === null ? askedAt + SHORT_PATIENCE : advancedAt + PATIENCE;
+    const dueAt = committedAt === null ? askedAt + ANSWER_TIMEOUT : committedAt + PROGRESS_TIMEOUT;
     demand(this.#now >= dueAt, "a change is not given up too soon", fault);
   }
 }
