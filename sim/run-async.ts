@@ -21,6 +21,7 @@ import { Rights } from "./programs/rights.ts";
 import { topicOf } from "./programs/schedule.ts";
 import { ServedRecords } from "./programs/served-records.ts";
 import { produceSingleRecords } from "./programs/single-records.ts";
+import { holdMemory } from "./programs/slow-clients.ts";
 import { TopicOwner } from "./programs/topic-owner.ts";
 import { Pipeline } from "./programs/transactions/pipeline.ts";
 import { Visitors } from "./programs/visitors.ts";
@@ -74,6 +75,7 @@ export function preparePrograms(
       programs.set(`visitors ${nth}: a newcomer is refused, or idle groups stay`, (env) =>
         new Visitors(env, planned, LAST_CLIENT - nth, served).run(),
       );
+    else if (planned.kind === "slow-clients") programs.set(name, (env) => holdMemory(env, planned));
     else if (planned.kind === "rights") programs.set(name, (env) => new Rights(env, planned).run());
     else if (planned.kind === "topic-owner")
       programs.set(name, (env) => new TopicOwner(env, planned, LAST_CLIENT - nth, served).run());

@@ -33,6 +33,7 @@ import { Progress } from "./outcomes/progress.ts";
 import { hasSmallDisks, RoomToWork } from "./outcomes/room-to-work.ts";
 import { StableTerm } from "./outcomes/stable-term.ts";
 import { ConfirmedReads } from "./raft/confirmed-reads.ts";
+import { CopyRounds } from "./raft/copy-rounds.ts";
 import { LedTerms } from "./raft/led-terms.ts";
 import { Limits } from "./raft/limits.ts";
 import { WireCopies } from "./raft/wire-copies.ts";
@@ -102,6 +103,7 @@ function checkersOfNodes(plan: Plan): Observer[] {
     new WireCopies(),
     new PoisonedNodes(),
     hasOwnNames(plan) && new ConfirmedReads(),
+    hasOwnNames(plan) && new CopyRounds(),
     retentionMs !== null && new RetentionWatch(retentionMs - clockErrorMs(plan)),
     plan.discovery !== null && new DiscoveryWatch(),
     plan.hasTrials === true && new TrialStarts(),

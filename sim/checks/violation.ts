@@ -28,15 +28,18 @@ export const PROPERTIES = {
     "A node that has lost entries neither votes nor stands, and its replies report the loss.",
   "mended-whole":
     "A node that reports its log as recovered has all lost and all committed entries.",
+  "copy-waits":
+    "Without a leader, a copy counts again only when all voters have answered in its new term.",
   "loss-reported": "A node that starts without records that clients may read reports it.",
   "majority-loss-reported":
     "If a majority of the voters lost its disks, every remaining node reports it.",
   "gone-with-majority":
     "Acknowledged records are gone only if a majority of the voters lost its disks.",
   "damage-real": "A node finds damage only on a damaged disk, and reads end before known damage.",
-  "repair-when-safe": "A node uses a damaged log exactly if its peers can repair it.",
+  "repair-when-safe":
+    "A node starts on a log in which only records are damaged, because peers have them.",
   "logs-compared": "Members compare their logs, and one that differs from a majority stops.",
-  "scrub-goes-on": "A node reads its sealed segments again and again, with pauses.",
+  "scrub-goes-on": "A recovered node goes on reading its sealed segments.",
   "no-leftovers": "A node removes unfinished files, and caches of stores that are gone.",
   "room-to-work": "Records stop before they fill the disks, and every other entry still passes.",
   "room-made": "A member with little or no room for records soon frees the space of removed ones.",
@@ -49,7 +52,7 @@ export const PROPERTIES = {
   "topic-retention-keeps": "Retention removes no record that the limits of its topic keep.",
   "topic-retention-applied": "Retention removes the records that exceed the limits of a topic.",
   "object-true":
-    "A listed object is in the store, has the committed frames, and was read by a second voter.",
+    "A listed object is in the store, has the committed frames, and was read by a second member.",
   "object-stays": "An object is deleted only when it has been dead for the grace.",
   "object-encrypted":
     "A cluster that encrypts uploads no record in the clear, and lists only objects with its key.",
@@ -63,7 +66,8 @@ export const PROPERTIES = {
   "votes-kept": "A member only loses its vote if an operator asks for that.",
   "majorities-overlap": "The majorities of two memberships in a row overlap [6].",
   "leader-votes": "Only a voter, or a node that was asked for its vote, becomes leader [6].",
-  "transfer-true": "A transfer of leadership is complete when the successor leads.",
+  "transfer-true":
+    "A transfer of leadership to a named node is complete only when that node leads.",
   "trim-agreed": "Only entries that a trim covers are removed, and each trim has a reason.",
   "records-held": "After healing every member has all records that no committed entry trims.",
   "revocation-holds": "Ten seconds after a right was revoked, no member honours it.",
@@ -93,7 +97,7 @@ export const PROPERTIES = {
   "retried-when-due": "A retry waits for its delay, and the handler sees the original record.",
   "record-ends": "A worker commits a record only when it is done or a dead letter, and not twice.",
   "replayed-once": "A replay appends each dead letter once.",
-  "call-ends": "A call of the client library ends by its deadline.",
+  "call-ends": "An append of the client library ends by its deadline.",
   "group-skips": "A consumer group processes all records of a partition, in their order.",
   "compaction-keeps":
     "Compaction removes only records that a later one with the same key replaces.",
@@ -111,7 +115,7 @@ export const PROPERTIES = {
   "follower-current": "A follower serves Kafka's consumers only if it is at most 2 seconds behind.",
   "log-time-monotonic": "Log time only goes back with an entry that sets it back.",
   "clock-outvoted": "The clock of one member does not put log time ahead.",
-  "log-time-true": "A record gets a time that a clock has shown, and none before that of most.",
+  "log-time-true": "An entry gets a time that some clock has shown.",
   "log-time-right": "Log time does not stay far ahead once most clocks are right.",
   "peers-make-sense": "No node receives a message that a correct peer would not send.",
   "wire-faithful": "A message that is decoded and encoded again has the same bytes.",
@@ -121,7 +125,7 @@ export const PROPERTIES = {
   "promise-candidacy": "A candidate asks for votes only after its own vote is durable.",
   "promise-append": "A node confirms entries only after they are durable.",
   "poison-silent":
-    "A node whose disk refused a change sends nothing to its peers and confirms no appends.",
+    "A node whose disk refused a change sends no Raft message and confirms no appends.",
   "promise-answer": "Clients only learn what is committed on a quorum of disks.",
   // For plans in which operators may create a second cluster by mistake.
   "foundings-apart": "No entry, vote or member passes from one cluster's log to another.",
@@ -149,7 +153,7 @@ export const PROPERTIES = {
   "nonmonotonic-send": "A producer's appends are in the log in the order of their sequences.",
   "sequence-gap": "The log contains all earlier sequences of a producer.",
   "stale-read": "A linearizable read sees every record that was acknowledged before it began.",
-  "read-by-time": "A read by time begins with the first batch of that time or later.",
+  "read-by-time": "A read by time skips no batch of that time or later.",
   "read-last": "A read of the last n records begins where n records are left, or earlier.",
   "restore-to-a-time":
     "A restore to a time shows only what was committed then, and reports every record that it lacks.",
@@ -166,7 +170,8 @@ export const PROPERTIES = {
   "gossip-quiet-when-idle":
     "An idle member sends the same number of datagrams in a cluster of any size.",
   "incarnation-owned": "Only a member itself raises its incarnation.",
-  "cleanup-due": "Discovery removes a member when it has failed for long enough, and no other.",
+  "cleanup-due":
+    "Discovery removes only a member that has no link, and has failed for long enough.",
   "removal-holds": "A member that an operator removed is not added by discovery until it restarts.",
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",
@@ -176,7 +181,7 @@ export const PROPERTIES = {
   "crash-known-to-all":
     "After healing, all running members know in time which members have crashed.",
   "gossip-agrees-after-healing": "After healing, all running members know each other as alive.",
-  "led-when-healed": "A healed cluster has a leader soon, and without needless elections.",
+  "led-when-healed": "A healed cluster recovers without needless elections.",
   "changes-after-healing": "A recovered cluster changes its members and its leader on request.",
   "latest-after-healing":
     "Every member of a recovered cluster answers a linearizable read in time.",
@@ -186,7 +191,8 @@ export const PROPERTIES = {
   "sleeps-when-idle": "A node takes no turns in which it has nothing to do.",
   "quiet-when-idle": "Nodes of an idle cluster do no more than heartbeats need.",
   // Limits of memory.
-  bounded: "A node respects the limits of its options.",
+  bounded: "A node respects its limits on waiting events, cached bytes and uncommitted appends.",
+  "memory-freed": "A node that has nothing left to send holds no memory for responses.",
   divergence: "After healing, all logs are equal.",
 } as const;
 

@@ -131,6 +131,8 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
   /** Each time it calls Produce a few times at every member, and cancels some of the calls. */
   z.strictObject({ kind: z.literal("single-records"), ...common }),
+  /** Each time they hold all memory for responses at every node, for up to half a second. */
+  z.strictObject({ kind: z.literal("slow-clients"), ...common }),
   /** So many subjects lose their right, one after the other. */
   z.strictObject({ kind: z.literal("rights"), ...common }),
   /** Each time some clients come that never return. The plan gives the cluster tiny tables. */

@@ -166,7 +166,7 @@ export class Script {
     for (const trait of traits) this.#own.traits.add(trait);
   }
 
-  /** No other row may have these traits. That needs a reason in Cairn (docs/simulation.md). */
+  /** No other row may have these traits. That needs a reason in Cairn (sim/README.md). */
   exclude(...traits: Trait[]): void {
     for (const trait of traits) this.#own.excluded.add(trait);
   }

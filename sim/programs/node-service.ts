@@ -22,6 +22,7 @@ import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
 import { CLUSTER_METADATA } from "../../src/proto/rpc-messages.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { LogService } from "../../src/service/log-service.ts";
+import type { ResponseMemory } from "../../src/service/memory/responses.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Stage } from "../observe/observer.ts";
@@ -92,6 +93,8 @@ export class NodeService {
   readonly #isSlow: boolean;
   /** Whether the plan has rules in the log. The service then works without requests, too. */
   readonly #hasRights: boolean;
+  /** The calls with a response that is on its way. */
+  readonly #sending = new Set<ServedCall>();
   #isExpiring = false;
 
   /** `nth` counts the services of a run, from 1. */
@@ -164,6 +167,16 @@ export class NodeService {
     return this.computer.host === this.#host;
   }
 
+  get memory(): ResponseMemory {
+    return this.#service.node.memory;
+  }
+
+  /** Whether it runs, and has nothing left to read or to send. */
+  get isIdle(): boolean {
+    if (!this.isUp || this.computer.isPaused || this.#sending.size > 0) return false;
+    return this.#service.inFlight === 0;
+  }
+
   /** Runs `task` in the process: later if it is paused, and never if it has ended. */
   run(task: () => void): void {
     if (!this.isUp) return;
@@ -205,7 +218,7 @@ export class NodeService {
 
   /** Begins a call. The result takes the events "data", "end" and "cancelled". */
   serve(path: string, request: Buffer, metadata: Metadata, responses: Responses): EventEmitter {
-    const call = new ServedCall(request, responses, this.#service);
+    const call = new ServedCall(request, responses, this.#service, this.#sending);
     const [expected] = metadata.get(CLUSTER_METADATA);
     const refusal = expected === undefined ? null : this.#service.refusalOfCluster(`${expected}`);
     const [limit] = metadata.get("grpc-timeout");
@@ -242,16 +255,24 @@ class ServedCall extends EventEmitter {
   cancelled = false;
   readonly #responses: Responses;
   readonly #service: LogService;
+  readonly #sending: Set<ServedCall>;
   #unsent = 0;
 
-  constructor(request: Buffer, responses: Responses, service: LogService) {
+  constructor(
+    request: Buffer,
+    responses: Responses,
+    service: LogService,
+    sending: Set<ServedCall>,
+  ) {
     super();
+    this.#sending = sending;
     this.request = request;
     this.#responses = responses;
     this.#service = service;
     this.on("error", (status) => this.end(status));
     this.on("cancelled", () => {
       this.cancelled = true;
+      sending.delete(this);
     });
   }
 
@@ -263,9 +284,12 @@ class ServedCall extends EventEmitter {
     const messages = written instanceof FramedMessages ? written.apart() : [written];
     for (const message of messages) {
       this.#unsent++;
+      if (!this.cancelled) this.#sending.add(this);
       this.#responses.write(message, this.#withCluster(new Metadata()), () => {
         if (message === messages.at(-1)) sent?.();
-        if (--this.#unsent === 0) this.emit("drain");
+        if (--this.#unsent > 0) return;
+        this.#sending.delete(this);
+        this.emit("drain");
       });
     }
     return !this.writableNeedDrain;

@@ -17,6 +17,7 @@ import {
 } from "../../src/client/client.ts";
 import { ProgramTime } from "../../src/client/client-time.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
+import { type Finding, firstOf, violated } from "../checks/violation.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer } from "../cluster/requests.ts";
@@ -164,6 +165,15 @@ export class ProgramHost implements Observer {
 
   nodeStopped(node: Computer): void {
     this.nodeCrashed(node);
+  }
+
+  /** Memory that is never released would starve all readers in the end. */
+  outstanding(): Finding | null {
+    return firstOf(this.#services.values(), ({ isIdle, memory, computer: { name } }) => {
+      if (!isIdle || memory.bytes === 0) return null;
+      const second = `it holds ${memory.bytes} bytes for responses`;
+      return violated("memory-freed", `${name} has nothing to read or to send`, second, name);
+    });
   }
 
   healed(): void {

@@ -8,7 +8,12 @@ import { CairnError } from "../../src/client/client.ts";
 import { nameOf } from "../../src/entries/cluster-members.ts";
 import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { JoinGroup, LeaveGroup, OffsetCommit } from "../../src/kafka/protocol/group-apis.ts";
+import {
+  JoinGroup,
+  LeaveGroup,
+  OffsetCommit,
+  SyncGroup,
+} from "../../src/kafka/protocol/group-apis.ts";
 import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import { AddPartitionsToTxn } from "../../src/kafka/protocol/transaction-apis.ts";
 import type { ProgramOf } from "../plan/programs.ts";
@@ -132,8 +137,18 @@ export class Visitors {
     }
     if (kind === "transactional id") return this.#beginTransaction(socket, name);
     if (kind === "group") return this.#joinAndLeave(name);
+    return this.#commit(socket, name);
+  }
+
+  async #commit(
+    socket: KafkaSocket,
+    groupId: string,
+    memberId = "",
+    generation = -1,
+  ): Promise<number> {
     const topics = [{ name: this.#topic, partitions: [{ partitionIndex: 0, committedOffset: 0 }] }];
-    const response = await socket.send(OffsetCommit, { groupId: name, topics }, 1000, 8);
+    const request = { groupId, memberId, generationIdOrMemberEpoch: generation, topics };
+    const response = await socket.send(OffsetCommit, request, 1000, 8);
     return response?.topics[0]?.partitions[0]?.errorCode ?? NO_RESPONSE;
   }
 
@@ -210,8 +225,16 @@ export class Visitors {
     const protocols = [{ name: "range", metadata }];
     const request = { groupId, memberId: "", protocolType: "consumer", protocols, ...times };
     const joined = await socket?.send(JoinGroup, request, 2000, 3);
-    if (joined?.errorCode === ERROR.none)
-      await socket?.send(LeaveGroup, { groupId, memberId: joined.memberId }, 1000, 1);
+    if (socket !== null && joined?.errorCode === ERROR.none) {
+      const { memberId, generationId } = joined;
+      // Offsets protect a group, however its last member goes.
+      const way = this.#environment.prng.pick(["leaves", "leaves", "commits", "commits and dies"]);
+      if (way !== "leaves") {
+        await socket.send(SyncGroup, { groupId, memberId, generationId }, 1000, 1);
+        await this.#commit(socket, groupId, memberId, generationId);
+      }
+      if (way !== "commits and dies") await socket.send(LeaveGroup, { groupId, memberId }, 1000, 1);
+    }
     client.disconnect();
     return joined?.errorCode ?? NO_RESPONSE;
   }

@@ -55,5 +55,7 @@ test.each<[string | undefined, Draft[]]>([
     end = pointAfter(head);
     return head;
   });
-  expect(checkExpiries(log, 10)?.facts[1]).toEqual(wrong && expect.stringContaining(wrong));
+  const found = checkExpiries(log, 10);
+  expect(found?.facts[1]).toEqual(wrong && expect.stringContaining(wrong));
+  if (found !== null) expect(found.property).toBe("living-stay");
 });

@@ -17,6 +17,7 @@ import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import { ClientHistory } from "../../sim/checks/history/client-history.ts";
 import { KafkaResponses } from "../../sim/checks/kafka/kafka-responses.ts";
 import { ConfirmedReads } from "../../sim/checks/raft/confirmed-reads.ts";
+import { CopyRounds } from "../../sim/checks/raft/copy-rounds.ts";
 import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
 import { Limits } from "../../sim/checks/raft/limits.ts";
 import { WireCopies } from "../../sim/checks/raft/wire-copies.ts";
@@ -85,6 +86,30 @@ mustFail((truth) => truth, {
       const parts = [encodeSlot({ ...slot, durableIndex: NO_INDEX, sequence: 100, truncateFrom })];
       completes(r, { kind: "write-at", file: HARD_STATE_FILE, position: 0, parts });
     }
+  },
+});
+
+// A transaction does not let a former member commit.
+mustFail((truth) => truth, {
+  "group-fenced": (r) => {
+    const commit = { kind: "commit", group: "g", by: { generation: 7 }, offsets: [] };
+    r.control("transaction", { change: { kind: "offsets", id: "a", commit } });
+  },
+});
+
+mustFail(() => new CopyRounds(), {
+  "copy-waits": (r) => {
+    const { raft } = r.leader;
+    const countAfterAnswersIn = (term: number) => {
+      r.set(r.leader, { isRolledBack: true }).event("nodeStarted");
+      r.event("raftChanged", { ...raft, term: 4, isMending: true });
+      const reply = { kind: "copy-reply", term, voters: raft?.membership.voters };
+      for (const { name } of r.stage.nodes) r.event("frameTaken", name, reply);
+      r.event("raftChanged", { ...raft, term: 6 });
+    };
+    countAfterAnswersIn(6);
+    expect(r.found).toEqual([]);
+    countAfterAnswersIn(5);
   },
 });
 

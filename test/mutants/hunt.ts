@@ -10,7 +10,7 @@ import { type Edit, isStale } from "./mutant.ts";
 import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
 
-/** A number, or the path of a plan file. */
+/** A number, or a plan file as seed-runner.ts takes it. */
 type Seed = number | string;
 
 /** One seed, and the bugs that it is tried on unless they are killed already. */
@@ -57,6 +57,8 @@ export async function hunt(
       await search(seed, names.slice(names.length >> 1));
       return;
     }
+    const { property = kill.property } = applied.find((edit) => edit.name === name) ?? {};
+    if (property !== kill.property) return;
     left.delete(name);
     kills.set(name, seed);
     printRow(name, `seed ${String(seed).padStart(4)}  ${kill.property}`);

@@ -3,12 +3,13 @@
 import { writeFileSync } from "node:fs";
 import { Command, Option } from "commander";
 import { parseCount, printLine, runCommand } from "../../sim/commands/command-line.ts";
+import { rowsOf } from "../../sim/commands/row-shares.ts";
 import { DEFAULT_PROFILE } from "../../sim/plan/profiles.ts";
 import { drawSeed } from "../../sim/plan/swarm.ts";
 import { CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
 import { testedGuarantees } from "./guarantees.ts";
 import { type Attempt, hunt, select, sweep } from "./hunt.ts";
-import { isStale } from "./mutant.ts";
+import { isStale, type Mutant } from "./mutant.ts";
 
 interface Options {
   readonly only?: readonly string[];
@@ -17,12 +18,19 @@ interface Options {
   readonly guarantees?: true;
 }
 
+/** As in test/seeds.ts: enough for a bug that one such run in four finds. */
+const AIMED_SEEDS = 40;
+/** A row with a weight of 2 is drawn that often within so many seeds. */
+const DRAWN_SEEDS_MAX = 2000;
+
 async function checkCanaries({ only, seeds, record }: Options): Promise<number> {
   const canaries = select(MUTANTS, only);
   const known = canaries.flatMap(({ name, knownSeed, scenario }) =>
     [knownSeed ?? [], scenario ?? []].flat().map((seed) => ({ seed, names: [name] })),
   );
-  const attempts = [...known, ...sweep(canaries, 1, seeds)].map(withoutPageBugs);
+  const attempts = [...known, ...aimedAttempts(canaries), ...sweep(canaries, 1, seeds)].map(
+    withoutPageBugs,
+  );
   const { kills, hasAlarm } = await hunt(canaries, attempts, "swarm", printLine);
   if (record) {
     const updated = MUTANTS.map((old) => ({
@@ -35,6 +43,27 @@ async function checkCanaries({ only, seeds, record }: Options): Promise<number> 
   const survived = canaries.length - kills.size - stale;
   printLine(`canaries: ${kills.size} killed, ${survived} survived, ${stale} stale`);
   return survived + stale > 0 || hasAlarm ? 1 : 0;
+}
+
+/** A known seed stops working when the timing changes. These attempts do not depend on one. */
+function aimedAttempts(canaries: readonly Mutant[]): Attempt[] {
+  const namesWith = (key: "scenario" | "row", value: string) =>
+    canaries.filter((each) => each[key] === value).map(({ name }) => name);
+  const attempts: Attempt[] = [];
+  for (const file of new Set(canaries.flatMap(({ scenario }) => scenario ?? [])))
+    for (let nth = 2; nth <= AIMED_SEEDS; nth++)
+      attempts.push({ seed: `${file}#${nth}`, names: namesWith("scenario", file) });
+  const wanted = new Map(
+    canaries.flatMap(({ row }) => (row === undefined ? [] : [[row, AIMED_SEEDS]])),
+  );
+  for (let seed = 1; seed <= DRAWN_SEEDS_MAX && wanted.size > 0; seed++)
+    for (const row of rowsOf(drawSeed(String(seed), "swarm"))) {
+      const left = wanted.get(row) ?? 0;
+      if (left > 0) attempts.push({ seed, names: namesWith("row", row) });
+      if (left > 1) wanted.set(row, left - 1);
+      else wanted.delete(row);
+    }
+  return attempts;
 }
 
 /** Without known seeds, scenarios and fuzzers: the default plans themselves must find these. */
@@ -52,6 +81,7 @@ async function checkGuarantees({ only, seeds }: Options): Promise<number> {
 
 /** Leaves out the bugs of the page if a browser cannot run the seed. */
 function withoutPageBugs({ seed, names }: Attempt): Attempt {
+  if (!names.some((name) => mutantNamed(name).isOnPage)) return { seed, names };
   const { programs = [] } = drawSeed(String(seed), "swarm");
   return { seed, names: names.filter((name) => !(programs.length && mutantNamed(name).isOnPage)) };
 }

@@ -11,6 +11,8 @@ export interface Edit {
   /** This text must occur exactly once in the file. Otherwise the edit is stale. */
   readonly find: string;
   readonly replace: string;
+  /** Only a violation of this property counts as finding the bug, which shows that it can fail. */
+  readonly property?: string;
 }
 
 export interface Mutant extends Edit {
@@ -20,8 +22,10 @@ export interface Mutant extends Edit {
   readonly source?: string;
   /** The page offers it. A browser cannot run programs, so its known seed has none. */
   readonly isOnPage?: boolean;
-  /** A plan file that kills it, for a bug that few seeds find. */
+  /** A plan file that kills it, for a bug that few seeds find. It is tried under several seeds. */
   readonly scenario?: string;
+  /** A rare row of the table that the bug needs. Seeds that draw it are tried before the others. */
+  readonly row?: string;
   /** The seed to try first. `npm run mutants -- --record` updates it. */
   readonly knownSeed?: number;
 }

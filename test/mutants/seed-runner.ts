@@ -1,11 +1,12 @@
 // The program of the process that runs seeds on an edited build (seed-runner-process.ts).
 
 import { readFileSync } from "node:fs";
+import type { Plan } from "../../sim/plan/plan.ts";
 import type { Profile } from "../../sim/plan/profiles.ts";
 import type { VerdictName } from "../../sim/run.ts";
 
 export interface Request {
-  /** Or the path of a plan file. */
+  /** Or the path of a plan file. With `#2` after it, the plan runs under its second seed. */
   readonly seed: string;
   readonly profile: Profile;
   /** The edits to switch on, in a build with switches (switches.ts). */
@@ -36,11 +37,16 @@ const { runPlanAsync } = await import("../../sim/run-async.ts");
 const { drawSeed } = await import("../../sim/plan/swarm.ts");
 const { decodePlan } = await import("../../sim/plan/plan.ts");
 
+function planFor(seed: string, profile: Profile): Plan {
+  const [file = "", nth] = seed.split("#");
+  if (!file.endsWith(".json")) return drawSeed(seed, profile);
+  const plan = decodePlan(readFileSync(file, "utf8"));
+  return nth === undefined ? plan : { ...plan, seed: `${plan.seed}-${nth}` };
+}
+
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);
-  const isFile = seed.endsWith(".json");
-  const plan = isFile ? decodePlan(readFileSync(seed, "utf8")) : drawSeed(seed, profile);
-  const { verdict, violation } = await runPlanAsync(plan);
+  const { verdict, violation } = await runPlanAsync(planFor(seed, profile));
   process.send?.({ kill: violation && { ...violation, seed, verdict } } satisfies Reply);
 });
 process.on("disconnect", () => process.exit());

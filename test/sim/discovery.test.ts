@@ -16,6 +16,7 @@ import { World } from "../../sim/world.ts";
 import type { NodeId, RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import { someOf } from "../effort.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const appends: PlanDraft["operations"] = [
   { kind: "append", client: 0, atMs: 500, times: 100, everyMs: 100 },
@@ -70,7 +71,7 @@ describe("nodes that expect each other", () => {
     expect(run(planned({ seed: "calm" })).report.digest).toBe(report.digest);
   });
 
-  test("found again when a power loss removes the first entry from the founder", () => {
+  test("found again when a power loss removes the first entry from the founder", async () => {
     const effect = { nth: 3, of: "write-at", edge: "after" } as const;
     const crash = {
       kind: "crash",
@@ -80,10 +81,11 @@ describe("nodes that expect each other", () => {
       effect,
       downMs: 300,
     } as const;
-    for (const seed of ["b", "c"]) {
+    await trySeeds("b", (seed) => {
       const { founded } = run(planned({ seed, mishaps: [crash] }));
+      situation(() => expect(founded.length).toBeGreaterThan(1));
       expect(founded.map(({ by }) => by)).toEqual(["n0", "n0"]);
-    }
+    });
   });
 
   test("found nothing while one of them is cut off, and do so afterwards", () => {

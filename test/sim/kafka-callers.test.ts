@@ -14,6 +14,7 @@ import type { Offset, WallMs } from "../../src/base/ids.ts";
 import { controlDraft } from "../../src/entries/control.ts";
 import type { Control } from "../../src/entries/entry.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
 import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
@@ -23,6 +24,7 @@ import type { Api } from "../../src/kafka/protocol/schema.ts";
 import { AlterConfigs, CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
 import { EndTxn, TxnOffsetCommit } from "../../src/kafka/protocol/transaction-apis.ts";
 import { errorsIn } from "../kafka/raw-client.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const SCENARIO = new URL(
   "../../scenarios/kafka-tools-ask-old-and-new-leaders.json",
@@ -154,63 +156,72 @@ test("a deposed leader does not tell a consumer that a topic is gone, when it is
   expect(errors).toEqual([ERROR.notLeaderOrFollower]);
 });
 
-test("a new leader neither uses a deleted topic for a transaction's offset, nor denies committed records", async () => {
-  let stored: number | undefined;
-  let trimmed: unknown;
-  const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
-    const elected = () =>
-      new Promise<string>((resolve) => whenElected(({ address }) => resolve(address)));
-    const dial = (address: string) => dialKafka(address) as KafkaSocket;
-    context.isClosing = true;
-    const old = await elected();
-    await sleep(500);
-    await dial(old).send(CreateTopics, NEW_TOPIC);
-    const id = { transactionalId: "copier", groupId: "copiers", transactionTimeoutMs: 60_000 };
-    const by = { ...id, ...(await dial(old).send(InitProducerId, id)) };
-    // The followers get these entries and a record, but never learn from this leader that they are committed.
-    await sleep(2001 - stage.now / 1000);
-    const ask = (address: string, control: Control) =>
-      new Promise((resolve) => {
-        const draft = controlDraft(control, WALL_AT_START_MS as WallMs);
-        context.path.ask(
-          context.target(context.computers.findIndex((each) => each.address === address)),
-          (requestId) => ({ kind: "append", requestId, draft, expectedEndOffset: null }),
-          (reply) => resolve(reply?.answer),
-        );
+test("a new leader neither uses a deleted topic for a transaction's offset, nor denies committed records", () =>
+  trySeeds("1", async (seed) => {
+    let stored: number | undefined;
+    let trimmed: unknown;
+    const program: Program = async ({ context, stage, dialKafka, whenElected }) => {
+      const elected = () =>
+        new Promise<string>((resolve) => whenElected(({ address }) => resolve(address)));
+      const dial = (address: string) => dialKafka(address) as KafkaSocket;
+      context.isClosing = true;
+      const old = await elected();
+      await sleep(500);
+      await dial(old).send(CreateTopics, NEW_TOPIC);
+      const id = { transactionalId: "copier", groupId: "copiers", transactionTimeoutMs: 60_000 };
+      const by = { ...id, ...(await dial(old).send(InitProducerId, id)) };
+      // The followers get these entries and a record, but never learn from this leader that they are committed.
+      await sleep(2001 - stage.now / 1000);
+      const ask = (address: string, control: Control | null) =>
+        new Promise((resolve) => {
+          const wall = WALL_AT_START_MS as WallMs;
+          const record = { value: Uint8Array.of(1) };
+          const draft = control === null ? draftOf([record], wall) : controlDraft(control, wall);
+          context.path.ask(
+            context.target(context.computers.findIndex((each) => each.address === address)),
+            (requestId) => ({ kind: "append", requestId, draft, expectedEndOffset: null }),
+            (reply) => resolve(reply?.answer),
+          );
+        });
+      void ask(old, null);
+      void ask(old, { kind: "topic", change: { kind: "delete", name } });
+      await sleep(10);
+      void ask(old, {
+        kind: "topic",
+        change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
       });
-    void ask(old, { kind: "topic", change: { kind: "delete", name } });
-    await sleep(10);
-    void ask(old, {
-      kind: "topic",
-      change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
+      const successor = await elected();
+      const next = dial(successor);
+      const trim = ask(successor, { kind: "trim", startOffset: 1 as Offset });
+      const topics = [{ name, partitions: [{ committedOffset: 66 }], partitionIndexes: [0] }];
+      await next.send(TxnOffsetCommit, { ...by, topics }, 1000, 5);
+      await next.send(EndTxn, { ...by, committed: true }, 1000, 5);
+      const fetched = await next.send(OffsetFetch, { ...by, topics }, 1000, 7);
+      trimmed = await trim;
+      stored = fetched?.topics[0]?.partitions[0]?.committedOffset;
+      world.finish();
+    };
+    const host = new ProgramHost(new Map([["the program", program]]));
+    const rule = { kind: "rule", forMs: 3000 } as const;
+    const plan = planOf({
+      format: 1,
+      seed,
+      nodes: 3,
+      healAtMs: 9000,
+      options: { featureLevelMax: FEATURE_LEVEL_MAX },
+      operations: [],
+      mishaps: [
+        { ...rule, atMs: 2000, message: "append-reply", verdict: "deliver-after", afterMs: 60 },
+        { kind: "one-way", atMs: 2040, from: ["leader"], to: [0, 1, 2], forMs: 3000 },
+      ],
     });
-    const successor = await elected();
-    const next = dial(successor);
-    const trim = ask(successor, { kind: "trim", startOffset: 1 as Offset });
-    const topics = [{ name, partitions: [{ committedOffset: 66 }], partitionIndexes: [0] }];
-    await next.send(TxnOffsetCommit, { ...by, topics }, 1000, 5);
-    await next.send(EndTxn, { ...by, committed: true }, 1000, 5);
-    const fetched = await next.send(OffsetFetch, { ...by, topics }, 1000, 7);
-    trimmed = await trim;
-    stored = fetched?.topics[0]?.partitions[0]?.committedOffset;
-    world.finish();
-  };
-  const host = new ProgramHost(new Map([["the program", program]]));
-  const rule = { kind: "rule", forMs: 3000 } as const;
-  const plan = planOf({
-    ...{ format: 1, seed: "1", nodes: 3, healAtMs: 9000 },
-    options: { featureLevelMax: FEATURE_LEVEL_MAX },
-    operations: [{ kind: "append", client: 0, atMs: 2000 }],
-    mishaps: [
-      { ...rule, atMs: 2000, message: "append-reply", verdict: "deliver-after", afterMs: 60 },
-      { kind: "one-way", atMs: 2040, from: ["leader"], to: [0, 1, 2], forMs: 3000 },
-    ],
-  });
-  const world = new World(plan, [host]);
-  expect(await host.run(world)).toEqual({ kind: "pass" });
-  expect(stored).toBe(66);
-  expect(trimmed).toMatchObject({ fault: { code: "overloaded" } });
-});
+    const world = new World(plan, [host]);
+    expect(await host.run(world)).toEqual({ kind: "pass" });
+    expect(stored).toBe(66);
+    // The trim succeeds if it arrives after the new leader's first commit.
+    situation(() => expect(trimmed).toMatchObject({ kind: "fault" }));
+    expect(trimmed).toMatchObject({ fault: { code: "overloaded" } });
+  }));
 
 test("a leader that is cut off does not refuse a batch by a limit that was raised", async () => {
   const value = new Uint8Array(70_000);

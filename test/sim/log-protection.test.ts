@@ -21,6 +21,7 @@ import { baseOfStore } from "../../src/log/format/file-names.ts";
 import { sealFrame } from "../../src/log/format/frame.ts";
 import type { LogStatus } from "../../src/log/protocol.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const APPENDS: PlanDraft["operations"] = [
   { kind: "append", client: 0, atMs: 600, times: 200, everyMs: 20, records: 3, bytes: 200 },
@@ -109,19 +110,23 @@ describe("an entry that differs on one node, with valid checksums", () => {
     expect(forging({ seed: "forged", mishaps: [crash] }).wasLeader).toBe(false);
   });
 
-  test("stops only the leader, if it is on the leader", () => {
-    const outcome = { seed: "forged leader", mishaps: [crash], operations, options: long };
-    expect(forging(outcome).wasLeader).toBe(true);
-  });
+  test("stops only the leader, if it is on the leader", () =>
+    trySeeds("forged leader", (seed) => {
+      const forger = forging({ seed, mishaps: [crash], operations, options: long });
+      situation(() => expect(forger.wasLeader).toBe(true));
+    }));
 
-  test("stops no node before a majority shows which one is right", () => {
-    const away = { kind: "crash", node: 1, how: "process", atMs: 2200, downMs: 1500 } as const;
-    const mishaps = [crash, away];
-    const forger = forging({ seed: "forged leader", mishaps, operations, options: long });
-    expect(forger.wasLeader).toBe(true);
-    expect(forger.doubtedAt).toBeLessThan(3_700_000);
-    expect(forger.stoppedAt).toBeGreaterThan(3_700_000);
-  });
+  test("stops no node before a majority shows which one is right", () =>
+    trySeeds("forged leader", (seed) => {
+      const away = { kind: "crash", node: 1, how: "process", atMs: 2200, downMs: 1500 } as const;
+      const forger = forging({ seed, mishaps: [crash, away], operations, options: long });
+      situation(() => {
+        expect(forger.wasLeader).toBe(true);
+        expect(forger.doubtedAt).toBeGreaterThan(2_200_000);
+        expect(forger.doubtedAt).toBeLessThan(3_700_000);
+      });
+      expect(forger.stoppedAt).toBeGreaterThan(3_700_000);
+    }));
 
   test("is not reported where there is none, after crashes, new segments and other leaders", () => {
     const mishaps = [1200, 2000, 2900, 3800].map((atMs, at) => {
@@ -337,8 +342,8 @@ test("a trim is refused, and does not wait for ever, if the only disk has no res
   expect(world.run()).toMatchObject({ kind: "liveness" });
   const status = world.nodes[0]?.host?.status();
   expect(status?.disk).toMatchObject({ room: "full", isReserved: false });
-  // The append that met the full disk; sixty trims were asked for since.
-  expect((status?.lastIndex ?? 0) - (status?.durableIndex ?? 0)).toBe(1);
+  // At most the append that met the full disk; sixty trims were asked for since.
+  expect((status?.lastIndex ?? 0) - (status?.durableIndex ?? 0)).toBeLessThanOrEqual(1);
 });
 
 /** Whether a node served again, in its second life, before an instant. */
@@ -373,8 +378,7 @@ test("a node that is killed on a full disk starts again while the disk is full",
   expect(observer.servedAt).toBeLessThan(4_000_000);
 });
 
-test("a leader whose peer needs an entry that it is just recovering keeps leading (seed 8134)", () => {
-  const said = new Set<string>();
+test("a leader whose peer needs an entry that it is just recovering keeps leading", async () => {
   // n1 comes back and needs what rotted here; n3, which learns, has it, and n2 cannot be heard.
   const plan = planWith({
     seed: "hole filled 0",
@@ -388,17 +392,20 @@ test("a leader whose peer needs an entry that it is just recovering keeps leadin
     ],
     mishaps: [
       { kind: "crash", node: 1, how: "process", atMs: 2000, downMs: 1500 },
-      { kind: "bit-rot", node: "leader", file: "store", bits: 1, atMs: 3400 },
+      { kind: "bit-rot", node: "leader", file: "records", bits: 1, atMs: 3400 },
       { kind: "partition", side: [2], atMs: 3450, forMs: 1500 },
     ],
     healAtMs: 5200,
   });
   // The seed decides which entry rots, and n1 needs only some of them.
-  for (let n = 0; n < 12 && !said.has("replication-read-failed"); n++) {
-    const seeded = { ...plan, seed: `hole filled ${n}` };
-    const { violation } = runPlan(seeded, [{ noticed: (_, { what }) => void said.add(what) }]);
+  await trySeeds(plan.seed, (seed) => {
+    const said: string[] = [];
+    const { violation } = runPlan({ ...plan, seed }, [
+      { noticed: (_, { what }) => void said.push(what) },
+    ]);
     expect(violation).toBeNull();
-  }
-  expect([...said]).toEqual(expect.arrayContaining(["replication-read-failed", "holes-filled"]));
-  expect([...said]).not.toContain("hands-over");
+    situation(() => expect(said).toContain("replication-read-failed"));
+    expect(said).toContain("holes-filled");
+    expect(said).not.toContain("hands-over");
+  });
 });

@@ -7,6 +7,7 @@ import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { LostWrite } from "../../sim/world/lost-writes.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 type MishapDraft = PlanDraft["mishaps"][number];
 
@@ -58,21 +59,22 @@ class LostEntries implements Observer {
 
 test.each(["phantom", "misdirected"] as const)(
   "a node whose disk loses a write (%s) gets it back when that is found, and the others continue",
-  (how) => {
-    const losses = new LostEntries();
-    const plan = planWith(3, [
-      { kind: "lost-write", node: 0, how, nth: 2, atMs: 1300 },
-      { kind: "lost-write", node: 1, how, nth: 1, atMs: 1800 },
-      { kind: "crash", node: 0, how: "power", atMs: 2500, downMs: 200 },
-      { kind: "crash", node: 1, how: "power", atMs: 3000, downMs: 200 },
-    ]);
-    const report = runPlan(plan, [losses]);
-    expect(report.violation).toBeNull();
-    expect(losses.writes).toEqual([`n0 ${how}`]);
-    expect(losses.disks).toEqual([]);
-    expect(report.marks.mended + report.marks["holes-filled"]).toBe(1);
-    expect(report.counts).toMatchObject({ writesLost: 1, disksLost: 0, lost: 0 });
-  },
+  (how) =>
+    trySeeds(how, (seed) => {
+      const losses = new LostEntries();
+      const plan = planWith(3, [
+        { kind: "lost-write", node: 0, how, nth: 2, atMs: 1300 },
+        { kind: "lost-write", node: 1, how, nth: 1, atMs: 1800 },
+        { kind: "crash", node: 0, how: "power", atMs: 2500, downMs: 200 },
+        { kind: "crash", node: 1, how: "power", atMs: 3000, downMs: 200 },
+      ]);
+      const report = runPlan({ ...plan, seed }, [losses]);
+      expect(report.violation).toBeNull();
+      situation(() => expect(report.marks.mended + report.marks["holes-filled"]).toBe(1));
+      expect(losses.writes).toEqual([`n0 ${how}`]);
+      expect(losses.disks).toEqual([]);
+      expect(report.counts).toMatchObject({ writesLost: 1, disksLost: 0, lost: 0 });
+    }),
 );
 
 test("a node that loses the name of a store gets it back", () => {
@@ -87,15 +89,16 @@ test("a node that loses the name of a store gets it back", () => {
   }
 });
 
-test("two of five nodes may lose writes, and both get them back", () => {
-  const lost = [0, 1, 2].map((node) => {
-    return { kind: "lost-write", node, how: "phantom", atMs: 1200 + node } as const;
-  });
-  const report = runPlan({ ...planWith(5, lost), seed: "1" });
-  expect(report.violation).toBeNull();
-  expect(report.marks.mended + report.marks["holes-filled"]).toBe(2);
-  expect(report.counts).toMatchObject({ writesLost: 2, disksLost: 0, lost: 0 });
-});
+test("two of five nodes may lose writes, and both get them back", () =>
+  trySeeds("1", (seed) => {
+    const lost = [0, 1, 2].map((node) => {
+      return { kind: "lost-write", node, how: "phantom", atMs: 1200 + node } as const;
+    });
+    const report = runPlan({ ...planWith(5, lost), seed });
+    expect(report.violation).toBeNull();
+    situation(() => expect(report.marks.mended + report.marks["holes-filled"]).toBe(2));
+    expect(report.counts).toMatchObject({ writesLost: 2, disksLost: 0, lost: 0 });
+  }));
 
 test.each([
   [{ kind: "wipe", node: 0, atMs: 1500, downMs: 100 }, /^n[01] empty$/],

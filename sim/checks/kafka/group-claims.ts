@@ -29,6 +29,21 @@ function isRead(at: LogView, group: string, topic: string): boolean {
   return membersOf(at, group).some(({ topics }) => topics.includes(topic));
 }
 
+/** Whether a commit may name this member and generation. One without a generation names no member. */
+export function mayCommitAs(
+  at: LogView,
+  group: string,
+  memberId: string,
+  generation: number,
+): boolean {
+  if (generation < 0) return true;
+  const member = membersOf(at, group).find(({ id }) => id === memberId);
+  if (member === undefined) return false;
+  const last = at.group(group)?.generation.number ?? 0;
+  // A member of the consumer protocol may be behind. state/group-model.ts checks its partitions.
+  return member.consumer ? generation <= last : generation === last;
+}
+
 /** A member must not go on in a generation when the log has a later one. */
 function inGeneration(code: number, group: string, generation: number): Claim {
   const none = (at: LogView) => (at.group(group)?.generation.number ?? 0) <= generation;
@@ -71,19 +86,22 @@ export const GROUP_RULES: readonly Rule[] = [
     return [{ ...OF_MEMBERS, ...own, code, group, none }];
   }),
 
-  rule(OffsetCommit, ({ groupId: group, topics: sent }, { topics }) =>
-    topics.flatMap(({ name: topic, partitions }, nth) =>
-      partitions.map(({ errorCode: code, partitionIndex: partition }, place) => ({
-        ...{ ...OF_MEMBERS, code, group, topic, partition },
-        // A commit that meets the deletion of its topic counts as the earlier of the two.
-        none: (at) =>
-          at.offset(group, topic, partition) === sent[nth]?.partitions[place]?.committedOffset ||
-          at.deletes(topic),
-        staleMemberEpoch: ALWAYS,
-        // The table of offsets is full.
-        invalidCommitOffsetSize: ALWAYS,
-      })),
-    ),
+  rule(
+    OffsetCommit,
+    ({ groupId: group, topics: sent, memberId, generationIdOrMemberEpoch }, { topics }) =>
+      topics.flatMap(({ name: topic, partitions }, nth) =>
+        partitions.map(({ errorCode: code, partitionIndex: partition }, place) => ({
+          ...{ ...OF_MEMBERS, code, group, topic, partition },
+          // A commit that meets the deletion of its topic counts as the earlier of the two.
+          none: (at) =>
+            (at.offset(group, topic, partition) === sent[nth]?.partitions[place]?.committedOffset &&
+              mayCommitAs(at, group, memberId, generationIdOrMemberEpoch)) ||
+            at.deletes(topic),
+          staleMemberEpoch: ALWAYS,
+          // The table of offsets is full.
+          invalidCommitOffsetSize: ALWAYS,
+        })),
+      ),
   ),
   rule(OffsetFetch, ({ groupId, requireStable }, response, { version }) =>
     (version < 8 ? [{ ...response, groupId }] : response.groups).flatMap(

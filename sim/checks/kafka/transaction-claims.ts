@@ -21,6 +21,7 @@ import {
   rule,
   type Subject,
 } from "./claims.ts";
+import { mayCommitAs } from "./group-claims.ts";
 import type { LogView } from "./log-view.ts";
 
 const STATES = {
@@ -80,7 +81,9 @@ export const TRANSACTION_RULES: readonly Rule[] = [
         return {
           ...{ ...OF_MEMBERS, code, ...subject },
           none: (at) =>
-            (isOpen(at, subject) && at.isPending(by.groupId, topic, partition)) ||
+            (isOpen(at, subject) &&
+              at.isPending(by.groupId, topic, partition) &&
+              mayCommitAs(at, by.groupId, by.memberId, by.generationId)) ||
             at.deletes(topic),
           invalidTxnState: (at) => !isOpen(at, subject),
         };

@@ -117,10 +117,26 @@ export class GroupModel {
       const head = this.#committed.at((this.#index + 1) as LogIndex);
       if (head === null) return;
       this.#index++;
-      for (const commit of this.#transactions.apply(head)) this.#change(commit, head);
+      const committed = this.#transactions.apply(head);
+      this.#checkTransaction(head, committed);
+      for (const commit of committed) this.#change(commit, head);
       if (head.control?.kind === "group") this.#change(head.control.change, head);
       else if (head.kind === "clock") this.#setBack(head);
       else this.#expire(head);
+    }
+  }
+
+  /**
+   * A member must own its partitions when it adds their offsets to a transaction. Kafka's older clients
+   * name no member, and a repeated end commits nothing.
+   */
+  #checkTransaction(head: EntryHead, committed: readonly GroupCommit[]): void {
+    if (head.control?.kind !== "transaction") return;
+    const { change } = head.control;
+    const withEnd = change.kind === "end" && committed.length > 0 ? change.commits : [];
+    for (const commit of change.kind === "offsets" ? [change.commit] : withEnd) {
+      const { generation = NO_GENERATION } = this.#groups.get(commit.group)?.at(-1)?.value ?? {};
+      if (commit.by !== null) this.#checkCommit(head, generation, commit);
     }
   }
 
@@ -182,7 +198,6 @@ export class GroupModel {
       });
       ({ generation } = change);
     } else {
-      // Who may commit in a transaction is checked by its effect (history/transactions.ts).
       if (head.kind === "group") this.#checkCommit(head, generation, change);
       const committed = change.offsets.map(({ partition, offset }) => [partition, offset] as const);
       offsets = new Map([...offsets, ...committed]);

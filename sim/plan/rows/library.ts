@@ -43,6 +43,10 @@ export const LIBRARY = {
     addProducers(s, topic);
     s.programs.push({ kind: "reader", topic, ...lives(s), follows: !s.oneIn(3) });
     addConsumers(s, topic);
+    if (!s.oneIn(4)) return;
+    s.programs.push({ kind: "slow-clients", topic, atMs: 0, ...s.spread(8) });
+    // Only the outcomes show whether all memory was freed.
+    s.set({ endsAfterAudit: false });
   },
 
   "kafka-clients"(s) {
@@ -68,6 +72,7 @@ export const LIBRARY = {
       for (const protocol of ["classic", "consumer"] as const)
         s.programs.push({ kind: "kafka-group", protocol, ...common, ...s.spread(4), ...members });
     maybeAddRacks(s);
+    if (s.oneIn(2)) freezeLeader(s);
   },
 
   transactions,
@@ -87,14 +92,7 @@ export const LIBRARY = {
       ...s.spread(8),
       bytes: s.pick(10_000, 40_000),
     });
-    // This leader finds requests when it wakes up, and does not know of its successor.
-    const forMs = s.electionMs + 600;
-    if (s.allows("random faults") && s.forMs > forMs + 300)
-      s.strike(
-        s.prng.between(150, 300),
-        { kind: "pause", node: "leader", forMs },
-        cut("leader", forMs + 100),
-      );
+    freezeLeader(s);
   },
 
   workers(s) {
@@ -132,6 +130,14 @@ export const LIBRARY = {
     s.programs.push({ kind: "single-records", atMs: 0, ...s.spread(6) });
   },
 } satisfies Rows;
+
+/** This leader finds requests when it wakes up, and does not know of its successor. */
+function freezeLeader(s: Script): void {
+  const forMs = s.electionMs + 600;
+  if (!s.allows("random faults") || s.forMs <= forMs + 300) return;
+  const pause = { kind: "pause", node: "leader", forMs } as const;
+  s.strike(s.prng.between(150, 300), pause, cut("leader", forMs + 100));
+}
 
 function addTopic(s: Script): number {
   const [isCompacted, partitions, admin] = [s.oneIn(2), s.pick(1, 2, 3), s.client()];

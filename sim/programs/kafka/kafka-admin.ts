@@ -16,6 +16,8 @@ import {
   SUBJECTS,
   type Subject,
   type Tool,
+  VISIBLE_CHANGES,
+  ZOMBIE_COMMITS,
 } from "./tool-requests.ts";
 
 /** Longer than most pauses, so that a leader which wakes up finds requests. */
@@ -61,6 +63,7 @@ export class KafkaAdmin {
       if (!this.#isActive) await this.#send([CREATE_TOPIC, INIT_PRODUCER], this.#leader);
       this.#isActive = true;
       await this.#examine(prng.pick(SUBJECTS));
+      if (prng.chance(1, 4)) await this.#sendInOrder(ZOMBIE_COMMITS, this.#leader);
     });
     this.#isActive = false;
     for (const request of this.#requests) await request;
@@ -73,6 +76,23 @@ export class KafkaAdmin {
     if (!this.#isActive || context.isClosing) return;
     for (const subject of prng.shuffled(SUBJECTS).slice(0, 2))
       this.#requests.push(this.#send(subject.reads, leader), this.#examine(subject));
+    if (this.#deposed?.raft?.role === "leader")
+      this.#requests.push(this.#askStaleLeader(this.#deposed));
+  }
+
+  /** A leader rarely misses the election of its successor, so this one is asked every question. */
+  async #askStaleLeader(stale: SimComputer): Promise<void> {
+    const { name, reads } = this.#tool;
+    await this.#sendInOrder(VISIBLE_CHANGES, this.#leader);
+    Object.assign(reads, { topic: name, group: name, id: name });
+    await this.#send(
+      SUBJECTS.flatMap((subject) => subject.reads),
+      stale,
+    );
+  }
+
+  async #sendInOrder(steps: readonly Step[], node: SimComputer | null): Promise<void> {
+    for (const step of steps) await this.#send([step], node);
   }
 
   async #examine({ changes, reads }: Subject): Promise<void> {

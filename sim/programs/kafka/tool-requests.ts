@@ -206,6 +206,8 @@ const GROUPS: Subject = {
   ],
 };
 
+const ADD_OFFSETS = step(transactions.AddOffsetsToTxn, (tool, send) => send(senderOf(tool)));
+
 const TRANSACTIONS: Subject = {
   changes: [
     INIT_PRODUCER,
@@ -222,7 +224,7 @@ const TRANSACTIONS: Subject = {
         v3AndBelowTopics: added,
       });
     }),
-    step(transactions.AddOffsetsToTxn, (tool, send) => send(senderOf(tool))),
+    ADD_OFFSETS,
     step(transactions.TxnOffsetCommit, (tool, send) =>
       send({ ...senderOf(tool), topics: offsetsOf(tool) }),
     ),
@@ -252,3 +254,23 @@ const TRANSACTIONS: Subject = {
 };
 
 export const SUBJECTS: readonly Subject[] = [TOPICS, RECORDS, GROUPS, TRANSACTIONS];
+
+/** In this order, these change something that most reads show. */
+export const VISIBLE_CHANGES: readonly Step[] = [CREATE_TOPIC, COMMIT, PRODUCE, INIT_PRODUCER];
+
+/** In this order, these are the commits of a member that its group does not have. Nothing else is wrong. */
+export const ZOMBIE_COMMITS: readonly Step[] = [
+  INIT_PRODUCER,
+  ADD_OFFSETS,
+  step(transactions.TxnOffsetCommit, (tool, send) =>
+    send({ ...senderOf(tool), memberId: "zombie", generationId: 1, topics: offsetsOf(tool) }),
+  ),
+  step(groups.OffsetCommit, (tool, send) =>
+    send({
+      groupId: tool.name,
+      memberId: "zombie",
+      generationIdOrMemberEpoch: 1,
+      topics: offsetsOf(tool),
+    }),
+  ),
+];

@@ -1,0 +1,122 @@
+// Cases that must fail for the properties that only a whole run shows. Each breaks one thing in a
+// cluster without faults.
+
+import { afterEach, expect, test, vi } from "vitest";
+import { Contradiction, TrialLog } from "../../sim/checks/disk/trial-log.ts";
+import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
+import { SimComputer } from "../../sim/cluster/computer.ts";
+import type { ClientRequest } from "../../sim/cluster/requests.ts";
+import { SimDiscovery } from "../../sim/cluster/sim-discovery.ts";
+import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
+import { runPlanAsync } from "../../sim/run-async.ts";
+import { SimStore } from "../../sim/world/sim-store.ts";
+import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
+import { Budget } from "../../src/service/memory/budget.ts";
+
+const { offer } = SimComputer.prototype;
+const { status } = SimDiscovery.prototype;
+
+const APPENDS = { kind: "append", client: 0, atMs: 500, times: 9, bytes: 1000 } as const;
+const PLAN = {
+  format: 1,
+  seed: "1",
+  nodes: 3,
+  operations: [APPENDS],
+  mishaps: [],
+  healAtMs: 1500,
+  settleMs: 3000,
+};
+const GOSSIP = { discovery: { expect: 3 }, healAtMs: 4000 };
+
+/** The nodes take such requests, and never answer them. */
+function swallow(kind: ClientRequest["kind"]): void {
+  vi.spyOn(SimComputer.prototype, "offer").mockImplementation(function (
+    this: SimComputer,
+    request,
+  ) {
+    return request.kind === kind || offer.call(this, request);
+  });
+}
+
+/** The gossip of every node reports this state for all members. */
+function believe(believed: "alive" | "failed"): void {
+  vi.spyOn(SimDiscovery.prototype, "status").mockImplementation(function (this: SimDiscovery) {
+    const real = status.call(this);
+    return (
+      real && { ...real, members: real.members.map((member) => ({ ...member, status: believed })) }
+    );
+  });
+}
+
+function throwing(error: Error): () => never {
+  return () => {
+    throw error;
+  };
+}
+
+afterEach(() => void vi.restoreAllMocks());
+
+test.each<[string, Partial<PlanDraft>, () => unknown]>([
+  ["recovers-after-healing", {}, () => swallow("append")],
+  ["readable-after-healing", {}, () => swallow("fetch")],
+  ["latest-after-healing", {}, () => swallow("check-tail")],
+  [
+    "changes-after-healing",
+    { finalChanges: { voter: 1, how: "demote" } },
+    () => swallow("change-membership"),
+  ],
+  [
+    "crash-known-to-all",
+    { ...GOSSIP, outside: [{ node: 2, how: "power" }] },
+    () => believe("alive"),
+  ],
+  ["gossip-agrees-after-healing", GOSSIP, () => believe("failed")],
+  [
+    "keeps-running",
+    {},
+    () => vi.spyOn(SimComputer.prototype, "offer").mockImplementation(throwing(new Error())),
+  ],
+  ["records-unaltered", {}, () => vi.spyOn(PLAIN_VALUES, "decode").mockReturnValue(null)],
+  [
+    "memory-freed",
+    { nodes: 1, programs: [{ kind: "reader", atMs: 800, forMs: 200 }] },
+    () => vi.spyOn(Budget.prototype, "release").mockReturnValue(),
+  ],
+  [
+    "offload-done",
+    {
+      store: {},
+      options: {
+        featureLevelMax: FEATURE_LEVEL_DEFAULT,
+        segmentBytesMax: 3072,
+        logSizes: { objectBytesMin: 1 },
+      },
+      operations: [
+        {
+          kind: "create-topic",
+          client: 0,
+          atMs: 900,
+          topic: 0,
+          offload: true,
+          localRetentionBytes: 1,
+        },
+        { ...APPENDS, kind: "topic-append", atMs: 900, topic: 0, partition: 0, times: 30 },
+      ],
+    },
+    () => vi.spyOn(SimStore.prototype, "plug").mockReturnValue(undefined as never),
+  ],
+  [
+    "copy-recovers",
+    { hasTrials: true, options: { segmentBytesMax: 3072 } },
+    () => {
+      // Only the trials with damage read entries back.
+      vi.spyOn(TrialLog.prototype, "checkRead").mockImplementation(
+        throwing(new Contradiction("wrong")),
+      );
+    },
+  ],
+])("%s can fail", async (property, draft, addBug) => {
+  addBug();
+  const { violation } = await runPlanAsync(planOf({ ...PLAN, ...draft }));
+  expect(violation).toMatchObject({ property });
+});
