@@ -55,7 +55,12 @@ test("the pages that other files name exist", () => {
   expect(named.filter(({ link }) => isBroken("README.md", link))).toEqual([]);
 });
 
-test.each(["CONTRIBUTING.md", "src/kafka/README.md"])("the paths in %s exist", (page) => {
-  const paths = readFileSync(page, "utf8").match(/(?<=`)(?:src|sim|test|scripts)\/[\w./-]+(?=`)/g);
-  expect(paths?.filter((name) => !existsSync(name))).toEqual([]);
-});
+test.each(["CONTRIBUTING.md", "sim/README.md", "src/kafka/README.md"])(
+  "the paths in %s exist",
+  (page) => {
+    const paths = readFileSync(page, "utf8").match(
+      /(?<=`)(?:src|sim|test|scripts)\/[\w./-]+(?=`)/g,
+    );
+    expect(paths?.filter((name) => !existsSync(name))).toEqual([]);
+  },
+);

@@ -156,6 +156,23 @@ describe("the packed package", () => {
     expect(printed).toBe("the sums were equal in 1 plans");
   });
 
+  test.each([
+    ["node:test", ["--test-reporter=tap"], /# pass 1\n# fail 0/],
+    ["vitest", [join(root, "node_modules", "vitest", "vitest.mjs"), "run"], /1 passed/],
+  ])("runs the README's property test in %s", async (runner, flags, passed) => {
+    for (const name of ["fast-check", "vitest"]) {
+      const link = join(home, "node_modules", name);
+      if (!existsSync(link)) symlinkSync(join(root, "node_modules", name), link);
+    }
+    const [, source = ""] =
+      /```js\n([\s\S]*?)```/.exec(readFileSync(join(packed, "README.md"), "utf8")) ?? [];
+    writeFileSync(join(home, "try.test.mjs"), source.replace('"node:test"', `"${runner}"`));
+    const { stdout } = await promisify(execFile)(process.execPath, [...flags, "try.test.mjs"], {
+      cwd: home,
+    });
+    expect(stdout).toMatch(passed);
+  });
+
   test("contains the command, the contract and the license", () => {
     for (const bin of Object.values(manifest.bin)) {
       const help = execFileSync(process.execPath, [join(packed, bin), "--help"], {
