@@ -34,10 +34,10 @@ export function driverFolder(name: string): string {
 }
 
 /** The arguments of `java` that make Kafka's classes available. */
-export function kafkaClasses(): string[] {
+export function kafkaClasses(driver = "java"): string[] {
   return [
     "-cp",
-    `${driverFolder("java")}/jars/*`,
+    `${driverFolder(driver)}/jars/*`,
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
   ];
 }
@@ -121,11 +121,12 @@ export async function apacheBrokers(
   count: number,
   jvmFlags: readonly string[],
   more: Properties,
+  driver = "java",
 ): Promise<Brokers> {
   mkdirSync(folder, { recursive: true });
   const addresses = await freeAddresses(2 * count);
   const controllers = addresses.splice(count);
-  const classes = kafkaClasses();
+  const classes = kafkaClasses(driver);
   const fileOf = (address: string) => path.join(folder, `${addresses.indexOf(address)}.properties`);
   for (const [id, address] of addresses.entries()) {
     const file = writeProperties(fileOf(address), {

@@ -3,6 +3,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { Kafka } from "kafkajs";
 import { expect, onTestFinished, test } from "vitest";
 import { apacheBrokers, driverFolder, forAll, SHORT_JVM } from "../../../../bench/kafka/brokers.ts";
 import { repository } from "../../../e2e/program.ts";
@@ -17,11 +18,12 @@ import {
   write,
 } from "./programs.ts";
 
-const cluster = await usePrograms("java", "python");
+const cluster = await usePrograms("java", "python", "broker-3.9", "broker-4.4");
 const manual = readFileSync(path.join(repository, "docs/moving.md"), "utf8");
 
 function python(...words: string[]) {
-  return run("python3", words, { env: { PYTHONPATH: driverFolder("python") } }).ended;
+  return run("python3", words, { cwd: cluster.folder, env: { PYTHONPATH: driverFolder("python") } })
+    .ended;
 }
 
 /** Runs a function of moved-data.py. */
@@ -35,6 +37,19 @@ async function data(step: string, brokers: string): Promise<string> {
   return stdout;
 }
 
+/** Of the tested clients, kafkajs has the fewest codecs. */
+async function firstByKafkajs(brokers: string, topic: string): Promise<string> {
+  const kafka = new Kafka({ brokers: brokers.split(","), logLevel: 0, connectionTimeout: 20_000 });
+  const consumer = kafka.consumer({ groupId: "kafkajs", maxWaitTimeInMs: 100 });
+  await consumer.subscribe({ topic, fromBeginning: true });
+  return new Promise<string>((resolve, reject) => {
+    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error));
+    consumer
+      .run({ autoCommit: false, eachMessage: async ({ message }) => resolve(`${message.value}`) })
+      .catch(reject);
+  }).finally(() => consumer.disconnect());
+}
+
 async function move(from: string, to: string): Promise<void> {
   const file = path.join(cluster.folder, "move.properties");
   const page = manual
@@ -46,7 +61,7 @@ async function move(from: string, to: string): Promise<void> {
     (page.match(new RegExp(`(?<=^ *${program} ).*`, "gm")) ?? expect.fail(program)).map((line) =>
       line.replaceAll("'", "").split(" "),
     );
-  const compare = argumentsOf("python3").flat();
+  const [firstPass = [], compare = []] = argumentsOf("python3");
   const expectRefusal = async (words: string[], ...texts: string[]) => {
     const { code, stdout, stderr } = await python(...words);
     expect(code, stderr).toBe(1);
@@ -73,16 +88,18 @@ async function move(from: string, to: string): Promise<void> {
       ),
     async () => {
       await eventually(copied).toBeGreaterThan(await copied());
+      await expectRefusal(firstPass, "Do not switch yet");
       await cluster.killLeader();
     },
   );
-  await expectRefusal(compare.slice(0, -1), "group mailer: its offset in refunds/0 is missing");
+  await expectRefusal(firstPass, "group mailer: its offset in refunds/0 is missing");
   await eventually(() => python(...compare)).toMatchObject({
     code: 0,
     stdout: expect.stringContaining("Nothing is missing"),
   });
   await crash(mirrorMaker);
   expect(await data("show", to)).toBe(await data("show", from));
+  expect(await firstByKafkajs(to, "ledger")).toBe("0");
 
   await data("spoil", from);
   await expectRefusal(
@@ -96,23 +113,34 @@ async function move(from: string, to: string): Promise<void> {
     expect(await java("tools.TopicCommand", ...words).ended).toMatchObject({ code: 0 });
 }
 
-test("records and groups move to Cairn and back while the leader is killed", {
-  timeout: 1_500_000,
-}, async () => {
-  const brokers = await apacheBrokers(path.join(cluster.folder, "kafka"), 1, SHORT_JVM, {
-    "auto.create.topics.enable": false,
-    "offsets.topic.num.partitions": 1,
-    "transaction.state.log.num.partitions": 1,
-    "transaction.state.log.replication.factor": 1,
-    "transaction.state.log.min.isr": 1,
-    "log.cleaner.backoff.ms": 1000,
-    "log.retention.check.interval.ms": 1000,
-  });
-  onTestFinished(async () => void (await forAll(brokers, "kill")));
-  await forAll(brokers, "start");
-  const kafka = brokers.addresses.join();
-  await move(kafka, cluster.bootstrap);
-  // New topics have Cairn's defaults, which differ from Kafka's.
-  for (const side of [kafka, cluster.bootstrap]) await data("clear", side);
-  await move(cluster.bootstrap, kafka);
-});
+test.each(["3.9", "4.4"])(
+  "records and groups move from Kafka %s to Cairn and back while the leader is killed",
+  {
+    timeout: 1_500_000,
+  },
+  async (version) => {
+    const brokers = await apacheBrokers(
+      path.join(cluster.folder, `kafka-${version}`),
+      1,
+      SHORT_JVM,
+      {
+        "auto.create.topics.enable": false,
+        "offsets.topic.num.partitions": 1,
+        "transaction.state.log.num.partitions": 1,
+        "transaction.state.log.replication.factor": 1,
+        "transaction.state.log.min.isr": 1,
+        "log.cleaner.backoff.ms": 1000,
+        "log.retention.check.interval.ms": 1000,
+      },
+      `broker-${version}`,
+    );
+    onTestFinished(async () => void (await forAll(brokers, "kill")));
+    await forAll(brokers, "start");
+    const kafka = brokers.addresses.join();
+    await move(kafka, cluster.bootstrap);
+    // New topics have Cairn's defaults, which differ from Kafka's.
+    for (const side of [kafka, cluster.bootstrap]) await data("clear", side);
+    await move(cluster.bootstrap, kafka);
+    await data("clear", cluster.bootstrap);
+  },
+);
