@@ -161,7 +161,7 @@ async function targetOf(client: CairnClient, topic: string, partitions: number) 
     // The cluster's limit by size did not apply to these records.
     await client.createTopic(topic, { partitions, settings: { retentionBytes: null } });
     printNote(
-      `warning: created ${topic} with ${partitions} partitions, the fewest that hold these records. The objects do not say how many the original had. ` +
+      `warning: created ${topic} with the fewest partitions that hold these records, ${partitions}. The objects do not say how many the original had. ` +
         `If it had more, run \`cairn topics configure ${topic} --partitions N\` before producers start, or keys will change their partition`,
     );
     return client.describeTopic(topic);
