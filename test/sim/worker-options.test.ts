@@ -84,8 +84,8 @@ test("an outage in which every call kills makes no dead letter before the delays
     const client = connect();
     await fill(client, 1, 10);
     const done = new Set<number>();
-    let crashes = 0;
-    const handle = ({ offset }: TopicRecord) => (crashes++ < 12 ? crash() : done.add(offset));
+    const backAt = Date.now() + 8000;
+    const handle = ({ offset }: TopicRecord) => (Date.now() < backAt ? crash() : done.add(offset));
     void spawn("worker", () =>
       connect()
         .group("g")

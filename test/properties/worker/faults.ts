@@ -8,7 +8,7 @@ const FOLDER = "src/client/groups";
 export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: string })[] = [
   {
     name: "retry-breaks-exactly-once",
-    seed: 727,
+    seed: 16,
     error: "exactly-once of",
     file: `${FOLDER}/retry-topics.ts`,
     find: 'this.#isAtomic = policy.order === "partition";',

@@ -23,11 +23,11 @@ export async function judgeStory(story: Story, simulate: typeof simulateApp): Pr
 
 async function run(story: Story, simulate: typeof simulateApp): Promise<Service> {
   const faults: AppFault[] = [];
-  // With receipts, the first failure comes after about as many appends as records are before it.
-  const before = story.records.findIndex(({ way }) => way === "flaky" || way === "broken");
-  const nth = story.isExactlyOnce ? Math.max(0, before) + 1 : 1;
-  if (story.event === "crash-after-append")
-    faults.push({ kind: "crash", at: "after-append", nth, atMs: 0, forMs: 100 });
+  if (story.event === "crash-after-append") {
+    // A run without the crash shows when the first record moves to another topic.
+    const { givenUpAfterMs = 0 } = await run({ ...story, event: "none" }, simulate);
+    faults.push({ kind: "crash", at: "after-append", atMs: givenUpAfterMs, forMs: 100 });
+  }
   let service!: Service;
   await simulate(
     { seed: `${story.seed}`, faults },

@@ -35,6 +35,9 @@ export class Service {
   fixedAtMs = Infinity;
   /** When the latest process started. */
   startedAtMs = 0;
+  /** When a record first failed its last quick retry, from the start of the run. */
+  givenUpAfterMs: number | undefined;
+  readonly #beganAtMs = Date.now();
   readonly #story: Story;
   readonly #tools: AppTools;
   readonly #client: CairnClient;
@@ -138,8 +141,11 @@ export class Service {
       await this.#tools.crash();
     }
     if (way === "hangs-once" && call === first) await new Promise(() => undefined);
-    if (way === "broken" || (way === "flaky" && call.atMs < first.atMs + 1000))
+    if (way === "broken" || (way === "flaky" && call.atMs < first.atMs + 1000)) {
+      if (delivery.attempt > life.version.retries)
+        this.givenUpAfterMs ??= call.atMs - this.#beganAtMs;
       throw new Error(way);
+    }
     if (callMs > 0) await sleep(callMs);
     if (isExactlyOnce)
       await client.transaction((tx) => tx.topic("receipts").append([{ value: `${n}` }]), {
