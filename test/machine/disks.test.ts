@@ -4,7 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { useGuest } from "./guest.ts";
 
 const FILE_SYSTEMS = ["ext4", "xfs", "btrfs"];
-const guest = useGuest();
+const guest = useGuest("real");
 const disks = [...FILE_SYSTEMS];
 beforeAll(() => guest.boot(disks));
 

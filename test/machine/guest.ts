@@ -1,6 +1,5 @@
 // A virtual machine with a real kernel, systemd and Docker, and without a network card. QEMU emulates
-// it, so it needs no KVM. Its clock counts instructions: it sees a CPU of 1 GHz however busy the host is,
-// and the default timeouts hold.
+// it, so it needs no KVM.
 
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -15,8 +14,14 @@ import { run } from "../deploy/tools.ts";
 const KERNEL_ARGUMENTS =
   "root=/dev/vda rw console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps";
 const MACHINE =
-  "-accel tcg,tb-size=1024 -icount shift=0 -cpu Westmere -m 3072 -nodefaults -nic none -display none -no-reboot -device virtio-rng-pci";
+  "-accel tcg,tb-size=1024 -cpu Westmere -m 3072 -nodefaults -nic none -display none -no-reboot -device virtio-rng-pci";
 const DISK_SIZE = "320M";
+
+/**
+ * "instructions": the guest sees a CPU of 1 GHz however busy the host is, so default timeouts hold.
+ * "real": its programs need long timeouts, but a wait of minutes takes no longer than that.
+ */
+type GuestClock = "instructions" | "real";
 
 interface Boot {
   readonly qemu: ChildProcessByStdio<Writable, Readable, null>;
@@ -26,7 +31,12 @@ interface Boot {
 
 export class Guest {
   readonly #folder = mkdtempSync(path.join(tmpdir(), "cairn-guest-"));
+  readonly #clock: GuestClock;
   #boot: Boot | null = null;
+
+  constructor(clock: GuestClock) {
+    this.#clock = clock;
+  }
 
   /** Each of `disks` appears as /dev/disk/by-id/virtio-NAME. They and the root disk last until `close`. */
   async boot(disks: readonly string[] = []): Promise<void> {
@@ -39,6 +49,7 @@ export class Guest {
     }
     for (const name of disks) run("truncate", ["-s", DISK_SIZE, name], { cwd });
     const words = MACHINE.split(" ");
+    if (this.#clock === "instructions") words.push("-icount", "shift=0");
     words.push(
       "-kernel",
       `${base}/vmlinuz`,
@@ -113,8 +124,8 @@ export class Guest {
 }
 
 /** A guest for the tests of one file. They are the steps of one story. */
-export function useGuest(): Guest {
-  const guest = new Guest();
+export function useGuest(clock: GuestClock = "instructions"): Guest {
+  const guest = new Guest(clock);
   afterAll(() => guest.close());
   return guest;
 }

@@ -17,7 +17,7 @@ const succeeds = (call) =>
   );
 
 async function until(what, holds) {
-  const deadline = Date.now() + 300_000;
+  const deadline = Date.now() + 120_000;
   while (!(await holds())) {
     assert(Date.now() < deadline, `never: ${what}`);
     await sleep(2000);
@@ -28,8 +28,13 @@ async function until(what, holds) {
 shell(
   `truncate -s 320M ${place}.img && mkfs.${type} -q ${place}.img && mount --mkdir -o loop,${options} ${place}.img ${place}`,
 );
-const { client } = await startNode({ dataDir: `${place}/data`, port: 8400, segmentBytes: 1 << 20 });
-const append = (topic, bytes) => client.topic(topic).append([{ value: randomBytes(bytes) }]);
+const { client, events } = await startNode({
+  dataDir: `${place}/data`,
+  port: 8400,
+  segmentBytes: 1 << 20,
+});
+const append = (topic, bytes, options) =>
+  client.topic(topic).append([{ value: randomBytes(bytes) }], options);
 /** Without the reserve, whose release frees nothing for good. */
 const recordKib = () => Number.parseInt(shell(`du -ck ${place}/data/0* | tail -1`), 10);
 
@@ -45,7 +50,15 @@ shell(`cd ${place}; sync -f .; n=0
   for size in 64M 8M 1M 128K; do while n=$((n+1)); fallocate -l $size fill$n; do :; done; done
   for n in a b; do dd if=/dev/urandom of=fill$n bs=4k count=4000; sync -f .; done; true`);
 let acked = 0;
-while (await succeeds(append("new", 300_000))) assert(++acked < 100, "the disk does not fill");
+// An append to a full disk may wait instead of failing.
+while (await succeeds(append("new", 300_000, { signal: AbortSignal.timeout(25_000) })))
+  assert(++acked < 100, "the disk does not fill");
+await until(
+  "the node knows that its disk is full",
+  async () =>
+    events.some(({ msg }) => msg === "disk-filling") ||
+    (await client.status()).conditions.includes("disk-full"),
+);
 const fullKib = recordKib();
 say(`${type} is full after ${acked} more appends, with ${fullKib} KiB of records`);
 

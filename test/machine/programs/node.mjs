@@ -4,9 +4,13 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { connect } from "/job/prefix/lib/node_modules/cairnlog/dist/bundle/library/client.js";
 
+/** The emulated CPU is slow. */
+const AGENT_TIMEOUTS = "--election-timeout-ms=3s --limits=request-ms=2m,first-byte-ms=2m";
+const CLIENT_TIMEOUTS = { timeoutMs: 240_000, attemptTimeoutMs: 60_000 };
+
 /** `events` collects the agent's log. The agent ends with this program. */
 export async function startNode({ dataDir, port, segmentBytes }) {
-  const line = `agent --bootstrap --allow-everyone --data-dir=${dataDir} --rpc-port=${port} --segment-bytes=${segmentBytes}`;
+  const line = `agent --bootstrap --allow-everyone --data-dir=${dataDir} --rpc-port=${port} --segment-bytes=${segmentBytes} ${AGENT_TIMEOUTS}`;
   const agent = spawn("/job/prefix/bin/cairn", line.split(" "), {
     stdio: ["ignore", "pipe", "inherit"],
   });
@@ -21,7 +25,11 @@ export async function startNode({ dataDir, port, segmentBytes }) {
       if (event.msg === "became-leader") resolve();
     });
   });
-  return { agent, events, client: connect({ addresses: [`127.0.0.1:${port}`] }) };
+  return {
+    agent,
+    events,
+    client: connect({ addresses: [`127.0.0.1:${port}`], ...CLIENT_TIMEOUTS }),
+  };
 }
 
 export function say(line) {

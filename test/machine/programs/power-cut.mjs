@@ -23,11 +23,10 @@ async function appendUntilCut() {
     watcher.close();
     say(`writing ${file} after round ${acked}\n@@cut`);
   });
-  while (acked < 300) {
+  while (acked < 3000) {
     await appendRound(client, acked + 1);
-    if (++acked % 10 === 0) say(`round ${acked}`);
-    // Compaction begins after minutes, which pass fastest while the emulated CPU is idle.
-    if (acked > 30) await sleep(3000);
+    if (++acked % 20 === 0) say(`round ${acked}`);
+    await sleep(200);
   }
   assert.fail("no compaction has begun");
 }
