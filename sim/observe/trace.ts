@@ -210,7 +210,8 @@ export class Trace implements Observer {
   #lookAtMembers(node: Computer, raft: RaftStatus, log: TracedLog): void {
     if (raft.role !== "leader") return;
     const { committedMembership, transferTo } = raft;
-    if (committedMembership !== log.members) {
+    // A node that has just started knows no committed members yet.
+    if (committedMembership !== log.members && committedMembership.voters.length > 0) {
       const [before, now] = [log.members, committedMembership].map(describeMembership);
       const weight = log.members === NO_MEMBERS ? 1 : 3;
       log.members = committedMembership;

@@ -17,6 +17,8 @@ type Seed = number | string;
 export interface Attempt {
   readonly seed: Seed;
   readonly names: readonly string[];
+  /** Whether the seed is worth a run. It is asked only if one of the bugs is still alive. */
+  readonly isPromising?: () => boolean;
 }
 
 export interface HuntResult {
@@ -65,9 +67,9 @@ export async function hunt(
   };
 
   try {
-    for (const [nth, { seed, names }] of attempts.entries()) {
+    for (const [nth, { seed, names, isPromising }] of attempts.entries()) {
       const alive = names.filter((name) => left.has(name));
-      await search(seed, alive);
+      if (alive.length > 0 && (isPromising?.() ?? true)) await search(seed, alive);
       progress.update(nth + 1, `seed ${seed}, ${left.size} bugs left`);
     }
   } finally {

@@ -53,16 +53,18 @@ function aimedAttempts(canaries: readonly Mutant[]): Attempt[] {
   for (const file of new Set(canaries.flatMap(({ scenario }) => scenario ?? [])))
     for (let nth = 2; nth <= AIMED_SEEDS; nth++)
       attempts.push({ seed: `${file}#${nth}`, names: namesWith("scenario", file) });
-  const wanted = new Map(
-    canaries.flatMap(({ row }) => (row === undefined ? [] : [[row, AIMED_SEEDS]])),
-  );
-  for (let seed = 1; seed <= DRAWN_SEEDS_MAX && wanted.size > 0; seed++)
-    for (const row of rowsOf(drawSeed(String(seed), "swarm"))) {
-      const left = wanted.get(row) ?? 0;
-      if (left > 0) attempts.push({ seed, names: namesWith("row", row) });
-      if (left > 1) wanted.set(row, left - 1);
-      else wanted.delete(row);
+  for (const row of new Set(canaries.flatMap(({ row }) => row ?? []))) {
+    const names = namesWith("row", row);
+    let left = AIMED_SEEDS;
+    for (let seed = 1; seed <= DRAWN_SEEDS_MAX; seed++) {
+      const isPromising = (): boolean => {
+        const hasRow = left > 0 && rowsOf(drawSeed(String(seed), "swarm")).includes(row);
+        if (hasRow) left--;
+        return hasRow;
+      };
+      attempts.push({ seed, names, isPromising });
     }
+  }
   return attempts;
 }
 
@@ -80,10 +82,14 @@ async function checkGuarantees({ only, seeds }: Options): Promise<number> {
 }
 
 /** Leaves out the bugs of the page if a browser cannot run the seed. */
-function withoutPageBugs({ seed, names }: Attempt): Attempt {
-  if (!names.some((name) => mutantNamed(name).isOnPage)) return { seed, names };
+function withoutPageBugs(attempt: Attempt): Attempt {
+  const { seed, names } = attempt;
+  if (!names.some((name) => mutantNamed(name).isOnPage)) return attempt;
   const { programs = [] } = drawSeed(String(seed), "swarm");
-  return { seed, names: names.filter((name) => !(programs.length && mutantNamed(name).isOnPage)) };
+  return {
+    ...attempt,
+    names: names.filter((name) => !(programs.length && mutantNamed(name).isOnPage)),
+  };
 }
 
 const command = new Command("npm run mutants --")

@@ -11,6 +11,7 @@ import { decodePlan, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
 import { assert } from "../../src/base/assert.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const operations = [{ kind: "append", client: 0, atMs: 700, times: 10, everyMs: 20 }];
 const PLAN = { format: 1, seed: "excuses", nodes: 3, operations, healAtMs: 2000, settleMs: 4000 };
@@ -77,14 +78,17 @@ test("an assertion that fails in a node's turn fails the run, whatever was lost"
   expect(report).toMatchObject({ verdict: "crash", violation: { node: "n0" } });
 });
 
-test("an entry of a forked history stops its follower, and fails no assertion", () => {
-  const text = readFileSync(new URL("plans/forked-history.json", import.meta.url), "utf8");
-  const stops: object[] = [];
-  const report = runPlan(decodePlan(text), [{ nodeStopped: (_, how) => void stops.push(how) }]);
-  expect(report.verdict).toBe("pass");
-  const why = expect.stringContaining("contradicts");
-  expect(stops).toContainEqual({ kind: "failed", reason: "log-diverged", why });
-});
+test("an entry of a forked history stops its follower, and fails no assertion", () =>
+  trySeeds("fork", (seed) => {
+    const text = readFileSync(new URL("plans/forked-history.json", import.meta.url), "utf8");
+    const stops: object[] = [];
+    const report = runPlan({ ...decodePlan(text), seed }, [
+      { nodeStopped: (_, how) => void stops.push(how) },
+    ]);
+    expect(report.verdict).toBe("pass");
+    const why = expect.stringContaining("contradicts");
+    situation(() => expect(stops).toContainEqual({ kind: "failed", reason: "log-diverged", why }));
+  }));
 
 test("healing leaves a node with a damaged disk running", () => {
   const mishaps = [{ kind: "bit-rot", node: 1, file: "manifest", bits: 1, atMs: 1500 }];

@@ -1,10 +1,9 @@
 // Two of three members have lost their disks: the third one reports it, and no second cluster is
 // founded.
 
-import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
-import { decodePlan, planOf } from "../../sim/plan/plan.ts";
+import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { Notice } from "../../src/base/notice.ts";
 
@@ -32,15 +31,4 @@ test("a node that is left without a majority reports that the others have lost t
   expect([...said.keys()]).toEqual(["n2"]);
   expect(said.get("n2")?.facts).toMatchObject({ voters: "n0, n1" });
   expect(founded).toEqual(["n0"]);
-});
-
-test("a member that has caught up with a leader no longer reports a lost majority", () => {
-  const file = new URL("./plans/majority-seems-lost.json", import.meta.url);
-  const reported: string[] = [];
-  const noticed = ({ name }: { name: string }, { what }: Notice) => {
-    if (what === "majority-lost") reported.push(name);
-  };
-  // The checkers find a member that still reports trouble at the end.
-  const { violation } = runPlan(decodePlan(readFileSync(file, "utf8")), [{ noticed }]);
-  expect([violation, reported.length > 0]).toEqual([null, true]);
 });

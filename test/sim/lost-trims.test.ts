@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import type { Observer } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 type Operations = PlanDraft["operations"];
 type Mishaps = PlanDraft["mishaps"];
@@ -34,7 +35,11 @@ const UNDELIVERED: Mishaps = [
 ];
 
 /** How many nodes have completed a trim for themselves, and how many for another member. */
-function run(operations: Operations, mishaps: Mishaps): { own: number; other: number } {
+function run(
+  operations: Operations,
+  mishaps: Mishaps,
+  seed = "lost trims",
+): { own: number; other: number } {
   const repeated = { own: 0, other: 0 };
   const observer: Observer = {
     noticed({ raft }, { what, facts }) {
@@ -43,7 +48,7 @@ function run(operations: Operations, mishaps: Mishaps): { own: number; other: nu
   };
   const plan = planOf({
     format: 1,
-    seed: "lost trims",
+    seed,
     nodes: 3,
     options: { segmentBytesMax: 4096, indexEntriesMax: 64, preallocateBytes: 0 },
     operations: [{ kind: "transfer", client: 201, atMs: 600, to: 0 }, ...operations],
@@ -54,22 +59,34 @@ function run(operations: Operations, mishaps: Mishaps): { own: number; other: nu
   return repeated;
 }
 
+/** The trim may miss the full nodes. If one has removed records for it, the checkers demand the rest. */
+function repeatedIn(operations: Operations, mishaps: Mishaps): Promise<ReturnType<typeof run>> {
+  return trySeeds("lost trims", (seed) => {
+    const repeated = run(operations, mishaps, seed);
+    situation(() => expect(repeated.own + repeated.other).toBeGreaterThan(0));
+    return repeated;
+  });
+}
+
 const CASES = [
   ["the default topic", OF_DEFAULT],
   ["two partitions", OF_TOPIC],
 ] as const;
 
-test.each(CASES)("a leader completes a trim of %s for a follower", (_, operations) => {
+test.each(CASES)("a leader completes a trim of %s for a follower", async (_, operations) => {
   // The node with room is down at first. It is elected, because its log is longer.
   const away = { kind: "crash", node: 2, how: "process", atMs: 2900, downMs: 1000 } as const;
   const behind = { kind: "rule", message: "append-request", verdict: "drop" } as const;
   const mishaps = [full(1), away, { ...behind, to: [1], atMs: 2130, forMs: 900 }];
-  expect(run(operations, mishaps)).toEqual({ own: 0, other: 1 });
+  expect(await repeatedIn(operations, mishaps)).toEqual({ own: 0, other: 1 });
 });
 
-test.each(CASES)("a leader completes a trim of %s that it has begun itself", (_, operations) => {
-  expect(run(operations, [full(1), full(2)])).toEqual({ own: 1, other: 0 });
-});
+test.each(CASES)(
+  "a leader completes a trim of %s that it has begun itself",
+  async (_, operations) => {
+    expect(await repeatedIn(operations, [full(1), full(2)])).toEqual({ own: 1, other: 0 });
+  },
+);
 
 test("a lost trim that has removed nothing has no effect later", () => {
   // The topic keeps all files at first. Its deletion would let them go for the lost trim.

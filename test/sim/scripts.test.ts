@@ -112,6 +112,33 @@ describe.each(SEEDS)("seed %s", (seed) => {
     },
   );
 
+  test("a member that has caught up with a leader no longer reports a lost majority", async () => {
+    const options = { appendBytesMax: 1024, appendsInFlightMax: 1 };
+    // The checkers find a member that still reports trouble at the end.
+    await runScript({ seed, options }, async (tools) => {
+      const { cluster, node, until, strike, logged } = tools;
+      const wipe = async (name: string) => {
+        const { place, life } = node(name);
+        strike({ kind: "wipe", node: place, downMs: 20, returns: true });
+        await until(() => node(name).life > life && cluster.status(name).durableIndex > 0);
+      };
+      await fill(tools, 16);
+      for (const name of ["n0", "n1"]) {
+        await wipe(name);
+        await until(() => node(name).raft?.isVoter);
+        await fill(tools, 1);
+      }
+      // Its first entries name members that have other disks by now.
+      await wipe("n2");
+      strike(
+        drop("append-request", FOR_EVER_MS, { to: [2] }),
+        drop("heartbeat", FOR_EVER_MS, { to: [2] }),
+      );
+      await cluster.restart("n2");
+      await until(() => logged("majority-lost", "n2").length > 0);
+    });
+  });
+
   // The checkers tell by that request to which cluster the work belongs.
   test("the work of a group's member names the fetch that has brought its records", async () => {
     const kinds = new Map<number | null, string>();
