@@ -20,3 +20,10 @@ test("only defaults may be filled in", () => {
   expect(isCompleted(create(0), create(3, { retentionMs: 5 }))).toBe(false);
   expect(isCompleted(create(0), create(3, { compactAfterMs: 5 }))).toBe(false);
 });
+
+test("only a reset of offloading may be left out, and only below its feature level", () => {
+  const logAt = (level: number) => [{ control: { kind: "feature-level", level } }] as never;
+  expect(isCompleted(create(1, { offload: null }), create(1), logAt(2))).toBe(true);
+  expect(isCompleted(create(1, { offload: null }), create(1), logAt(3))).toBe(false);
+  expect(isCompleted(create(1, { offload: true }), create(1), logAt(2))).toBe(false);
+});

@@ -162,8 +162,6 @@ class Dangers implements Observer {
   /** Corrupt entries that were open while somebody was elected. */
   electedBesideCorrupt = 0;
   readonly #incomplete = new Set<string>();
-  /** Turns of a leader whose disk had no room left. */
-  fullLeaders = 0;
   /** Appends refused because a disk is full. */
   refusedForRoom = 0;
   /** Leaders that gave up because their disk failed. */
@@ -208,7 +206,6 @@ class Dangers implements Observer {
     if (this.#cuts > 0) this.maxTermWhileCut = Math.max(this.maxTermWhileCut, raft.term);
     if (raft.role !== "leader") return;
     if (raft.commitIndex > raft.durableIndex) this.commitsAheadOfDisk++;
-    if (node.host?.log().room === "full") this.fullLeaders++;
     const hasNewer = this.#stage.nodes.some(
       (other) => other.raft?.role === "leader" && other.raft.term > raft.term,
     );
@@ -450,6 +447,8 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(counts.rottenBits).toBe(40);
     // A reader has met damage outside the bodies, which stops the node.
     expect(counts.stops).toBeGreaterThan(0);
+    // The bits have spared the header of the first segment, without which no node starts.
+    expect(counts.disksLost).toBe(0);
   },
   "rotten-bodies-are-filled-by-peers": (dangers, { counts }) => {
     expect([counts.rottenBits, counts.disksLost, dangers.recoveredLogs]).toEqual([2, 0, 0]);
@@ -471,7 +470,7 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect([counts.leaders, marks["snapshot-installed"]]).toEqual([2, 1]);
   },
   "full-leader-hands-over": (dangers) => {
-    expect(dangers.fullLeaders).toBeGreaterThan(0);
+    dangers.archives.expectInOrder("disk-room", "hands-over");
   },
   "full-follower-needs-a-snapshot": ({ archives }) => {
     archives.expectInOrder("n1 disk-room", "n1 archive-lacks-room");
@@ -834,8 +833,7 @@ const OUTCOMES: Readonly<Record<string, Assertions>> = {
     expect(dangers.refusedForRoom).toBe(0);
     expect(counts.leaders).toBe(2);
   },
-  "rotten-entries-are-never-served": (dangers, { counts }) => {
-    expect(counts.disksLost).toBe(0);
+  "rotten-entries-are-never-served": (dangers) => {
     expect(
       dangers.recoveredLogs + dangers.filled + dangers.archives.count("log-refilled"),
     ).toBeGreaterThan(0);

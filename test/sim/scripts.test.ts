@@ -83,7 +83,8 @@ describe.each(SEEDS)("seed %s", (seed) => {
       const { leader, follower, other } = await fill(tools, 16);
       strike(drop("frame", FOR_EVER_MS), rot(follower.place, "records", 8));
       await until(() => follower.disk.isDamaged);
-      await send({ kind: "read", node: follower.place, times: 16 });
+      for (let fromPerMille = 0; fromPerMille < 1000; fromPerMille += 50)
+        await send({ kind: "read", node: follower.place, fromPerMille });
       await until(() => follower.raft?.isHoled);
       await cluster.cutPower(leader.name);
       expect(await cluster.leader()).toBe(other.name);

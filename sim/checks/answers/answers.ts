@@ -249,7 +249,8 @@ export class Answers extends Checker {
       // The node adds the number of the partition to a trim or a fence.
       const isRewritten = topic !== undefined && draft.control !== undefined;
       if (isRewritten) return;
-      const isSame = draft.bodyCrc === head.bodyCrc || isCompleted(draft, head);
+      const isSame =
+        draft.bodyCrc === head.bodyCrc || isCompleted(draft, head, this.#safety.committed.heads);
       if (!isSame || draft.count !== recordCount(head)) {
         const sent = `the append was of ${draft.count} records with crc ${draft.bodyCrc.toString(16)}`;
         this.#found(
