@@ -32,8 +32,8 @@ async function appendUntilCut() {
 }
 
 async function check(acked) {
-  // A transaction that the cut left open would hide later ones.
-  for (const { id } of await client.listTransactions()) await client.abortTransaction(id);
+  // A transaction that the cut left open hides later ones until it times out.
+  while ((await client.listTransactions()).length > 0) await sleep(2000);
   const later = 5 * (acked + 1);
   await appendRound(client, later);
   await checkRounds(client, [...Array.from({ length: acked }, (_, at) => at + 1), later]);
