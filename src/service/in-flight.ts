@@ -11,6 +11,7 @@ import type { Fault } from "../base/faults.ts";
 import type { Instant, RequestId } from "../base/ids.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Answer, ClientRequest } from "../ports/client-requests.ts";
+import { assertSum } from "./memory/budget.ts";
 
 export interface InFlightBounds {
   /** Requests without an answer. As many more may wait for records. */
@@ -205,6 +206,8 @@ export class InFlight {
     const bytes = bytesOf(waiting.request);
     this.#appendBytes[sizeOf(waiting.request)] -= bytes;
     if (!this.#queued.delete(requestId)) this.#proposedBytes -= bytes;
+    assertSum(this.#appendBytes[sizeOf(waiting.request)], this.#waiting.size);
+    assertSum(this.#proposedBytes, this.#waiting.size - this.#queued.size);
     return waiting;
   }
 }

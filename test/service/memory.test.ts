@@ -136,8 +136,8 @@ describe("responses", () => {
 
   test("of slow clients keep half of the pool, and all of it if nobody waits", async () => {
     const { statesAt } = await setUp();
-    expect(await statesAt(5000)).toBe("unsent unsent unsent waits waits");
-    expect(await statesAt(7000)).toBe("unsent evicted evicted unsent unsent");
+    expect(await statesAt(1000)).toBe("unsent unsent unsent waits waits");
+    expect(await statesAt(3000)).toBe("unsent evicted evicted unsent unsent");
     expect(await statesAt(900_000)).toBe("unsent evicted evicted unsent unsent");
   });
 

@@ -5,12 +5,11 @@
 import type { ServerHttp2Stream } from "node:http2";
 import type { Fault } from "../../base/faults.ts";
 import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import { assertSum } from "../../service/memory/budget.ts";
+import { Pace } from "../../service/memory/pace.ts";
 
 /** A call may hold this much without the pool. */
 export const FREE_BYTES: number = 16 * 1024;
-/** A client is slow once it is this far behind its pace. */
-const SLACK_MS = 1000;
-const PACE_BYTES_PER_MS = 1000;
 
 export const TOO_MUCH_ARRIVES: Fault = {
   code: "overloaded",
@@ -26,7 +25,7 @@ export interface ArrivingCall {
 
 interface Charge {
   bytes: number;
-  slowAtMs: number;
+  readonly pace: Pace;
 }
 
 export class Arrivals {
@@ -55,6 +54,7 @@ export class Arrivals {
     if (this.#calls.size === 0) return;
     this.#bytes -= this.#calls.get(call)?.bytes ?? 0;
     this.#calls.delete(call);
+    assertSum(this.#bytes, this.#calls.size);
   }
 
   #count(call: ArrivingCall): void {
@@ -63,10 +63,10 @@ export class Arrivals {
       this.remove(call);
       return;
     }
-    const charge = this.#calls.get(call) ?? { bytes: 0, slowAtMs: Number.POSITIVE_INFINITY };
+    const now = this.#nowMs() * 1000;
+    const charge = this.#calls.get(call) ?? { bytes: 0, pace: new Pace(now) };
     if (bytes === charge.bytes) return;
-    const earnedMs = Math.abs(bytes - charge.bytes) / PACE_BYTES_PER_MS;
-    charge.slowAtMs = Math.min(charge.slowAtMs + earnedMs, this.#nowMs() + SLACK_MS);
+    charge.pace.moved(Math.abs(bytes - charge.bytes), now);
     this.#bytes += bytes - charge.bytes;
     charge.bytes = bytes;
     this.#calls.set(call, charge);
@@ -84,9 +84,9 @@ export class Arrivals {
     }
     const fits = (): boolean => this.#bytes - (largest?.bytes ?? 0) <= this.#bytesMax;
     if (fits()) return;
-    const nowMs = this.#nowMs();
+    const now = this.#nowMs() * 1000;
     const newestFirst = [...this.#calls].reverse();
-    const slow = newestFirst.filter(([, { slowAtMs }]) => slowAtMs < nowMs);
+    const slow = newestFirst.filter(([, { pace }]) => pace.isSlow(now));
     for (const [call, charge] of [...slow, ...newestFirst]) {
       if (!this.#calls.has(call)) continue;
       this.remove(call);

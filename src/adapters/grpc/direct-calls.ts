@@ -2,8 +2,7 @@
 // grpc-js. These cost more than the node's own work for a small append, and copy a large one.
 //
 // grpc-js still owns the connections, and gets all other calls: streams of answers, compressed
-// requests and invalid headers. If a later grpc-js takes its streams in another way, it gets all
-// calls. Clients see no difference (test/service/direct-calls.test.ts).
+// requests and invalid headers. Clients see no difference (test/service/direct-calls.test.ts).
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { CallParts } from "./direct-call.ts";
@@ -11,18 +10,17 @@ import { DirectDuplexCall } from "./direct-duplex-call.ts";
 import { DirectUnaryCall } from "./direct-unary-call.ts";
 import type { ServedMethods } from "./grpc-gate.ts";
 
-/** The methods of a grpc-js server that are not public. */
+/** The methods of a grpc-js server that are not public (library-check.ts). */
 interface StreamTaker {
-  _streamHandler?(extra: unknown, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void;
+  _streamHandler(extra: unknown, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void;
   /** Keeps the connection from being closed as idle. */
-  onStreamOpened?(stream: ServerHttp2Stream): void;
+  onStreamOpened(stream: ServerHttp2Stream): void;
 }
 
-/** Call it before the server gets connections. False if grpc-js keeps all calls. */
-export function serveDirectly(server: object, served: ServedMethods, parts: CallParts): boolean {
+/** Call it before the server gets connections. */
+export function serveDirectly(server: object, served: ServedMethods, parts: CallParts): void {
   const taker = server as StreamTaker;
   const { _streamHandler: usual, onStreamOpened } = taker;
-  if (typeof usual !== "function" || typeof onStreamOpened !== "function") return false;
   const methods = new Map(Object.entries(served));
   const begin: typeof usual = (extra, stream, headers) => {
     const method = methods.get(headers[":path"] ?? "");
@@ -46,7 +44,6 @@ export function serveDirectly(server: object, served: ServedMethods, parts: Call
       ? begin
       : (extra, stream, headers) =>
           passwords.check(stream, headers, () => begin(extra, stream, headers));
-  return true;
 }
 
 function isPlain(headers: IncomingHttpHeaders): boolean {

@@ -1,10 +1,10 @@
-// Reaches through grpc-js to the HTTP/2 streams below it, for two things that it has no options
-// for: how much a client may send before it must wait, and how often a stream is written to.
+// Reaches through grpc-js to the HTTP/2 streams below it, for what it has no options for: joining
+// writes, resetting a stream, releasing chunks, ending a deadline, and the size of windows.
+// library-check.ts makes sure that the private members exist.
 //
 // grpc-js writes one message of a stream, waits until Node has taken it, and writes the next. With
 // small messages this costs more than the messages. Here all messages of one round of the event
-// loop leave in one write. If a later grpc-js keeps its streams elsewhere, nothing changes for
-// callers: messages leave one by one again (test/adapters/gathered-writes.test.ts notices).
+// loop leave in one write.
 
 import {
   constants,
@@ -55,8 +55,7 @@ const NO_FLAG = Buffer.from(new ArrayBuffer(1));
  * next message, or until a unary call is answered.
  */
 export function releaseChunks(call: object): void {
-  const { decoder } = call as { decoder?: MessageDecoder };
-  if (typeof decoder?.write !== "function" || !Array.isArray(decoder.readPartialMessage)) return;
+  const { decoder } = call as { decoder: MessageDecoder };
   const write = decoder.write;
   decoder.write = function (chunk) {
     const messages = write.call(this, chunk);
@@ -197,9 +196,8 @@ const SHARES = 32;
  * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
  */
 export function widenWindows(server: object, bytesMax: number): void {
-  const holder = server as { createHttp2Server?: (...args: unknown[]) => Http2Server };
+  const holder = server as { createHttp2Server: (...args: unknown[]) => Http2Server };
   const make = holder.createHttp2Server;
-  if (typeof make !== "function") return;
   let given = 0;
   holder.createHttp2Server = function (...args) {
     const made = make.apply(this, args);

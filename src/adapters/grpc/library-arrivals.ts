@@ -1,7 +1,8 @@
 // Counts the request bytes of the calls that grpc-js serves (see direct-calls.ts). It has no option
-// for that, so this reads the fields of its call. test/service/memory.test.ts notices if they change.
+// for that, so this reads the fields of its call. library-check.ts makes sure that they exist.
 
 import { type ServerInterceptor, status as Status } from "@grpc/grpc-js";
+import { assert } from "../../base/assert.ts";
 import { type Arrivals, afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import { streamBelow } from "./gathered-writes.ts";
 import { grpcStatusOf } from "./grpc-status.ts";
@@ -28,7 +29,7 @@ export function withArrivals(arrivals: Arrivals, intercept: ServerInterceptor): 
   return (method, call) => {
     const intercepted = intercept(method, call);
     const stream = streamBelow(call);
-    if (stream === null) return intercepted;
+    assert(stream !== null, "a call of grpc-js has its stream");
     const inner = call as unknown as LibraryCall;
     const { decoder, readQueue, decompressMessage } = inner;
     /** grpc-js keeps a single request until its call ends. */

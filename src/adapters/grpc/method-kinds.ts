@@ -1,6 +1,7 @@
 // The kinds of gRPC methods. Each decodes requests, calls the service and encodes its answers, and
 // passes on cancellation and back-pressure.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { Malformed } from "../../proto/fields.ts";
 import { type ProduceSink, ProduceStream } from "../../service/appends/produce-stream.ts";
@@ -190,6 +191,7 @@ export class UnreadAnswers {
   /** They were sent, or their call was cancelled. */
   remove(peer: string, bytes: number): void {
     const unread = (this.#byPeer.get(peer) ?? 0) - bytes;
+    assert(unread >= 0, "a connection frees no more than it holds", unread);
     if (unread > 0) this.#byPeer.set(peer, unread);
     else this.#byPeer.delete(peer);
   }

@@ -6,6 +6,8 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 import type { Fault } from "../../base/faults.ts";
 import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import { assertSum } from "../../service/memory/budget.ts";
+import { Pace } from "../../service/memory/pace.ts";
 import { HttpRefusal, MALFORMED, TOO_LARGE, UNIMPLEMENTED } from "./rest-answers.ts";
 
 export interface BodyLimits {
@@ -18,11 +20,10 @@ export interface BodyLimits {
 }
 
 const unpack = promisify(gunzip);
-/** A body that takes longer to arrive gives way to newer ones when memory is short. */
-const SLOW_MS = 1000;
+const nowMicros = (): number => performance.now() * 1000;
 
 interface Arriving {
-  readonly begunMs: number;
+  readonly pace: Pace;
   readonly parts: Buffer[];
   bytes: number;
   /** Frees its memory, and ends the wait for it. */
@@ -36,6 +37,7 @@ export class BodyReader {
   /** The oldest first. */
   readonly #arriving = new Set<Arriving>();
   #bytes = 0;
+  #unpackingBytes = 0;
 
   constructor({ bodyBytesMax, bodiesBytesMax, recordBytesMax = bodyBytesMax }: BodyLimits) {
     this.#limits = { bodyBytesMax: Math.min(bodyBytesMax, bodiesBytesMax), bodiesBytesMax };
@@ -68,6 +70,7 @@ export class BodyReader {
   #receive(request: IncomingMessage): Promise<Buffer | Fault | HttpRefusal> {
     return new Promise((resolve) => {
       const take = (part: Buffer): void => {
+        body.pace.moved(part.length, nowMicros());
         if (body.bytes + part.length > this.#limits.bodyBytesMax)
           body.end(this.#tooLarge("is too long"));
         else if (!this.#makeRoom(part.length, body)) body.end(BUSY);
@@ -78,7 +81,7 @@ export class BodyReader {
         }
       };
       const body: Arriving = {
-        begunMs: performance.now(),
+        pace: new Pace(nowMicros()),
         parts: [],
         bytes: 0,
         end: (outcome) => {
@@ -86,6 +89,7 @@ export class BodyReader {
           // The request must not be destroyed: the answer uses the same socket.
           request.off("data", take).pause();
           this.#bytes -= body.bytes;
+          assertSum(this.#bytes, this.#arriving.size);
           body.parts.length = 0;
           resolve(outcome);
         },
@@ -103,10 +107,10 @@ export class BodyReader {
    * timeout.
    */
   #makeRoom(bytes: number, body?: Arriving): boolean {
-    const hasRoom = (): boolean => this.#bytes + bytes <= this.#limits.bodiesBytesMax;
+    const hasRoom = (): boolean =>
+      this.#bytes + this.#unpackingBytes + bytes <= this.#limits.bodiesBytesMax;
     if (hasRoom()) return true;
-    const isSlow = ({ begunMs }: Arriving): boolean => performance.now() - begunMs > SLOW_MS;
-    const slow = [...this.#arriving].filter(isSlow);
+    const slow = [...this.#arriving].filter(({ pace }) => pace.isSlow(nowMicros()));
     // A slow body displaces only newer ones.
     const others = slow.slice(body === undefined ? 0 : slow.indexOf(body) + 1);
     while (!hasRoom() && others.length > 0) others.pop()?.end(BUSY);
@@ -116,7 +120,7 @@ export class BodyReader {
   async #unpack(packed: Buffer): Promise<Buffer | Fault | HttpRefusal> {
     const { bodyBytesMax } = this.#limits;
     if (!this.#makeRoom(bodyBytesMax)) return BUSY;
-    this.#bytes += bodyBytesMax;
+    this.#unpackingBytes += bodyBytesMax;
     try {
       return await unpack(packed, { maxOutputLength: bodyBytesMax });
     } catch (error) {
@@ -124,7 +128,7 @@ export class BodyReader {
         ? this.#tooLarge("is too long when it is unpacked")
         : new HttpRefusal(400, MALFORMED, "malformed request: the body is not gzip");
     } finally {
-      this.#bytes -= bodyBytesMax;
+      this.#unpackingBytes -= bodyBytesMax;
     }
   }
 

@@ -2,13 +2,12 @@
 // a stalled client holds little. When it begins, it moves to the budget of running requests. Very
 // large requests have budgets of their own, so ordinary ones never wait for them.
 
-import { type Instant, millis } from "../../base/ids.ts";
+import type { Instant } from "../../base/ids.ts";
 import { Budget, Share } from "../../service/memory/budget.ts";
+import { Pace } from "../../service/memory/pace.ts";
 
 /** With their default settings, clients send requests of about 1 MiB at most. */
 const ORDINARY_BYTES_MAX = 2 * 1024 * 1024;
-/** A client is slow once it is this far behind a pace of one byte per microsecond. */
-const SLACK = millis(1000);
 
 export interface UploadLimits {
   /** The large requests that have not begun yet. */
@@ -80,8 +79,8 @@ export class Upload {
   #taken = 0;
   #at: Instant;
   #isClientsTurn = true;
-  /** The client is slow once it has taken this long. */
-  #slowAfter: number = SLACK;
+  /** Its clock is the time that the client has taken. */
+  readonly #pace = new Pace(0);
 
   constructor(lane: Lane, uploader: Uploader, now: Instant) {
     this.uploader = uploader;
@@ -96,7 +95,7 @@ export class Upload {
   readonly mayGrow = (bytes: number): boolean => this.#lane.arriving.maybeGrow(this.share, bytes);
 
   received(bytes: number, now: Instant): void {
-    this.#slowAfter = Math.min(this.#slowAfter + bytes, this.takenUntil(now) + SLACK);
+    this.#pace.moved(bytes, this.takenUntil(now));
   }
 
   /** Time in which the client waits for the broker does not count against it. */
@@ -112,7 +111,7 @@ export class Upload {
   }
 
   isSlow(now: Instant): boolean {
-    return this.#isClientsTurn && this.takenUntil(now) > this.#slowAfter;
+    return this.#isClientsTurn && this.#pace.isSlow(this.takenUntil(now));
   }
 
   /** Whether the complete request may begin. Call `arrived` then, and `ended` after its response. */

@@ -2,6 +2,14 @@
 // meanwhile. One at a time may go beyond it: a request may be larger than the whole budget, and
 // requests that have partly arrived must not wait for each other for ever.
 
+import { assert } from "../../base/assert.ts";
+
+/** A pool whose sum drifts would either refuse everything or limit nothing. */
+export function assertSum(bytes: number, holders: number): void {
+  const isRight = holders > 0 ? bytes >= 0 : holders === 0 && bytes === 0;
+  assert(isRight, "a pool's bytes are the sum of what its holders have", bytes, holders);
+}
+
 /** The memory of one request. */
 export class Share {
   bytes = 0;
@@ -17,6 +25,8 @@ export class Budget {
   readonly bytesMax: number;
   readonly #waiting = new Set<Share>();
   #bytes = 0;
+  /** The shares that have bytes. */
+  #holders = 0;
   #beyond: Share | null = null;
   #isWaking = false;
 
@@ -56,8 +66,7 @@ export class Budget {
 
   /** Raises the share to `bytes` that are in use already. */
   charge(share: Share, bytes: number): void {
-    this.#bytes += bytes - share.bytes;
-    share.bytes = bytes;
+    this.#resize(share, bytes);
     if (this.#bytes > this.bytesMax) this.#beyond ??= share;
   }
 
@@ -69,8 +78,7 @@ export class Budget {
 
   /** Lowers the share to `bytes`. */
   shrink(share: Share, bytes: number): void {
-    this.#bytes += bytes - share.bytes;
-    share.bytes = bytes;
+    this.#resize(share, bytes);
     if (share === this.#beyond && (bytes === 0 || this.#bytes <= this.bytesMax))
       this.#beyond = null;
     // A retry may release another share. The loop that runs already sees that.
@@ -81,5 +89,14 @@ export class Budget {
       if (this.#waiting.values().next().value === next) break;
     }
     this.#isWaking = false;
+  }
+
+  /** Sizes may be estimates, and sums of fractions would not be exact. */
+  #resize(share: Share, size: number): void {
+    const bytes = Math.ceil(size);
+    this.#holders += Math.sign(bytes) - Math.sign(share.bytes);
+    this.#bytes += bytes - share.bytes;
+    share.bytes = bytes;
+    assertSum(this.#bytes, this.#holders);
   }
 }

@@ -5,13 +5,12 @@
 import { type Instant, millis } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Budget, Share } from "./budget.ts";
+import { Pace } from "./pace.ts";
 
 export const SMALL_BYTES_MAX: number = 32 * 1024;
 const ORDINARY_BYTES_MAX = 10 * 1024 * 1024;
-/** A client is slow once it is this far behind a pace of one byte per microsecond. */
-const SLACK = millis(5000);
 /** The oldest response may take this many times as long, so that one slow reader always finishes. */
-const PATIENCE = 10;
+const OLDEST_FACTOR = 10;
 /** While others wait, a response that is still being gathered keeps its memory this long. */
 const GATHERING_MAX = millis(250);
 
@@ -79,8 +78,10 @@ export class ResponseMemory {
       for (const lease of [...leases]) {
         const { owner, share, since, sentBytes, lastWrite } = lease;
         if (lastWrite === 0 && now - since > GATHERING_MAX) owner.hurry?.();
-        if (lastWrite === 0 || now - since <= SLACK + sentBytes || !leases.has(lease)) continue;
-        const isSpared = lease === oldest && now - since <= SLACK + PATIENCE * sentBytes;
+        if (lastWrite === 0 || !leases.has(lease)) continue;
+        if (!new Pace(since, sentBytes).isSlow(now)) continue;
+        const isSpared =
+          lease === oldest && !new Pace(since, OLDEST_FACTOR * sentBytes).isSlow(now);
         if (isSpared || (share.bytes <= left && !budget.isBeyond(share))) left -= share.bytes;
         else owner.evict();
       }
