@@ -128,6 +128,8 @@ export class SimDisk implements Disk, DiskView {
   #life = 0;
   /** How many times longer each operation takes. */
   slowdown = 1;
+  /** Each fsync takes this much longer. */
+  syncDelayMicros = 0;
   /** Each read of a store takes up to this much longer. */
   readDelayMicros = 0;
   /** Reads of files with this ending are delayed instead. */
@@ -145,6 +147,9 @@ export class SimDisk implements Disk, DiskView {
   readonly errors: DiskErrors;
   /** For all files together; 0: no limit. */
   #capacityBytes: number;
+
+  /** On a copy-on-write disk, the files that compress to nothing. */
+  readonly #onlyZeros = new WeakSet<SimFile>();
 
   readonly #files: FileRules;
 
@@ -189,8 +194,12 @@ export class SimDisk implements Disk, DiskView {
 
   #usedBytes(): number {
     let bytes = 0;
-    for (const content of this.#names.seen.values()) bytes += content.length;
+    for (const content of this.#names.seen.values()) bytes += this.#bytesOf(content);
     return bytes;
+  }
+
+  #bytesOf(content: SimFile): number {
+    return this.#onlyZeros.has(content) ? 0 : content.length;
   }
 
   attach(inbox: DiskInbox): void {
@@ -445,8 +454,9 @@ export class SimDisk implements Disk, DiskView {
     if (this.#getsStuck(operation)) return;
     if (!this.#witness.reached(operation)) return;
     this.#pending.splice(this.#pending.indexOf(pending), 1);
-    const grows = this.#grows(operation);
-    const code = this.errors.strike(operation, grows) ?? this.#overflow(operation, grows);
+    const bytes = this.#roomNeededBy(operation);
+    const noRoom = bytes > 0 && !this.hasRoomFor(bytes) ? "ENOSPC" : null;
+    const code = this.errors.strike(operation, bytes > 0 || operation.kind === "create") ?? noRoom;
     const result = code === null ? this.#apply(pending) : this.#refuse(operation, code);
     if (!this.#witness.applied(operation, result)) return;
     assert(this.#inbox !== null, "attach an inbox before an operation completes");
@@ -499,6 +509,7 @@ export class SimDisk implements Disk, DiskView {
         if (content.length === operation.length) return { kind: "mapped", view: content.map() };
         return failed("EOTHER", `${operation.file} has ${content.length} bytes to map`);
       case "flush-map":
+        this.#onlyZeros.delete(content);
         return DONE;
       case "unmap":
         content.unmap();
@@ -507,6 +518,10 @@ export class SimDisk implements Disk, DiskView {
   }
 
   #write({ file, position, parts }: WriteAt, content: SimFile): void {
+    if (this.#profile.isCopyOnWrite === true && this.#bytesOf(content) === 0) {
+      if (parts.every((part) => part.every((byte) => byte === 0))) this.#onlyZeros.add(content);
+      else this.#onlyZeros.delete(content);
+    }
     const isPhantom = this.#files.isOfVitalKind(file) && this.losses.strike("phantom");
     const isMisdirected = this.#files.isOfVitalKind(file) && this.losses.strike("misdirected");
     if (!isPhantom && !isMisdirected) {
@@ -538,21 +553,14 @@ export class SimDisk implements Disk, DiskView {
     return true;
   }
 
-  /** Whether the operation needs more space. */
-  #grows(operation: DiskOperation): boolean {
-    if (operation.kind === "create") return true;
-    if (operation.kind !== "write-at") return false;
-    const length = this.#names.seen.get(operation.file)?.length ?? 0;
-    return operation.position + lengthOf(operation.parts) > length;
-  }
-
-  /** The error of a full disk; null if there is room for the operation. */
-  #overflow(operation: DiskOperation, grows: boolean): DiskErrorCode | null {
-    const capacityBytes = this.#capacityBytes;
-    if (!grows || capacityBytes === 0 || operation.kind !== "write-at") return null;
-    const before = this.#names.seen.get(operation.file)?.length ?? 0;
-    const after = operation.position + lengthOf(operation.parts);
-    return this.#usedBytes() - before + after > capacityBytes ? "ENOSPC" : null;
+  /** A copy-on-write disk frees the old blocks only after it has written the new ones. */
+  #roomNeededBy(operation: DiskOperation): number {
+    if (operation.kind !== "write-at" && operation.kind !== "flush-map") return 0;
+    const { isCopyOnWrite = false } = this.#profile;
+    const fileBytes = this.#names.seen.get(operation.file)?.length ?? 0;
+    if (operation.kind === "flush-map") return isCopyOnWrite ? fileBytes : 0;
+    const bytes = lengthOf(operation.parts);
+    return Math.max(operation.position + bytes - fileBytes, isCopyOnWrite ? bytes : 0);
   }
 
   /**
@@ -668,7 +676,7 @@ export class SimDisk implements Disk, DiskView {
     const isSlow = slowPerMille > 0 && this.#prng.chance(slowPerMille, 1000);
     const micros =
       drawExponential(this.#prng, mean) * this.#slowdownOf(operation, mean) * (isSlow ? 100 : 1);
-    return 1 + Math.min(micros, OPERATION_MICROS_MAX);
+    return 1 + Math.min(micros, OPERATION_MICROS_MAX) + (isSync ? this.syncDelayMicros : 0);
   }
 }
 

@@ -1,13 +1,18 @@
 // Handles a full disk. An operation that finds no room waits here, if nothing depends on it yet,
 // and is repeated after a while or when segments were removed. This class also manages the reserve:
-// a file of zeros that is removed when the disk is full, so that there is always room to write a
+// a file that is removed when the disk is full, so that there is always room to write a
 // checkpoint, to trim, and to stop cleanly. Until there is room for a new reserve, records wait,
 // because the little space that a trim frees is needed for the next trim.
+//
+// On a copy-on-write file system, such as btrfs or ZFS, overwriting needs room too. So every write
+// that an election or a trim waits for may use the reserve, even if it does not grow its file.
 
-import { zeros } from "../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../base/ids.ts";
 import { attempt, DiskError, type Flow, Gate, perform } from "./flow.ts";
 import { RESERVE_FILE } from "./format/file-names.ts";
+
+/** File systems compress smaller blocks than this, each by itself, so the reserve can repeat it. */
+const NOISE_BYTES = 1024 * 1024;
 
 export class DiskSpace {
   readonly #reserveBytes: number;
@@ -159,7 +164,7 @@ export class DiskSpace {
     try {
       yield* perform(
         { kind: "create", file },
-        { kind: "write-at", file, position: 0 as Position, parts: zeros(this.#reserveBytes) },
+        { kind: "write-at", file, position: 0 as Position, parts: noise(this.#reserveBytes) },
         { kind: "sync", file },
       );
       yield* perform({ kind: "sync-dir" });
@@ -172,6 +177,22 @@ export class DiskSpace {
     this.#lacksReserve = !this.#isReserved;
     this.#gate.open();
   }
+}
+
+/** Bytes that do not compress (xorshift32). A reserve of zeros could take no room at all. */
+function noise(bytes: number): Uint8Array[] {
+  const words = new Int32Array(Math.ceil(Math.min(bytes, NOISE_BYTES) / 4));
+  let word = 1;
+  for (let at = 0; at < words.length; at++) {
+    word ^= word << 13;
+    word ^= word >>> 17;
+    word ^= word << 5;
+    words[at] = word;
+  }
+  const parts: Uint8Array[] = [];
+  for (let left = bytes; left > 0; left -= NOISE_BYTES)
+    parts.push(new Uint8Array(words.buffer, 0, Math.min(left, NOISE_BYTES)));
+  return parts;
 }
 
 /** Whether the disk was full and the operation can be repeated. */

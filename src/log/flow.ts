@@ -110,7 +110,8 @@ export function* perform(...operations: readonly Operation[]): Flow<readonly Dis
 
 /** A failed sync may have lost data, whatever its error code is. */
 function isNoRoom({ kind }: Operation, { code }: DiskFailure): boolean {
-  return code === "ENOSPC" && (kind === "create" || kind === "write-at" || kind === "rename");
+  if (code !== "ENOSPC") return false;
+  return kind === "create" || kind === "write-at" || kind === "flush-map" || kind === "rename";
 }
 
 /** Performs one operation and returns its result even if it failed. */

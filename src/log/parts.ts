@@ -86,6 +86,8 @@ function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogCo
   const segments = new Segments(directory.segments);
   const checkpoints = new CheckpointList(directory.checkpoints.indexes);
   segments.release(checkpoints.newestIndex);
+  const space = new DiskSpace(options.reserveBytes ?? 0, directory.isReserved);
+  hardState.space = space;
   return {
     ...log,
     options,
@@ -96,7 +98,7 @@ function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogCo
     bounds: new Bounds(start, end, missing === null ? null : segments.first.before),
     resident: new ResidentTail((end.index + 1) as LogIndex, options.sizes?.slackMin),
     corruptEntries: new CorruptEntries(directory.corruptEntries),
-    space: new DiskSpace(options.reserveBytes ?? 0, directory.isReserved),
+    space,
     mutex: new Mutex(),
   };
 }

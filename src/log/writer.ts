@@ -11,7 +11,7 @@
 //    sync.
 // While one group is synced, the next one collects, so no timer is needed.
 // A step that meets a full disk is undone and waits for room (disk-space.ts), and everything after
-// it waits, too. Only hard states go ahead, because they need no more room: a vote that waited
+// it waits, too. Only hard states go ahead, if need be with the reserve: a vote that waited
 // behind entries could keep the cluster from electing the leader that frees space.
 
 import { assert } from "../base/assert.ts";
@@ -44,6 +44,7 @@ import {
   createBareFile,
   createFiles,
   dropFiles,
+  ifRoomForIndex,
   mapIndex,
   removeUnfinished,
   sealEndedIndex,
@@ -311,18 +312,18 @@ export class LogWriter {
   }
 
   *#truncate(from: LogIndex): Flow<void> {
-    const { segments, space } = this.#parts;
+    const { segments } = this.#parts;
     // An emptied segment stays: it is active, and the next entry is its first.
     while (segments.active.baseIndex > from) yield* dropFiles(segments.pop());
     const segment = segments.active;
     yield* breakSeal(segment);
     const point = yield* pointBefore(segment, from);
     const cut = segment.positionOf(from);
-    const stale = zeros(segment.end - cut);
+    const { end } = segment;
     segment.truncate(from, cut);
-    yield* space.retryUntilRoom(() => zeroOut(segment, cut, stale));
+    yield* this.#erase(segment, cut, end);
     if (segment.hasIndexFile && !segment.index.mapped) {
-      yield* space.retryUntilRoom(() => perform(...writeIndex(segment)));
+      yield* ifRoomForIndex(segment, perform(...writeIndex(segment)));
       yield* mapIndex(segment);
     }
     this.#bounds.written = point;
@@ -364,13 +365,24 @@ export class LogWriter {
     segment.truncate(first, start);
     // Part of the group may be on the disk. After a truncation the next group has other entries,
     // and no frame of this one may follow them, not even after a crash.
-    yield* space.retryUntilRoom(function* () {
-      const [size = 0] = yield* sizesOf(segment.store);
-      const stale = zeros(Math.max(0, Math.min(end, size) - start));
-      if (stale.length > 0) yield* zeroOut(segment, start, stale);
-    });
+    const [size = 0] = yield* sizesOf(segment.store);
+    if (size > start) yield* this.#erase(segment, start, Math.min(end, size));
     yield* this.#waitForRoom();
     return false;
+  }
+
+  /** Writes zeros over a part of a store, and returns when they are durable. */
+  *#erase({ store: file }: Segment, position: Position, end: number): Flow<void> {
+    const parts = zeros(end - position);
+    for (;;) {
+      try {
+        yield* perform({ kind: "write-at", file, position, parts }, { kind: "sync", file });
+        return;
+      } catch (thrown) {
+        if (!isFull(thrown)) throw thrown;
+      }
+      yield* this.#waitForRoom();
+    }
   }
 
   /** Waits until there may be room, or releases the reserve if urgent entries may use it. */
@@ -578,12 +590,6 @@ export class LogWriter {
     }
     this.#preallocating = false;
   }
-}
-
-/** Writes zeros, which are `parts`, at `position`, and returns when they are durable. */
-function* zeroOut(segment: Segment, position: Position, parts: Uint8Array[]): Flow<void> {
-  const file = segment.store;
-  yield* perform({ kind: "write-at", file, position, parts }, { kind: "sync", file });
 }
 
 /** Whether only its entries are left to write. */

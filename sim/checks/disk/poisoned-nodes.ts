@@ -14,7 +14,12 @@ import { Checker } from "../checker.ts";
 /** Turns in which the node may not know yet. Results of the disk come before all messages. */
 const TURNS_MAX = 64;
 
-const NEED_ROOM: ReadonlySet<DiskOperation["kind"]> = new Set(["create", "write-at", "rename"]);
+const NEED_ROOM: ReadonlySet<DiskOperation["kind"]> = new Set([
+  "create",
+  "write-at",
+  "flush-map",
+  "rename",
+]);
 
 /** The disk errors in one life of a node. */
 interface UncreatedFiles {

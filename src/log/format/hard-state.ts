@@ -34,6 +34,7 @@ import {
 } from "../../base/ids.ts";
 import type { EntryId, HardState } from "../../entries/entry.ts";
 import { type Founding, getFounding, putFounding } from "../../entries/founding.ts";
+import type { DiskSpace } from "../disk-space.ts";
 import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
@@ -189,6 +190,8 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
 
 /** The hard state of a running node. */
 export class HardStateFile {
+  /** Set once the log is open. A write may then release the reserve of a full disk. */
+  space: Pick<DiskSpace, "withReserve"> | null = null;
   #current: HardStateSlot;
   /** Number of the last write, whether it became durable or not. */
   #lastSequence: number;
@@ -215,7 +218,10 @@ export class HardStateFile {
     try {
       this.#lastSequence++;
       const next = { ...change(this.#current), sequence: this.#lastSequence };
-      for (const slot of BOTH_SLOTS) yield* perform(...writeSlots(next, [slot]));
+      for (const slot of BOTH_SLOTS) {
+        const write = () => perform(...writeSlots(next, [slot]));
+        yield* this.space?.withReserve(write) ?? write();
+      }
       this.#current = next;
     } finally {
       this.#mutex.unlock();

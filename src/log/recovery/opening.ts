@@ -276,7 +276,9 @@ export function openedOf(directory: OpenDirectory): LogOpened {
 function* hasReserve(files: FileNames, { reserveBytes = 0 }: LogOptions): Flow<boolean> {
   if (reserveBytes === 0 || !files.has(RESERVE_FILE)) return false;
   const [bytes] = yield* sizesOf(RESERVE_FILE);
-  return bytes === reserveBytes;
+  if (bytes !== reserveBytes) return false;
+  // COMPAT 0.3: its reserve has only zeros, which may be compressed.
+  return !isZeroFrom(yield* readAt(RESERVE_FILE, 0, Math.min(bytes, SECTOR_BYTES)), 0);
 }
 
 /** Whether a file is removed unless it is known to be needed. */

@@ -11,6 +11,7 @@ import { assert } from "../../base/assert.ts";
 import { equalBytes, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
+import { isFull } from "../disk-space.ts";
 import { DiskError, type Flow, perform, readAt } from "../flow.ts";
 import { decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Identity } from "../protocol.ts";
@@ -211,6 +212,12 @@ export function* restoreEntry(
   const file = segment.store;
   const bodyAt = (position + FRAME_HEADER_BYTES) as Position;
   const parts = [frame.subarray(FRAME_HEADER_BYTES)];
-  yield* perform({ kind: "write-at", file, position: bodyAt, parts }, { kind: "sync", file });
+  try {
+    yield* perform({ kind: "write-at", file, position: bodyAt, parts }, { kind: "sync", file });
+  } catch (thrown) {
+    // The entry stays corrupt, so the node asks for it again.
+    if (isFull(thrown)) return false;
+    throw thrown;
+  }
   return equalBytes(yield* readAt(file, position, frame.length), frame);
 }
