@@ -74,13 +74,24 @@ test.each(["voters", "learners"])("a leader without the key of its %s uploads no
   expect(cluster.logged("offload-store-wrong")).toMatch(/has no offload-key-file/);
 });
 
+test("a wrong key is still reported when the last object that needs the right one has expired", () => {
+  const cluster = encrypting(3);
+  cluster.restart(cluster.members, { keyIds: ["new"] });
+  cluster.wait(2000);
+  cluster.trim("t", 10);
+  cluster.wait(20_000);
+  expect(cluster.leader.host?.offload()).toMatchObject({ objects: 0, storeFault: "missing-key" });
+});
+
 test("a cluster stops encrypting when its key files begin with `none`", () => {
   const cluster = encrypting(3);
   cluster.restart(cluster.members, { keyIds: ["", "k"] });
   offloadMore(cluster);
   expect(cluster.offsets("t")).toEqual(range(0, 20));
+  cluster.control({ kind: "settings", changes: { "offload-keep-ms": 1000 } });
   cluster.trim("t", 10);
-  cluster.wait(2000);
+  cluster.wait(20_000);
+  expect(cluster.leader.host?.offload()?.keyIds).toEqual([]);
   cluster.restart(cluster.members);
   offloadMore(cluster);
   expect(cluster.offsets("t")).toEqual(range(10, 30));

@@ -302,11 +302,7 @@ export class Offloading implements Duty {
   /** Null if this node has no store and the cluster needs none. */
   status(): OffloadStatus | null {
     const { options, replica } = this.#context;
-    const {
-      needsStore,
-      liveKeyIds: _,
-      ...totals
-    } = this.#totals.of(replica.state, this.#steps.writer);
+    const { needsStore, ...totals } = this.#totals.of(replica.state, this.#steps.writer);
     const hasStore = options.offloadTo !== undefined;
     if (!hasStore && !needsStore) return null;
     const problems = [...this.#allJobs, this.#checking].flatMap(({ problem }) => problem ?? []);

@@ -31,7 +31,7 @@ export interface OffloadStatus extends Totals {
   readonly problem: string;
 }
 
-type Counted = Totals & { readonly needsStore: boolean; readonly liveKeyIds: readonly string[] };
+type Counted = Totals & { readonly needsStore: boolean };
 
 /** Tools ask every second, so all topics and objects are counted again only after a change. */
 export class ObjectTotals {
@@ -69,7 +69,6 @@ function count({ topics }: State, writer: string): Counted {
     borrowedObjects: borrowed.length,
     borrowedBytes: bytesOf(borrowed),
     keyIds: keyIdsOf([...live, ...dead]),
-    liveKeyIds: keyIdsOf(live),
   };
 }
 

@@ -84,13 +84,16 @@ export class StoreCheck {
     return keyIds;
   }
 
-  /** The lack of an older key is reported, but stops no upload: that key may be lost for good. */
+  /**
+   * The lack of an older key is reported, but stops no upload: that key may be lost for good. Expired
+   * objects count until they are deleted, because backups refer to them.
+   */
   *proveKeys(): Task<readonly string[]> {
     this.#needStore();
     const { keyIds } = yield* this.#steps.perform({ kind: "keys" });
     this.#keyIds = keyIds;
     const { topics, dead } = this.#table;
-    const lacking = this.#counted.liveKeyIds.filter((id) => !keyIds.includes(id));
+    const lacking = this.#counted.keyIds.filter((id) => !keyIds.includes(id));
     const isKeyless = keyIds.length === 0 && Boolean(newestOf([...topics, ...dead])[0]?.keyId);
     const why = isKeyless
       ? NEEDS_KEY
