@@ -105,7 +105,8 @@ export class Caller {
     const { timeoutMs, graceMs, attemptTimeoutMs } = this.settings;
     const deadline = given ?? this.#time.now() + timeoutMs;
     const leftMs = () => {
-      return Math.max(1, Math.min(attemptTimeoutMs, deadline + graceMs - this.#time.now()));
+      const attemptMs = attemptTimeoutMs * route.timeoutFactor();
+      return Math.max(1, Math.min(attemptMs, deadline + graceMs - this.#time.now()));
     };
     let isInDoubt = false;
     const cancelled = () => {

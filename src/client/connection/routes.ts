@@ -19,6 +19,8 @@ export interface Route {
    * with short timeouts would never leave one that is frozen.
    */
   timedOut(): void;
+  /** How many times the usual timeout the next attempt gets. */
+  timeoutFactor(): number;
 }
 
 /** After a pause this long, another attempt is made only if ATTEMPT_MS are left for it. */
@@ -42,6 +44,7 @@ export class Routes implements ClusterCheck {
   #checking: Promise<void> | null = null;
   #isChecked = false;
   #refreshing: Promise<void> | null = null;
+  #refreshTimeoutMs = REFRESH_TIMEOUT_MS;
 
   /** `cluster` is the id of the only cluster to use, or null for any. */
   constructor(
@@ -139,6 +142,7 @@ export class Routes implements ClusterCheck {
         return this.#channel(tried);
       },
       timedOut: () => this.#avoid(tried),
+      timeoutFactor: () => failures.timeoutFactor,
       failed: async (error, ms = Number.POSITIVE_INFINITY) => {
         const hint = error.code === "not-leader" ? (error.facts["address"] ?? null) : null;
         // The address may be unreachable from here, while another one reaches the same server.
@@ -153,7 +157,7 @@ export class Routes implements ClusterCheck {
         if (isNewLeader && failures.takeHint()) return;
         // A last attempt with hardly any time would hide this refusal behind its own timeout.
         const isLast = error.retryAfterMs >= LONG_PAUSE_MS && ms - error.retryAfterMs < ATTEMPT_MS;
-        const pauseMs = Math.min(ms, Math.max(error.retryAfterMs, failures.next()));
+        const pauseMs = Math.min(ms, Math.max(error.retryAfterMs, failures.next(error)));
         await this.#time.pause(isLast ? ms + TIMER_ERROR_MS : pauseMs);
       },
     };
@@ -196,10 +200,11 @@ export class Routes implements ClusterCheck {
         return this.#channel(tried);
       },
       timedOut: () => this.#avoid(tried),
+      timeoutFactor: () => failures.timeoutFactor,
       failed: (error, ms = Number.POSITIVE_INFINITY) => {
         hasFailed = true;
         this.#recordFailure(tried, error);
-        return this.#time.pause(Math.min(ms, Math.max(error.retryAfterMs, failures.next())));
+        return this.#time.pause(Math.min(ms, Math.max(error.retryAfterMs, failures.next(error))));
       },
     };
   }
@@ -224,14 +229,21 @@ export class Routes implements ClusterCheck {
   }
 
   async #refresh(): Promise<void> {
+    const [begunMs, timeoutMs] = [performance.now(), this.#refreshTimeoutMs];
     for (let attempt = 0; attempt < this.#addresses.length && !this.#isClosed; attempt++) {
       try {
-        this.remember(await this.#channel(this.#rotate()).servers(REFRESH_TIMEOUT_MS));
-        return;
+        this.remember(await this.#channel(this.#rotate()).servers(timeoutMs));
+        break;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
       }
     }
+    // Asking slow servers again before they can answer would only make them slower. One server that
+    // hangs does not raise the timeout.
+    const tookMs = performance.now() - begunMs;
+    if (tookMs >= timeoutMs * this.#addresses.length)
+      this.#refreshTimeoutMs = Math.min(2 * timeoutMs, REFRESH_TIMEOUT_MS_MAX);
+    else if (tookMs < REFRESH_TIMEOUT_MS) this.#refreshTimeoutMs = REFRESH_TIMEOUT_MS;
   }
 
   /**
@@ -303,6 +315,7 @@ export class Routes implements ClusterCheck {
 }
 
 const REFRESH_TIMEOUT_MS = 1_000;
+const REFRESH_TIMEOUT_MS_MAX = 16_000;
 
 /**
  * Settles like `checking`, or rejects after `ms`: an earlier call with more time may have begun it.
@@ -324,6 +337,15 @@ async function orUnsent(checking: Promise<void>, ms: number): Promise<void> {
 class Backoff {
   #ms = BACKOFF_MS_MIN;
   #hints = 0;
+  #timeouts = 0;
+
+  /**
+   * After one timeout, that server may hang. After more, all may be slow: they would never answer
+   * within the same time, and each retry adds to their work.
+   */
+  get timeoutFactor(): number {
+    return 2 ** Math.min(Math.max(0, this.#timeouts - 1), TIMEOUT_DOUBLINGS_MAX);
+  }
 
   /** Whether to follow a hint at the leader without a pause: two servers may name each other. */
   takeHint(): boolean {
@@ -331,7 +353,8 @@ class Backoff {
     return this.#hints <= HINTS_AT_ONCE;
   }
 
-  next(): number {
+  next({ code }: CairnError): number {
+    if (code === "deadline-exceeded") this.#timeouts++;
     const ms = this.#ms / 2 + Math.random() * (this.#ms / 2);
     this.#ms = Math.min(this.#ms * 2, BACKOFF_MS_MAX);
     return ms;
@@ -340,6 +363,7 @@ class Backoff {
 
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 250;
+const TIMEOUT_DOUBLINGS_MAX = 3;
 const HINTS_AT_ONCE = 3;
 
 const DOWN_MS_MIN = 1_000;
