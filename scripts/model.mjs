@@ -35,6 +35,7 @@ function definesOf({ voters, next = voters, off = [], ...bounds }) {
     STALE: mask(bounds.stale),
     MOVED: mask(bounds.moved),
     CUT: mask(bounds.cut),
+    UNSYNCED: mask(bounds.unsynced),
     CANDIDATES: mask(bounds.candidates ?? voters + next),
     IN_TURN: Number(bounds.isInTurn === true),
     FAULTS: bounds.faults ?? 1,

@@ -197,9 +197,10 @@ export class GroundTruth extends Checker implements Durability {
     this.safety.crashed(name, this.diskOf(name).reload());
   }
 
-  diskReplaced({ name, isRolledBack = false }: Computer): void {
-    this.safety.replaced(name, isRolledBack);
-    this.#losses.replaced(name, isRolledBack ? this.diskOf(name) : null);
+  diskReplaced({ name, isRolledBack = false, hasOldVolume = false }: Computer): void {
+    const isOlder = isRolledBack || hasOldVolume;
+    this.safety.replaced(name, isOlder);
+    this.#losses.replaced(name, isOlder ? this.diskOf(name) : null);
   }
 
   // ---- starts and crashes ----
@@ -208,7 +209,10 @@ export class GroundTruth extends Checker implements Durability {
     // A node that stopped cleanly did not crash, so its end is handled now.
     if (node.life > 1 && !this.#down.has(node.name)) this.#wentDown(node);
     this.#down.delete(node.name);
-    this.topicAnswers.started(node.name, node.isRolledBack || node.disk.hasLied);
+    this.topicAnswers.started(
+      node.name,
+      node.isRolledBack || node.hasOldVolume || node.disk.hasLied,
+    );
   }
 
   nodeCrashed(node: Computer): void {

@@ -73,8 +73,8 @@ export class SimClient {
   }
 
   /** Appends one record after all scripts have ended. */
-  appendNow(): void {
-    const once = { producer: true, repeated: false, guarded: false, fenced: false };
+  appendNow(producer = true): void {
+    const once = { producer, repeated: false, guarded: false, fenced: false };
     this.#append({ records: 1, bytes: 16, ...once }, 0, () => {
       this.#isDone = true;
     });

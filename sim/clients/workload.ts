@@ -136,10 +136,10 @@ export class Workload {
   }
 
   /** A new client appends a record, which a recovered cluster must accept. */
-  probe(): void {
+  probe({ hasProducer } = { hasProducer: true }): void {
     const client = this.#client(this.#probe, []);
     this.#clients.push(client);
-    client.appendNow();
+    client.appendNow(hasProducer);
   }
 
   /** An operator takes a backup of a node. The returned call gets it as its facts. */

@@ -101,6 +101,7 @@ export class SimComputer extends SimServer implements Computer {
   /** Its disk is a copy of another node's disk. */
   isCopy = false;
   isRolledBack = false;
+  hasOldVolume = false;
   passesOnlySmallFrames = false;
   /** The end of the longest log on any disk when this one was replaced. */
   replacedAtIndex = 0;

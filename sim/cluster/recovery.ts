@@ -3,19 +3,8 @@
 import { crashKnownWithinMs } from "../../src/gossip-host/membership-api.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Datacenter } from "./datacenter.ts";
-
-/** What the clusters have to reach within `boundMs`, or the property is violated. */
-export interface Goal {
-  readonly property: string;
-  /** What is still missing, in a sentence; null once the goal is reached. */
-  readonly missing: () => string | null;
-  readonly boundMs: number;
-}
-
-/** A time in which clients ask nothing, and checkers watch what the nodes do by themselves. */
-interface Idle {
-  readonly idleMicros: number;
-}
+import { strikeFinalFault } from "./final-faults.ts";
+import type { Goal, RecoverySteps } from "./goal.ts";
 
 /** Long enough for another change of leader. */
 const ELECTION_TIMEOUTS = 4;
@@ -26,7 +15,7 @@ const ABSENT_STEP_MS = 2 * 5000;
 /** Long enough to distinguish the steady cost of gossip from the last rumors. */
 const GOSSIP_IDLE_MS = 10_000;
 
-export function* recoverySteps(datacenter: Datacenter): Generator<Goal | Idle, void> {
+export function* recoverySteps(datacenter: Datacenter): RecoverySteps {
   const { plan, clusters, observers } = datacenter;
   const electionsMs = ELECTION_TIMEOUTS * plan.options.electionTimeoutMaxMs;
   const goal = (
@@ -46,6 +35,7 @@ export function* recoverySteps(datacenter: Datacenter): Generator<Goal | Idle, v
     for (const { workload } of clusters) workload.probe();
   }
   yield recovered;
+  yield* strikeFinalFault(datacenter, recovered);
 
   if (plan.discovery !== null) {
     yield goal("crash-known-to-all", (each) => each.findFalselyAlive(), crashKnownMs(datacenter));

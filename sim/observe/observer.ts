@@ -52,6 +52,8 @@ export interface Computer {
   readonly isLost: boolean;
   /** Its directory is an older copy, the node knows that, and it has not caught up yet. */
   readonly isRolledBack?: boolean;
+  /** Its volume went back to a snapshot, which its node cannot detect. */
+  readonly hasOldVolume?: boolean;
   /** The process does not run, but is still there. */
   readonly isPaused: boolean;
   /** It failed for good at the time of healing, and the cluster must recover without it. */

@@ -31,6 +31,8 @@ export function drawConfiguration(prng: Prng): Pick<PlanDraft, "options" | "netw
       ...(prng.chance(1, 4) ? { recentEntriesMax: prng.pick([1, 4, 16]) } : {}),
       ...(prng.chance(1, 4) ? { backupPatienceMs: prng.pick([120, 1000]) } : {}),
       ...(prng.chance(1, 6) ? { requestsWaitingMax: 24 } : {}),
+      // Few runs outlast the real delay, so half of the plans begin after it.
+      ...(prng.fork("resume").chance(1, 2) ? { resumeDelayMs: 0 } : {}),
       featureLevelMax: prng.fork("level").chance(1, 6) ? 0 : FEATURE_LEVEL_DEFAULT,
     },
     network: {

@@ -41,6 +41,8 @@ const options = z
     turnEventsMax: z.int().min(1).default(64),
     requestsWaitingMax: z.int().min(1).default(1024),
     producersMax: z.int().min(1).default(1024),
+    /** How long a new leader waits for the first batch of an unknown Kafka producer. Absent: 45 s. */
+    resumeDelayMs: count.optional(),
     redialMinMs: z.int().min(1).default(50),
     redialMaxMs: z.int().min(1).default(1000),
     /**
@@ -96,6 +98,8 @@ const disk = z
     slowPerMille: perMille.default(0),
     /** Size of the disk; 0: no limit. */
     capacityBytes: count.default(0),
+    /** As on btrfs and ZFS with compression: overwriting needs room, and a file of zeros takes none. */
+    isCopyOnWrite: z.boolean().optional(),
   })
   .prefault({});
 
@@ -147,6 +151,7 @@ const outsider = z.strictObject({
 
 /** Limits a mishap to the files whose names end like this. */
 const fileEnding = z.enum([
+  ".store",
   ".index",
   ".seal",
   ".incoming",
@@ -676,6 +681,14 @@ const second = z.strictObject({
   operations: z.array(operation).default([]),
 });
 
+/** Strikes after recovery, if at least three voters are left and all are healthy. */
+const finalFault = z.discriminatedUnion("kind", [
+  /** The volumes of all voters but the nth go back to snapshots. That one may restart, too. */
+  z.strictObject({ kind: z.literal("old-volumes"), survivor: count, isRestarted: z.boolean() }),
+  /** The leader crashes while each fsync takes an election timeout. */
+  z.strictObject({ kind: z.literal("slow-syncs") }),
+]);
+
 const WALK_STEPS = [
   ...["add", "remove", "promote", "demote", "replace", "set", "transfer"],
   ...["empty", "wrong", "absent"],
@@ -767,6 +780,7 @@ const planForm = z
     outside: z.array(outsider).default([]),
     /** Whether all nodes lose their power once more after recovery, before their logs are read. */
     finalBlackout: z.boolean().default(false),
+    finalFault: finalFault.optional(),
     /** Each node runs a state machine of the simulator, unless the run is given another one. */
     hasMachine: z.boolean().optional(),
     /** A node gets a turn when its alarm falls due, and another after its sockets were read. */

@@ -5,8 +5,9 @@
 import { randomBytes } from "node:crypto";
 import { FileDisk } from "../adapters/disk/file-disk.ts";
 import type { IndexMaps } from "../adapters/disk/file-index.ts";
-import { isCopiedDirectory, markAsOriginal } from "../adapters/disk/origin-file.ts";
+import { isCopiedDirectory, OriginRenewal } from "../adapters/disk/origin-file.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
+import { checkGrpcLibrary } from "../adapters/grpc/library-check.ts";
 import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
 import { openOffloadStore } from "../adapters/object-store/open.ts";
@@ -105,9 +106,10 @@ export class NodeAssembly {
   readonly #dataDir: string;
   readonly #isCopy: boolean;
   /** Null until the directory is known to be up to date. */
-  #marking: Promise<void> | null = null;
+  #origin: OriginRenewal | null = null;
 
   constructor(given: AgentConfig, parts: AssemblyParts) {
+    checkGrpcLibrary();
     const { telemetry, authorizer, machine, anonymousSubject } = parts;
     this.#telemetry = telemetry;
     this.#store = parts.store;
@@ -181,13 +183,8 @@ export class NodeAssembly {
   /** A copy stays one, also over restarts, until it has caught up. */
   #noticed(notice: Notice): void {
     this.#telemetry.notice(notice);
-    if (notice.what === (this.#isCopy ? "copy-caught-up" : "log-opened"))
-      this.#marking = this.#mark();
-  }
-
-  /** A full disk must not keep the node from starting or stopping. */
-  #mark(): Promise<void> {
-    return markAsOriginal(this.#dataDir).catch((error: unknown) => {
+    if (notice.what !== (this.#isCopy ? "copy-caught-up" : "log-opened")) return;
+    this.#origin ??= new OriginRenewal(this.#dataDir, (error) => {
       const facts = { why: describeError(error) };
       this.#telemetry.notice({ level: "warn", what: "origin-not-written", facts });
     });
@@ -288,7 +285,7 @@ export class NodeAssembly {
     this.#store?.close();
     this.clock.close();
     await this.#disk.close();
-    await this.#marking?.then(() => this.#mark());
+    await this.#origin?.stop();
   }
 
   #openPort({ listenHost, listenPort, limits }: AgentConfig, telemetry: Telemetry): PortMux {

@@ -25,6 +25,7 @@ import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
 import { Bootstrap } from "./membership/bootstrap.ts";
 import { CopiedLog } from "./membership/copied-log.ts";
+import { ElectionWatch } from "./membership/election-watch.ts";
 import { acceptedLevel, FeatureLevel } from "./membership/feature-level.ts";
 import { MajorityWatch } from "./membership/majority-watch.ts";
 import { notLeader } from "./node-status.ts";
@@ -138,6 +139,7 @@ export function buildParts(
     new Archiving(context, links),
     new CopiedLog(context),
     new MajorityWatch(replica, links, output),
+    new ElectionWatch(context),
     new AdmissionWatch(options, replica, links, output),
     ...handover.duties,
   ];

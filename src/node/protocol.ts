@@ -113,6 +113,8 @@ export interface NodeOptions
   readonly givesUpFounding?: string;
   /** The data directory is a copy, and may be older than its original: see copied-log.ts. */
   readonly isCopy?: boolean;
+  /** How long a new leader waits for the first batch of an unknown Kafka producer. Absent: 45 s. */
+  readonly resumeDelayMs?: number | undefined;
   /** Settings of the cluster. As leader, this node sets those that no entry has named yet. */
   readonly firstSettings?: SettingChanges;
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */

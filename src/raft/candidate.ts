@@ -127,7 +127,7 @@ export class Candidate {
    */
   constructor(server: Server, now: Instant, transfer: boolean) {
     this.#server = server;
-    this.deadline = after(now, server.drawElectionTimeout());
+    this.deadline = after(now, server.withBackoff(server.drawElectionTimeout()));
     this.#round = new Round(server, "vote", server.term, transfer);
     this.persisted();
   }

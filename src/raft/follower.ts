@@ -51,7 +51,7 @@ export class Follower {
   constructor(server: Server, now: Instant, contactAt: Instant | null) {
     this.#server = server;
     this.#timeout = server.drawElectionTimeout();
-    this.#deadline = after(now, this.#timeout);
+    this.#deadline = after(now, server.withBackoff(this.#timeout));
     this.#contactAt = contactAt;
   }
 

@@ -251,10 +251,21 @@ export type RaftEvent =
   | { readonly kind: "log-unread"; readonly isUnread: boolean }
   /**
    * The server votes only for logs that reach `floor`, its own included, and for none while the
-   * floor is unknown. LOG_START lifts the restriction. This alone does not make a copied disk safe:
-   * use RaftRestored.isCopy for that.
+   * floor is unknown. LOG_START lifts the restriction.
+   * @deprecated It does not make a copied disk safe. Use RaftRestored.isCopy and "peer-log".
    */
   | { readonly kind: "vote-floor"; readonly floor: EntryId | "unknown" }
+  /**
+   * A server of this cluster has reported how far its log reaches, as when a connection opens. This
+   * keeps servers whose disks were rolled back from outvoting it (peer-logs.ts). Optional.
+   */
+  | {
+      readonly kind: "peer-log";
+      readonly peer: MemberId;
+      readonly commitIndex: LogIndex;
+      readonly lastIndex: LogIndex;
+      readonly lastTerm: Term;
+    }
   /** Messages to this peer are being lost, perhaps because its connection closed. Only a hint. */
   | { readonly kind: "peer-unreachable"; readonly peer: MemberId };
 

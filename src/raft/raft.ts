@@ -55,7 +55,7 @@ import {
   type ServerRole,
   serveRequest,
 } from "./requests.ts";
-import { Server } from "./server.ts";
+import { type LastEntry, Server } from "./server.ts";
 
 type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type TimeoutNow = Extract<RaftMessage, { kind: "timeout-now" }>;
@@ -141,6 +141,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   get awaitedVoters(): MemberId[] {
     const { askingCopy, logEnd } = this.#server;
     return askingCopy?.floor === null && this.leader === null ? askingCopy.awaited(logEnd) : [];
+  }
+
+  /** The peer for whose entries this server holds up an election: see peer-logs.ts. */
+  get awaitedPeer(): MemberId | null {
+    return this.#server.peerLogs.awaited;
   }
 
   /**
@@ -315,6 +320,9 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
         break;
       case "vote-floor":
         this.#server.voteFloor = event.floor;
+        break;
+      case "peer-log":
+        this.#server.peerLogs.reported(this.#now, event);
         break;
       case "disk-full":
         this.#server.disk.setFull(this.#now, event.isFull);
@@ -502,10 +510,16 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return !transfer && this.#role.hasLiveLeader(this.#now);
   }
 
+  /** Whether a log has the entries that peers have reported (peer-logs.ts). */
+  #isElectable({ lastIndex: index, lastTerm: term }: LastEntry): boolean {
+    return this.#server.peerLogs.admit(this.#now, { index, term }, this.#server.membership);
+  }
+
   #voteRequested(from: MemberId, request: VoteRequest): null {
     const { preVote } = request;
     const isDisruptive = this.#isDisruptive(request);
-    const granted = !isDisruptive && this.#server.wouldVoteFor(from, request);
+    const granted =
+      !isDisruptive && this.#server.wouldVoteFor(from, request) && this.#isElectable(request);
     if (granted && !preVote) this.#voteFor(from);
     // A pre-vote is granted from the candidate's present term. So no candidate is more than one
     // term ahead of a majority, which copy.ts relies on.
@@ -541,9 +555,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     const role = this.#role;
     if (role.kind !== "candidate" && role.kind !== "pre-candidate") return;
     const outcome = role.outcome;
-    if (outcome === "lost") this.#becomeFollower(this.term, null);
-    else if (outcome === "won" && role.kind === "candidate") this.#becomeLeader(role.votes);
-    else if (outcome === "won") this.#becomeCandidate(false);
+    if (outcome === "pending") return;
+    const hasWon = outcome === "won" && this.#isElectable(this.#server.log);
+    if (!hasWon) this.#becomeFollower(this.term, null);
+    else if (role.kind === "candidate") this.#becomeLeader(role.votes);
+    else this.#becomeCandidate(false);
   }
 
   /**
@@ -694,6 +710,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   #leaderFound(): void {
     this.#deferredCount = 0;
     this.#server.stalls.hasResigned = false;
+    this.#server.peerLogs.awaited = null;
   }
 
   /** Counts an ignored message. `why` is null if the message was not ignored. */

@@ -20,16 +20,20 @@ import { ForwardedReads } from "./forwarded-reads.ts";
 import { Journal } from "./journal.ts";
 import { Transfers } from "./leader/transfer.ts";
 import { Outbox } from "./outbox.ts";
+import { PeerLogs } from "./peer-logs.ts";
 import type { RaftMessage, RaftOptions, RaftRestored } from "./protocol.ts";
 import { RaftLog } from "./raft-log.ts";
 import { Stalls } from "./stalls.ts";
 
 type VoteRequest = Extract<RaftMessage, { kind: "vote-request" }>;
 type AppendReply = Extract<RaftMessage, { kind: "append-reply" }>;
-type LastEntry = Pick<VoteRequest, "lastIndex" | "lastTerm">;
+export type LastEntry = Pick<VoteRequest, "lastIndex" | "lastTerm">;
 
 /** A copy draws the number of its loss between this and twice as much. */
 const COPY_LOSS_MIN = 0x8000_0000;
+/** An ordinary failover takes one term, or two after a split vote. */
+const ORDINARY_TERMS = 2;
+const BACKOFF_DOUBLINGS_MAX = 3;
 
 export class Server {
   readonly options: RaftOptions;
@@ -39,6 +43,7 @@ export class Server {
   readonly journal: Journal;
   readonly disk: DiskHealth;
   readonly stalls: Stalls;
+  readonly peerLogs: PeerLogs;
   readonly outbox = new Outbox();
   /** Linearizable reads that wait for the answer of a leader. */
   readonly reads: ForwardedReads;
@@ -56,6 +61,8 @@ export class Server {
   readonly #committedBefore: LogIndex;
   /** Invariant: never falls, and is at most log.lastIndex. */
   #commitIndex: LogIndex;
+  /** How many terms this server has entered since its commit index last rose. */
+  #termsSinceCommit = 0;
 
   constructor(options: RaftOptions, restored: RaftRestored) {
     const { self, electionTimeoutMax } = options;
@@ -74,6 +81,7 @@ export class Server {
     assert(diskPatience >= electionTimeoutMax, "diskPatience is at least electionTimeoutMax");
     this.disk = new DiskHealth(this.journal, diskPatience);
     this.stalls = new Stalls(options.electionTimeoutMin);
+    this.peerLogs = new PeerLogs(electionTimeoutMax);
     this.#commitIndex = restored.base.index;
     const { index, term } = restored.committed ?? restored.base;
     this.#committedBefore = this.log.termAt(index) === term ? index : restored.base.index;
@@ -162,6 +170,7 @@ export class Server {
     assert(term > this.term, "a term is entered once", term, this.term);
     this.journal.setHardState({ term, votedFor });
     this.outbox.forgetHeld();
+    this.#termsSinceCommit++;
   }
 
   /**
@@ -211,6 +220,7 @@ export class Server {
     this.log.install(at);
     this.configuration.installed(at.index, membership);
     this.#commitIndex = at.index;
+    this.#termsSinceCommit = 0;
   }
 
   /** The host has deleted the entries up to `base`. */
@@ -224,6 +234,7 @@ export class Server {
     if (index <= this.#commitIndex) return false;
     assert(index <= this.log.lastIndex, "the commit index stays inside the log", index);
     this.#commitIndex = index;
+    this.#termsSinceCommit = 0;
     this.log.committed(index);
     this.configuration.commitRose(index);
     return true;
@@ -238,6 +249,15 @@ export class Server {
   sendWhenDurable(to: MemberId, message: RaftMessage): void {
     if (this.journal.isHardStateDurable) this.outbox.send({ kind: "message", to, message });
     else this.outbox.hold(to, message, this.journal.hardStateWrite);
+  }
+
+  /**
+   * Lengthens a timeout if elections keep failing. An election waits for the disks of the candidate
+   * and of a voter in turn, so slow servers could never complete one within a fixed time.
+   */
+  withBackoff(timeout: Micros): Micros {
+    const failedTerms = Math.max(0, this.#termsSinceCommit - ORDINARY_TERMS);
+    return (timeout * (1 << Math.min(failedTerms, BACKOFF_DOUBLINGS_MAX))) as Micros;
   }
 
   drawElectionTimeout(): Micros {

@@ -167,6 +167,10 @@ export class ProducerTable {
     return this.#checkRepeated(known, append);
   }
 
+  knows(append: ProducerAppend): boolean {
+    return this.#byKey.get(this.#keyOf(append)) !== undefined;
+  }
+
   /** One of the producer's last batches in a partition, by its sequence. */
   remembered(
     { producerId, epoch, sequence }: ProducerAppend,

@@ -328,6 +328,11 @@ export class State {
     return span !== null && !this.topics.isKept(span);
   }
 
+  /** Whether an earlier batch of this one's producer is remembered. */
+  knowsProducerOf(append: Proposed): boolean {
+    return this.#producersOf(partitionOf(append)).knows(append);
+  }
+
   /** Decides whether an entry may be proposed now. Changes nothing. */
   admit(append: Proposed, conditions: Conditions): Admission {
     const partition = partitionOf(append);

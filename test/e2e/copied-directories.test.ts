@@ -97,6 +97,27 @@ test("a member keeps committed records that the others have lost, and stops", as
   }
 });
 
+test("members on old snapshots wait for one that has the records, and name it", async () => {
+  await stop("b", "c");
+  for (const name of ["b", "c"]) copy(name, `snapshot-${name}`);
+  await start("b", "c");
+  await append("a");
+  await eventually(ends).toEqual([2, 2, 2]);
+  await stop(...ALL);
+  for (const name of ["b", "c"]) {
+    copy(`snapshot-${name}`, name);
+    rmSync(join(dir(name), ".origin"));
+  }
+  // It answers, but would stand only after a minute.
+  const slow = { name: "a", dataDir: dir("a"), address: peers["a"] as string, peers };
+  nodes.set("a", await createNode({ ...slow, electionTimeoutMs: 60_000 }));
+  await start("b", "c");
+  await eventually(() => node("b").status().disk.damage).toContain("the election waits for a");
+  await stop("a");
+  await start("a");
+  await eventually(ends).toEqual([2, 2, 2]);
+});
+
 test("a cluster moves by copying, and then replaces a member that loses its disk", async () => {
   await stop(...ALL);
   for (const name of ALL) {

@@ -106,7 +106,7 @@ test("an operator finds the transaction that holds back readers, and aborts it",
     });
   };
   await expect(client.transaction(stuck, { timeoutMs: 900_000 })).rejects.toMatchObject({
-    code: "transaction-state",
+    code: "producer-fenced",
     isOutcomeUnknown: false,
   });
   expect((await cairn(["tail", "--topic", "held", "--last", "1"], { cwd })).stdout).toBe("later\n");

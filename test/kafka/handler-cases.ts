@@ -116,7 +116,7 @@ export const CASES: Readonly<Record<string, Case>> = {
   DescribeCluster: of({}, {}),
 
   FindCoordinator: of(GROUP("idle"), { key: "idle", coordinatorKeys: ["idle"] }),
-  JoinGroup: of({ ...GROUP("new"), ...TOPIC("consume") }, { ...joining, groupId: "new" }),
+  JoinGroup: of(GROUP("new"), { ...joining, groupId: "new" }),
   SyncGroup: { needs: GROUP("classic"), request: ({ member }) => member },
   Heartbeat: { needs: GROUP("classic"), request: ({ member }) => member },
   LeaveGroup: {

@@ -227,5 +227,5 @@ test("an operator's abort ends the whole transaction, and its producer cannot co
   expect(await verify()).toEqual([ERROR.producerFenced]);
   const commit = async (version: number) =>
     (await ask(EndTxn, { ...producer, committed: true }, { version })).errorCode;
-  expect([await commit(3), await commit(5)]).toEqual([ERROR.producerFenced, ERROR.invalidTxnState]);
+  expect([await commit(3), await commit(5)]).toEqual([ERROR.producerFenced, ERROR.producerFenced]);
 });

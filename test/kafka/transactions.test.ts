@@ -152,7 +152,7 @@ test("a retried EndTxn keeps its outcome, and a late one cannot end the next tra
   await produce(first);
   const second = await end(first, false);
   expect(await end(first, false)).toEqual(second);
-  expect((await end(first, true)).errorCode).toBe(ERROR.invalidTxnState);
+  expect((await end(first, true)).errorCode).toBe(ERROR.producerFenced);
   expect(await produce(second)).toBe(2);
   expect((await end(first, false)).errorCode).toBe(ERROR.producerFenced);
   expect(await produce(first, { sequence: 1 })).toBe(-ERROR.invalidProducerEpoch);
@@ -181,7 +181,7 @@ test("a timeout wakes a waiting consumer, and the producer can abort and go on",
   const producer = await init("slow", 100);
   await produce(producer);
   expect(await read("slow", 0, 20_000)).toEqual([2, 2, [0]]);
-  expect((await end(producer, true)).errorCode).toBe(ERROR.invalidTxnState);
+  expect((await end(producer, true)).errorCode).toBe(ERROR.producerFenced);
   expect(await produce(await end(producer, false))).toBe(2);
 });
 

@@ -8,8 +8,9 @@
    - A vote request can arrive for as long as its sender is a candidate.
    - A vote, an acknowledgement or an answer is kept for its receiver, which can count it at any
      later time, also after the sender has forgotten it.
-   Timeouts are absent: any server may stand at any time, even if it is no voter. A write is durable
-   at once, so a plain crash is the same as a long pause.
+   Timeouts are absent: any server may stand at any time, even if it is no voter. The entries of
+   UNSYNCED servers become durable in a later step, and a crash before it loses them. All other
+   writes are durable at once, so for them a plain crash is the same as a long pause.
 
    Sets of servers are bit masks. Server 0 leads term 1 at the start.
      N           the number of servers
@@ -17,6 +18,7 @@
      STALE       the servers that may return from an older copy
      MOVED       ... from a current copy
      CUT         ... lose the end of their logs
+     UNSYNCED    ... crash with entries that are not durable
      CANDIDATES  ... stand for election
      IN_TURN     server 0 stands between the change and the first fault; another one stands last
      FAULTS, ELECTIONS, PROPOSALS   how many there may be in all
@@ -57,7 +59,10 @@
 int entries[N] = FIRST_ENTRY;
 byte term[N] = 1;
 bool hasVoted[N] = true;
-/* In its memory. */
+/* While some of `entries` are only in memory: the log that a crash leaves. Otherwise 0. */
+int synced[N];
+#define DURABLE(s) (synced[s] > 0 -> synced[s] : entries[s])
+/* In its memory. A server with a vote floor counts, but is a copy again after a restart. */
 byte role[N], votes[N], votesTerm[N], state[N], voteFloor[N];
 bool mayChange[N];
 /* At leader l, for peer p, at l * N + p: the acknowledged index, and the recovery target. */
@@ -73,7 +78,7 @@ int committed = FIRST_ENTRY;
 byte faults, elections, proposals;
 /* A run ends when a log would get a seventh entry. */
 bool isOver;
-hidden int i, j, set, prefix, fits;
+hidden int i, j, set, prefix, fits, counted;
 
 inline resign(s) {
   for (i : 0 .. (role[s] == LEADER -> N - 1 : -1)) { acked[s * N + i] = 0; target[s * N + i] = 0 };
@@ -90,13 +95,23 @@ inline learnTerm(s, t) {
   fi
 }
 
+inline write(log) {
+  synced[me] = (HAS(UNSYNCED, me) && log != entries[me] -> DURABLE(me) : synced[me]);
+  entries[me] = log
+}
+
+inline maybeEndCopy() {
+  counted = (NO_DURABLE_FLOOR -> entries[me] : DURABLE(me));
+  voteFloor[me] = (END(counted) >= voteFloor[me] -> 0 : voteFloor[me])
+}
+
 /* Commits as early as possible, which is the worst case. */
 inline commit(l) {
   prefix = entries[l];
   do
   :: LAST_TERM(prefix) != term[l] -> break
   :: else ->
-     set = BIT(l);
+     set = (synced[l] == 0 || BEGINS(synced[l], prefix) -> BIT(l) : 0);
      for (i : 0 .. N - 1) { set = set | ((acked[l * N + i] >= LENGTH(prefix)) << i) };
      if
      :: QUORUM(set, entries[l]) ->
@@ -122,7 +137,7 @@ inline append(membership) {
   if
   :: LENGTH(entries[me]) == 6 -> isOver = true
   :: else ->
-     entries[me] = (entries[me] << 5) | (term[me] << 2) | membership;
+     write(((entries[me] << 5) | (term[me] << 2) | membership));
      led[term[me]] = entries[me];
      commit(me)
   fi
@@ -136,7 +151,7 @@ inline answer(s) {
 inline forgetAnswers() { answered[me] = 0; highest[me] = 0; newest[me] = 0 }
 
 inline restart(how) {
-  faults++; resign(me); forgetAnswers(); voteFloor[me] = 0;
+  faults++; resign(me); forgetAnswers(); voteFloor[me] = 0; synced[me] = 0;
   state[me] = (state[me] == LOST_END -> LOST_END : how);
   /* The loss has a new number, so no earlier target is meant for it. */
   if
@@ -209,7 +224,7 @@ proctype server(byte me) provided (!isOver) {
        mayChange[me] -> mayChange[me] = false;
        append((MEMBERSHIP(entries[me]) == JOINT || IS_SIMPLE -> AFTER : JOINT)); skip
      }
-  /* Gets an append of term n, and acknowledges it. */
+  /* Gets an append of term n, and acknowledges it if it is durable. The append can come again. */
   :: atomic {
        n = term[me]; do :: n < lastLed -> n++ :: break od;
        chosen = led[n]; shorten(chosen);
@@ -217,11 +232,12 @@ proctype server(byte me) provided (!isOver) {
          if
          :: chosen > 0 && (role[me] != LEADER || n > term[me]) ->
             learnTerm(me, n); role[me] = FOLLOWER;
-            entries[me] = (BEGINS(entries[me], chosen) -> entries[me] : chosen);
-            voteFloor[me] = (END(entries[me]) >= voteFloor[me] -> 0 : voteFloor[me]);
+            if :: BEGINS(entries[me], chosen) :: else -> write(chosen) fi;
+            maybeEndCopy();
             for (j : 0 .. N - 1) {
               if
               :: role[j] == LEADER && term[j] == n && (state[me] == WHOLE || NO_EXCLUSION) &&
+                 (synced[me] == 0 || BEGINS(synced[me], chosen)) &&
                  LAST_TERM(chosen) == n && LENGTH(chosen) > acked[j * N + me] ->
                  acked[j * N + me] = LENGTH(chosen); commit(j)
               :: else
@@ -232,8 +248,18 @@ proctype server(byte me) provided (!isOver) {
          n = 0; chosen = 0
        }
      }
+  :: d_step {
+       synced[me] > 0 -> synced[me] = 0; maybeEndCopy();
+       if :: role[me] == LEADER -> commit(me) :: else fi; skip
+     }
 
   /* ---- faults ---- */
+
+  :: d_step {
+       synced[me] > 0 && faults < FAULTS ->
+       entries[me] = synced[me];
+       j = (state[me] == WHOLE && voteFloor[me] == 0 -> WHOLE : ASKS_TERMS); restart(j); skip
+     }
 
   /* A copy has any log that is not ahead of the present one, any earlier term, and no vote. */
   :: atomic {
@@ -266,7 +292,7 @@ proctype server(byte me) provided (!isOver) {
        }
      }
   :: d_step {
-       state[me] != WHOLE && offered[me] > 0 && BEGINS(entries[me], offered[me]) ->
+       state[me] != WHOLE && offered[me] > 0 && BEGINS(DURABLE(me), offered[me]) ->
        state[me] = WHOLE; forgetAnswers(); offered[me] = (NO_NEW_NUMBER -> offered[me] : 0)
      }
 
@@ -302,8 +328,8 @@ proctype server(byte me) provided (!isOver) {
      }
   :: d_step {
        state[me] == ASKS_LOGS && HAS_ALL_ANSWERS ->
-       voteFloor[me] = (NO_FLOOR || END(newest[me]) <= END(entries[me]) -> 0 : END(newest[me]));
-       forgetAnswers(); state[me] = WHOLE
+       voteFloor[me] = (NO_FLOOR -> 0 : END(NEWEST));
+       maybeEndCopy(); forgetAnswers(); state[me] = WHOLE
      }
   od
 }

@@ -40,7 +40,11 @@ function leaderWith(full: Fault | null, startOffset = 0) {
       void proposed.push(isRepeated ? `repeated ${kind}` : kind),
   };
   const protection = { refusal: () => full, trimRefusal: () => null, admitRecords: () => null };
-  const clocks = { stamp: (_: Instant, made: WallMs) => made, mustWait: () => false };
+  const clocks = {
+    stamp: (_: Instant, made: WallMs) => made,
+    leadershipChangedAt: 0 as Instant,
+    mustWait: () => false,
+  };
   const output = new OutputDraft();
   const options = { ...SETTINGS, requestsWaitingMax: 2 };
   const parts = [options, replica, protection] as never[] as [never, never, never];

@@ -195,3 +195,14 @@ test("clocks that differ from the time in use are reported", () => {
   expect(leader.own(-2 * HOUR).clocks.deviating).toEqual(["this node: 2 hours behind"]);
   expect(leader.own(0).clocks.deviating).toEqual([]);
 });
+
+test("log time that counts on from the last entry loses nothing by rounding", () => {
+  const leader = new Leader().own(0).hears(1, -12 * HOUR);
+  const { end } = leader.state;
+  [end.timestamp, leader.logTimeSince] = [(TRUE + HOUR) as WallMs, leader.now];
+  for (let entries = 0; entries < 1000; entries++) {
+    leader.at += 1.5;
+    [end.timestamp, leader.logTimeSince] = [leader.clocks.stamp(leader.now), leader.now];
+  }
+  expect(end.timestamp).toBe(TRUE + HOUR + 1500);
+});

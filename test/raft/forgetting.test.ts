@@ -58,6 +58,13 @@ test.each([
     "",
   ],
   [
+    "a copy ends before its entries are durable",
+    `nodes 3; elect n1; copy n3; cut n2; propose n1; settle; put-back n3; full n3; ${ROUNDS}
+     crash n1; restart n1; heal; pass n1; pass n2; lose; elect n3
+     crash n3; restart n3; cut n1; sleep 1000; lose; elect n2`,
+    "",
+  ],
+  [
     "a copy votes twice in the highest term",
     `nodes 3; elect n1; copy n3; crash n1; restart n1; campaign n1; campaign n2; deliver; deliver
      write n1; write n2; hold n1 n3; deliver n2 n3; write n3; hold n3 n2; settle

@@ -17,6 +17,7 @@
 //   crash NODE [WRITES] / restart NODE  this many pending writes had reached the disk
 //   lose-end NODE LAST                  crashes it; its log loses the entries after LAST
 //   copy NODE / put-back NODE           copies its disk / restarts it from that copy, or a new one
+//   full NODE                           its disk takes terms and votes, but no entries
 //   trim NODE BACK                      keeps this many committed entries
 //   unreachable NODE PEER
 //   pass NODE / sleep MS                lets time pass until its deadline / for this long
@@ -27,6 +28,7 @@
 
 import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
 import { describeStatus } from "../../sim/fuzzers/raft/describe.ts";
+import { storeHardState } from "../../sim/fuzzers/raft/host-moves.ts";
 import type { Instant, MemberId } from "../../src/base/ids.ts";
 import { ms } from "./subject.ts";
 
@@ -100,6 +102,7 @@ class Player {
       this.#cluster.putBack(this.#node(name));
       this.#cluster.restart(this.#node(name));
     },
+    full: (name) => this.#cluster.fill(this.#node(name), true),
     trim: (name, back = "0") => this.#cluster.trim(this.#node(name), Number(back)),
     unreachable: (name, peer) => {
       const event = { kind: "peer-unreachable", peer: peer as MemberId } as const;
@@ -157,11 +160,13 @@ class Player {
     for (let turns = 0; turns < 1000; turns++) {
       for (const node of cluster.nodes) {
         cluster.take(node);
-        while (node.disk.pending.length > 0) cluster.writeDurably(node);
+        if (node.isHung) storeHardState(cluster, node);
+        else while (node.disk.pending.length > 0) cluster.writeDurably(node);
         cluster.take(node);
       }
       if (cluster.mail.length > 0) cluster.deliverAll();
-      else if (cluster.nodes.every(({ disk }) => disk.pending.length === 0)) return;
+      else if (cluster.nodes.every(({ disk, isHung }) => isHung || disk.pending.length === 0))
+        return;
     }
     throw new Error(`it does not settle:\n${cluster.describe()}`);
   }

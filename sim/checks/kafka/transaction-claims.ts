@@ -104,7 +104,9 @@ export const TRANSACTION_RULES: readonly Rule[] = [
       {
         ...{ code, id, by },
         none: (at) => isDone(at) || (!by.committed && isIdle(at)),
-        invalidTxnState: (at) => !isOpen(at, { id, by }) && !isRetry(at),
+        // This code is fatal, so a commit whose epoch an abort has ended must be fenced instead.
+        invalidTxnState: (at) =>
+          !isOpen(at, { id, by }) && !isRetry(at) && (!by.committed || isHolder(at, { id, by })),
       },
     ];
   }),

@@ -22,7 +22,9 @@ export class StableTerm extends Outcome {
 
   recovered(): void {
     // Each change that an operator asks for may hand over leadership.
-    const electionsMax = ELECTIONS_MAX + (this.stage.plan.finalChanges?.walk?.steps.length ?? 0);
+    const { finalChanges, finalFault } = this.stage.plan;
+    const recoveries = finalFault === undefined ? 1 : 2;
+    const electionsMax = recoveries * ELECTIONS_MAX + (finalChanges?.walk?.steps.length ?? 0);
     if (this.#elections > electionsMax)
       this.fail(
         "led-when-healed",

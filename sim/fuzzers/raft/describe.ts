@@ -53,6 +53,8 @@ export function describeEvent(event: RaftEvent): string {
       return event.isHoled ? "log-holed" : "log-holed no more";
     case "snapshot-advanced":
       return `snapshot-advanced ${event.peer}`;
+    case "peer-log":
+      return `peer-log ${event.peer} ${event.lastIndex}@${event.lastTerm} commit ${event.commitIndex}`;
     case "vote-floor":
       return `vote-floor ${JSON.stringify(event.floor)}`;
     case "records-withheld":

@@ -43,7 +43,7 @@ export function endHostTroubles(cluster: Cluster): void {
 }
 
 /** Terms and votes become durable before the entries that wait with them, as on a full disk. */
-function storeHardState(cluster: Cluster, node: ClusterNode): void {
+export function storeHardState(cluster: Cluster, node: ClusterNode): void {
   const { disk } = node;
   const last = disk.pending.at(-1);
   if (last === undefined) return;

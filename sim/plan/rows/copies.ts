@@ -1,7 +1,7 @@
 // Scenes in which members start from copies of their directories (src/raft/copy.ts).
 
 import type { Rows } from "../script.ts";
-import { crash, cut, drop, RETURN_MS } from "./parts.ts";
+import { crash, cut, drop, failing, LARGE, RETURN_MS } from "./parts.ts";
 
 export const COPY_SCENES = {
   /** Two members commit without the third. One of them returns from a copy, and the other is away. */
@@ -21,6 +21,17 @@ export const COPY_SCENES = {
       const from = [leader];
       s.strike(140, crash(s, leader), drop("pre-vote-request", 3 * electionMs, { from }));
     }
+  },
+  /** A copy gets its missing entries, but cannot write them. Then it asks voters without a leader. */
+  "copy-on-full-disk"(s) {
+    const { leader, follower, electionMs } = s;
+    s.require(s.founders.length >= 3);
+    s.tune({ preallocateBytes: 0 });
+    s.send(20, { ...LARGE, times: 2, everyMs: 20 });
+    s.strike(140, { kind: "rollback", node: follower, ageMs: 140, downMs: 20 });
+    s.strike(140, { ...failing(follower, "full", RETURN_MS + 3 * electionMs), files: ".store" });
+    s.strike(140 + RETURN_MS, crash(s, leader), drop("pre-vote-request", 3 * electionMs));
+    s.forMs = 140 + 4 * electionMs + 2 * RETURN_MS;
   },
   /** Any number of members is moved to new disks. */
   "moved-disks"(s) {

@@ -121,6 +121,7 @@ export const SETUPS = {
   "copied-cluster": copiedCluster,
   "revoked-rights": revokedRights,
   "measured-disks": measuredDisks,
+  "copy-on-write": (s) => s.set({ disk: { ...s.settings.disk, isCopyOnWrite: true } }),
   /** Some nodes wait to be added. */
   "spare-nodes"(s) {
     s.require(s.allows("member changes"));
@@ -230,6 +231,15 @@ export const AFTER_HEALING = {
   "final-blackout"(s) {
     s.avoid("ending", "permanent failure", "final changes", "several logs");
     s.set({ finalBlackout: true });
+  },
+  "old-volumes"(s) {
+    s.avoid("ending", "permanent failure", "several logs");
+    s.set({ finalFault: { kind: "old-volumes", survivor: s.node(), isRestarted: s.oneIn(2) } });
+  },
+  "slow-election"(s) {
+    s.avoid("ending", "permanent failure", "several logs");
+    s.require(s.settings.finalFault === undefined);
+    s.set({ finalFault: { kind: "slow-syncs" } });
   },
   "idle-recovery"(s) {
     s.avoid("several logs");

@@ -12,6 +12,8 @@ import { KafkaClient } from "./kafka-client.ts";
 import { ANY_VERSION, type KafkaSocket } from "./kafka-socket.ts";
 
 const IN_FLIGHT = 5;
+/** The default of request.timeout.ms. */
+const REQUEST_MICROS = 30_000_000;
 const NO_PRODUCER = -1;
 /** Clients retry after these, and take the batch as not stored. */
 const NOT_STORED: readonly number[] = [
@@ -26,6 +28,11 @@ interface Batch {
   readonly send: Send;
   readonly index: number;
   readonly records: readonly Uint8Array[];
+}
+
+interface Attempt {
+  readonly leaderEpoch: number;
+  readonly at: number;
 }
 
 const isPending = ({ send }: Batch): boolean => send.call.outcome === "pending";
@@ -66,6 +73,7 @@ export class KafkaProducer {
     // A broker knows least about a new producer.
     if (prng.chance(1, 2)) [this.#producerId, this.#sequences.length] = [NO_PRODUCER, 0];
     let requests: Batch[][] | null = null;
+    let last: Attempt | null = null;
     while (requests?.length !== 0) {
       const socket = await this.#client.leader();
       if (socket === null) return;
@@ -85,7 +93,10 @@ export class KafkaProducer {
       const sent: Promise<void>[] = [];
       // With pauses, a request may be accepted although the one before it was refused.
       const pauseMs = prng.pick([0, 2, 10]);
-      for (const batches of requests) {
+      const attempt = { leaderEpoch: this.#client.leaderEpoch, at: this.#environment.stage.now };
+      const skipped = last !== null && this.#waitsAtOldLeader(last, attempt) ? 1 : 0;
+      last = attempt;
+      for (const batches of requests.slice(skipped)) {
         sent.push(this.#send(socket, batches, all));
         if (pauseMs > 0) await sleep(prng.below(pauseMs));
       }
@@ -95,6 +106,13 @@ export class KafkaProducer {
         .map((batches) => batches.filter(isPending))
         .filter(({ length }) => length > 0);
     }
+  }
+
+  /** Java's producer sends later requests to a new leader while the first has not timed out. */
+  #waitsAtOldLeader(last: Attempt, next: Attempt): boolean {
+    const hasRealDelay = this.#environment.stage.plan.options.resumeDelayMs === undefined;
+    const isSoon = next.at - last.at < REQUEST_MICROS;
+    return hasRealDelay && isSoon && next.leaderEpoch > last.leaderEpoch;
   }
 
   #newRequest(): Batch[] {

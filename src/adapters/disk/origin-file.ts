@@ -1,10 +1,10 @@
 // Recognises a data directory that was copied, or overwritten with an older copy. The file
 // `.origin` contains its own inode number and birth time, which a copy cannot keep. It is replaced
-// at each start and stop, so an older text does not match either when it is written in place.
+// while the node runs, so an older text does not match either when it is written in place.
 // Snapshots of a whole file system or block device keep both values, and are not recognised.
 
 import { type BigIntStats, readFileSync, statSync } from "node:fs";
-import { open, rename, rm } from "node:fs/promises";
+import { open, rename, rm, statfs } from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -14,6 +14,9 @@ const ORIGIN_FILE = ".origin";
 /** Longer than a tick of the clock that the kernel uses for file times. */
 const TICK_MS = 15;
 const MODE = 0o640;
+/** Guarantees states this as the age from which a copy is detected in place. */
+const RENEWAL_MS = 10_000;
+const BTRFS_TYPE = 0x9123683e;
 
 /**
  * False without the file: the directory is new, from a build before 0.1c, or trusted by an
@@ -27,7 +30,7 @@ export function isCopiedDirectory(directory: string): boolean {
 }
 
 /** Marks the directory as the original. If this fails, the old mark stays. */
-export async function markAsOriginal(directory: string): Promise<void> {
+async function markAsOriginal(directory: string): Promise<void> {
   const file = path.join(directory, ORIGIN_FILE);
   const temporary = `${file}.new`;
   await rm(temporary, { force: true });
@@ -38,13 +41,59 @@ export async function markAsOriginal(directory: string): Promise<void> {
     await sleep(TICK_MS);
     await handle.write("\n", 0);
     const stats = await handle.stat({ bigint: true });
-    await handle.write(textOf(stats, stats.birthtimeNs === before.birthtimeNs), 0);
+    // Before Linux 6.17, btrfs can lose the birth time of an fsynced file in a power failure. It
+    // gives each new file a higher inode number, which is enough.
+    const isBtrfs = (await statfs(directory)).type === BTRFS_TYPE;
+    await handle.write(textOf(stats, !isBtrfs && stats.birthtimeNs === before.birthtimeNs), 0);
     await handle.sync();
   } finally {
     await handle.close();
   }
   await rename(temporary, file);
   await syncDirectory(directory);
+}
+
+/**
+ * Marks a directory now, at intervals, and at the stop. An idle node does so too: its next write may
+ * come just before a crash. Renewals never overlap, or one could rename the other's unsynced file.
+ */
+export class OriginRenewal {
+  readonly #directory: string;
+  readonly #onFailure: (error: unknown) => void;
+  readonly #stopping = new AbortController();
+  readonly #stopped: Promise<void>;
+  #isFailing = false;
+
+  /** `onFailure` is called for the first of a series of failures, as on a full disk. */
+  constructor(directory: string, onFailure: (error: unknown) => void, intervalMs = RENEWAL_MS) {
+    this.#directory = directory;
+    this.#onFailure = onFailure;
+    this.#stopped = this.#run(intervalMs);
+  }
+
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    return this.#stopped;
+  }
+
+  async #run(intervalMs: number): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      await this.#renew();
+      await sleep(intervalMs, undefined, { signal, ref: false }).catch(() => undefined);
+    }
+    await this.#renew();
+  }
+
+  async #renew(): Promise<void> {
+    try {
+      await markAsOriginal(this.#directory);
+      this.#isFailing = false;
+    } catch (error) {
+      if (!this.#isFailing) this.#onFailure(error);
+      this.#isFailing = true;
+    }
+  }
 }
 
 function textOf({ ino, birthtimeNs }: BigIntStats, hasBirthTime: boolean): string {

@@ -388,7 +388,7 @@ export class Producer {
       const isFinal = remedy === "give-up" || (batch.isInDoubt && this.#isPlain);
       if (!isFinal && !this.#isOver(batch)) {
         this.#expire(outcome);
-        await route.failed(outcome, this.#leftMs(batch));
+        await route.failed(outcome, this.#leftMs(batch, route));
         if (!this.#isOver(batch)) continue;
       } else if (attempt === 0 && remedy !== "give-up") route.timedOut();
       throw outcome;
@@ -464,13 +464,13 @@ export class Producer {
 
   async #attempt(route: Route, batch: Batch): Promise<AppendResponse | CairnError> {
     try {
-      await this.#routes.checked(this.#leftMs(batch), undefined);
+      await this.#routes.checked(this.#leftMs(batch, route), undefined);
       const channel = route.next();
       const response = await channel.appends.send({
         request: () => this.#requestOf(batch),
         bytes: batch.bytes,
         callBytesMax: this.#joinedBytesMax,
-        timeoutMs: this.#leftMs(batch),
+        timeoutMs: this.#leftMs(batch, route),
       });
       this.#routes.succeeded(channel);
       return response;
@@ -481,10 +481,11 @@ export class Producer {
   }
 
   /** The time for one attempt; the last one ends at the deadline. */
-  #leftMs(batch: Batch): number {
+  #leftMs(batch: Batch, route: Route): number {
     const leftMs = batch.deadline + this.#options.graceMs - this.#time.now();
     const uploadMs = Math.max(0, batch.bytes - JOINED_BYTES_MAX) / SLOW_BYTES_PER_MS;
-    return Math.max(1, Math.min(leftMs, this.#options.attemptTimeoutMs + Math.ceil(uploadMs)));
+    const attemptMs = this.#options.attemptTimeoutMs * route.timeoutFactor();
+    return Math.max(1, Math.min(leftMs, attemptMs + Math.ceil(uploadMs)));
   }
 
   /** Called when the request is sent. */

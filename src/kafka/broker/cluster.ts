@@ -14,7 +14,7 @@ import { type Call, Disconnect } from "./handler.ts";
 import { addressOn, type Listener, SOLE_LISTENER } from "./listener.ts";
 
 /** Longer than an election, and shorter than the timeouts of clients. */
-const CATCH_UP = millis(4000);
+export const CATCH_UP: Micros = millis(4000);
 /** A member that has known no leader for that long may be cut off, and another one may know more. */
 const CATCH_UP_ALONE = millis(500);
 const RETRY_MS = 50;

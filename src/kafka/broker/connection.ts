@@ -11,7 +11,9 @@ import { ERROR } from "../protocol/error-codes.ts";
 import { encodeResponse, readRequest, readRequestHeader } from "../protocol/messages.ts";
 import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
 import { Frames } from "./frames.ts";
+import type { Call } from "./handler.ts";
 import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
+import { responseWithoutLeader } from "./leaderless.ts";
 import type { Listener } from "./listener.ts";
 import type { Passwords } from "./passwords.ts";
 import { LOGIN_FAILED } from "./passwords.ts";
@@ -325,11 +327,7 @@ export class Connection {
       }
       const request = readRequest(reader, api, version);
       const caller = this.#callerOf(api.name, correlationId);
-      const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
-      if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
-      running.caller = caller;
-      ended = this.#shared.watcher?.(caller);
-      reply = await handler.handle(request, {
+      const call: Call = {
         version,
         clientId,
         software: this.#session.software,
@@ -343,7 +341,16 @@ export class Connection {
         rackReads: this.#rackReads,
         caller,
         ...this.#shared.context,
-      });
+      };
+      const retriable = responseWithoutLeader(api, request, call);
+      if (retriable !== null) return encodeResponse(api, header, retriable);
+      const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
+      if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
+      running.caller = caller;
+      ended = this.#shared.watcher?.(caller);
+      reply = await handler.handle(request, call);
+      if (reply instanceof Disconnect)
+        reply = responseWithoutLeader(api, request, call, true) ?? reply;
       if (reply instanceof Disconnect) return reply;
       return reply === null ? [] : encodeResponse(api, header, reply);
     } catch (error) {

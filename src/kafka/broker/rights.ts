@@ -57,10 +57,10 @@ export function denialOfTopic(
   return denial(ERROR.topicAuthorizationFailed, fault);
 }
 
-/** The first of these topics that the client may not consume. */
+/** The first of these topics that the client may not see. Fetches and commits need `read` themselves. */
 export function denialOfSubscription(call: Call, names: Iterable<string>): Denial {
   for (const name of names) {
-    const denied = denialOfTopic(call, name, "read");
+    const denied = denialOfTopic(call, name, "describe");
     if (denied !== null) return denied;
   }
   return null;

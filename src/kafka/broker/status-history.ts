@@ -19,6 +19,7 @@ export class StatusHistory {
   #last: NodeStatus | null = null;
   #earlier: { readonly status: NodeStatus; readonly until: Instant }[] = [];
   #leaderlessSince: Instant | null = null;
+  #lastWithLeader: NodeStatus | null = null;
 
   constructor(sources: Sources) {
     this.#sources = sources;
@@ -30,6 +31,7 @@ export class StatusHistory {
     if (this.#last !== null && this.#last.membershipIndex !== status?.membershipIndex)
       this.#earlier.push({ status: this.#last, until: after(now, REMOVED_GRACE) });
     this.#last = status;
+    if (status?.leader != null) this.#lastWithLeader = status;
     this.#earlier = this.#earlier.filter(({ until }) => until > now);
     const isLeaderless = status?.state === "serving" && status.leader === null;
     this.#leaderlessSince = isLeaderless ? (this.#leaderlessSince ?? now) : null;
@@ -39,6 +41,11 @@ export class StatusHistory {
   beforeChanges(): readonly NodeStatus[] {
     this.update();
     return this.#earlier.map(({ status }) => status);
+  }
+
+  /** Null if the node has known no leader since its start. */
+  get lastWithLeader(): NodeStatus | null {
+    return this.#lastWithLeader;
   }
 
   /** Null while the node knows a leader. */

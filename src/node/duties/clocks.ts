@@ -72,6 +72,8 @@ export class Clocks {
   #lacksAnswers = true;
   #awaitsAnswersUntil = NEVER;
   #settlesAt = 0 as Instant;
+  /** When this node last began or ceased to lead. */
+  leadershipChangedAt = 0 as Instant;
   /** A clock was reported since `deviating` was last read. */
   #hasChanged = false;
 
@@ -84,6 +86,7 @@ export class Clocks {
   /** Forgets the answers of an earlier leadership: any clock may have been set since. */
   leadershipChanged(now: Instant, isLeader: boolean): void {
     this.#others.clear();
+    this.leadershipChangedAt = now;
     this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerPatience) : NEVER;
     this.#compare(now);
   }
@@ -168,7 +171,8 @@ export class Clocks {
     if (!this.#isCompared) return last;
     const time = this.time(now);
     const right = Math.abs(time - made) < AGREEMENT_MS ? made : time;
-    const counted = Math.floor(last + millisOf(now) - millisOf(logTimeSince));
+    // Rounding the difference instead would lose a fraction of a millisecond with each entry.
+    const counted = last + Math.floor(millisOf(now)) - Math.floor(millisOf(logTimeSince));
     if (this.#isDivided) return Math.max(right, counted) as WallMs;
     const mayBeDelayed = now < this.#settlesAt && made - time < CLOCK_TOLERANCE_MS;
     return mayBeDelayed ? (Math.max(right, Math.min(counted, made)) as WallMs) : right;

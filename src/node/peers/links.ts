@@ -102,6 +102,11 @@ export interface Greeting {
   readonly clusterInfo?: ClusterInfo;
 }
 
+export interface AcceptedHello {
+  readonly from: MemberId;
+  readonly hello: Hello;
+}
+
 /** A member of a cluster that lists this node, or is about to. */
 export interface Claimant {
   readonly name: NodeId;
@@ -156,6 +161,7 @@ export class Links {
   /** Null when it has to be computed again. */
   #deadline: Instant | null = null;
   #claimant: Claimant | null = null;
+  #acceptedHello: AcceptedHello | null = null;
   #output: LinksOutput = { dials: [], sends: [], closes: [], notices: [] };
 
   constructor(options: LinksOptions, now: Instant) {
@@ -234,10 +240,18 @@ export class Links {
     return this.#starts.get(member) ?? 0;
   }
 
+  /** The hello with which the last frame has brought a link up, in either direction. */
+  takeHello(): AcceptedHello | null {
+    const accepted = this.#acceptedHello;
+    this.#acceptedHello = null;
+    return accepted;
+  }
+
   /** A node may have restarted and dialed this one before this one has dialed it again. */
-  #remember(member: MemberId, { start = 0 }: Hello): void {
+  #remember(member: MemberId, hello: Hello): void {
+    this.#acceptedHello = { from: member, hello };
     this.#starts.delete(member);
-    this.#starts.set(member, start);
+    this.#starts.set(member, hello.start ?? 0);
     const [oldest] = this.#starts.keys();
     if (oldest !== undefined && this.#starts.size > MEMBERS_MAX) this.#starts.delete(oldest);
   }

@@ -109,6 +109,7 @@ export class Peers implements Duty {
   received(now: Instant, link: LinkId, frame: FrozenBytes): void {
     const { duties } = this.#context;
     const received = this.#links.frame(now, link, frame);
+    if (received === null) this.#maybeReportLog(now);
     if (received === null || !this.#listensTo(received.from)) {
       duties.wake();
       return;
@@ -117,6 +118,15 @@ export class Peers implements Duty {
     if (!isRoutine(payload)) for (const duty of duties.wake()) duty.onMessage?.(now, from, payload);
     if (payload.kind === "raft") this.#raftReceived(now, from, payload.message);
     else if (payload.kind === "snapshot") this.#snapshotReceived(now, from, payload.message);
+  }
+
+  /** Tells Raft what a hello says about a log of this cluster (src/raft/peer-logs.ts). */
+  #maybeReportLog(now: Instant): void {
+    const accepted = this.#links.takeHello();
+    const { founding, reach } = accepted?.hello.clusterInfo ?? {};
+    const isOurs = founding != null && founding.id === this.#replica.founding?.id;
+    if (accepted === null || reach === undefined || !isOurs) return;
+    this.#replica.consult(now, { kind: "peer-log", peer: accepted.from, ...reach });
   }
 
   closed(now: Instant, link: LinkId, why: string): void {

@@ -37,6 +37,13 @@ export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
 const OVERLOADED: Fault = { code: "overloaded", what: "appends", retryAfterMs: 50 };
 /** Room is made in small steps, and a large commit of offsets may need several. */
 const ROOM_TRIES = 24;
+/** Kafka's clients give up on a request after 30 s, and then retry it. */
+const RESUME_DELAY_MS = 45_000;
+const EARLIER_BATCHES: Fault = {
+  code: "overloaded",
+  what: "a new leader waits for this producer's earlier batches",
+  retryAfterMs: 1000,
+};
 
 /** The first entry that a trim of a topic keeps, in the log of the leader of `term`. */
 interface Kept {
@@ -64,7 +71,7 @@ export class Appends {
   readonly #options: NodeOptions;
   readonly #replica: Replica;
   readonly #diskGuard: DiskGuard;
-  readonly #clocks: Pick<Clocks, "stamp" | "mustWait">;
+  readonly #clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">;
   readonly #output: AnswerOutput;
   readonly #expiry: Pick<Expiry, "makeRoom">;
   readonly #offloading: Pick<Offloading, "refusalFor">;
@@ -73,7 +80,7 @@ export class Appends {
     options: NodeOptions,
     replica: Replica,
     diskGuard: DiskGuard,
-    clocks: Pick<Clocks, "stamp" | "mustWait">,
+    clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">,
     output: AnswerOutput,
     expiry: Pick<Expiry, "makeRoom">,
     offloading: Pick<Offloading, "refusalFor">,
@@ -157,6 +164,10 @@ export class Appends {
     if (draft.control?.kind === "trim" && draft.control.startOffset <= localStart) {
       draft = { ...draft, isRepeated: true };
     }
+    if (this.#mayHaveOvertaken(now, request, draft)) {
+      this.refuse(requestId, EARLIER_BATCHES);
+      return;
+    }
     let admission = replica.state.admit(draft, request);
     for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
       if (!this.#expiry.makeRoom(now, admission.fault)) break;
@@ -180,6 +191,23 @@ export class Appends {
       if (draft.control?.kind === "transaction")
         this.#noteProducer(requestId, draft.control.change.id);
     }
+  }
+
+  /**
+   * An unknown producer that does not begin at sequence 0 has usually expired, and may go on. But after
+   * a failover its first batch may still wait at the old leader, and could never be stored behind this
+   * one. A transaction does not wait: it would time out, and can be aborted instead.
+   */
+  #mayHaveOvertaken(
+    now: Instant,
+    { mayResume, transaction }: AppendRequest,
+    draft: Draft,
+  ): boolean {
+    if (mayResume !== true || transaction !== undefined || draft.sequence === 0) return false;
+    const { resumeDelayMs = RESUME_DELAY_MS } = this.#options;
+    if (now - this.#clocks.leadershipChangedAt >= resumeDelayMs * 1000) return false;
+    const { state } = this.#replica;
+    return state.membership.members.length > 1 && !state.knowsProducerOf(draft);
   }
 
   /** Only an entry that makes room may overtake those that wait. */

@@ -164,6 +164,9 @@ export class TransactionTable {
     }
     if (isRetry(change, producer)) {
       if (change.kind !== "end" || producer.phase === PHASE_AFTER[change.outcome]) return null;
+      // An operator may have aborted it. Clients recover from being fenced, as after a timeout.
+      if (change.raisesEpoch && producer.phase === "aborted")
+        return fenced(change.id, change.by, producer);
       return wrongState(`the transaction is ${producer.phase}`);
     }
     if (change.by !== null && !isSame(change.by, producer))

@@ -6,6 +6,7 @@ import * as group from "../../../src/kafka/protocol/group-apis.ts";
 import * as operator from "../../../src/kafka/protocol/operator-apis.ts";
 import * as record from "../../../src/kafka/protocol/record-apis.ts";
 import * as topic from "../../../src/kafka/protocol/topic-apis.ts";
+import { errorsIn } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import type { Transcript } from "./transcript.ts";
 
@@ -226,7 +227,9 @@ async function produceOnce(t: Transcript): Promise<void> {
   await send("a new epoch, not from 0", 1, 14);
   await send("a new epoch", 1, 0);
   await send("an old epoch", 0, 14);
-  await send("an unknown producer, not from 0", 0, 7, 987_654);
+  // A new leader of Cairn first lets it retry.
+  while (errorsIn(await send("an unknown producer, not from 0", 0, 7, 987_654)).includes(19))
+    await t.settle();
 }
 
 async function read(t: Transcript): Promise<void> {

@@ -22,6 +22,7 @@ const DOCUMENTED: Record<string, readonly string[]> = {
   'CreateTopics: the name "a_b"': ["topics.a_b.errorCode: 17, 0"],
   "CreateTopics: wrong": ["topics.nine-replicas.errorCode: 38, 0"],
   "DescribeConfigs: defaults": ["results.settings.configs.retention.ms.value: 604800000, -1"],
+  "EndTxn: new protocol, abort reversed": ["errorCode: 48, 90"],
   "InitProducerId: new protocol, replaced": ["producerEpoch: 4, 3"],
   "InitProducerId: old protocol, replaced": ["producerEpoch: 2, 1"],
   "Produce: cut off": hasStart("wrong"),

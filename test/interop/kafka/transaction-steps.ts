@@ -89,7 +89,10 @@ export const transactions: PlayOf = (broker, name, prng) => {
       broker.send(transaction.EndTxn, { ...as(by), committed }, version),
     );
     if (answer.errorCode === 0 && !isOld) become(answer);
-    return answer.errorCode;
+    // Kafka 4.3 answers 48 at the epoch before an abort (KAFKA-20785). test/kafka demands 90 of Cairn.
+    const now = answer.errorCode === 48 && !isOld ? await describe() : undefined;
+    const isAborted = now?.transactionState === "CompleteAbort";
+    return isAborted && now.producerEpoch === by.producerEpoch + 1 ? 90 : answer.errorCode;
   }
 
   /** The values that a consumer with read_committed gets, and whether more are held back. */

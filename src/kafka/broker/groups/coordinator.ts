@@ -7,7 +7,7 @@ import { faultOf } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { FindCoordinator } from "../../protocol/group-apis.ts";
 import { currentCluster } from "../cluster.ts";
-import { errorOf, OK, refused } from "../errors.ts";
+import { errorOf, OK, type Result, refused } from "../errors.ts";
 import { type Call, Disconnect, type Handler, serve } from "../handler.ts";
 import {
   byVersion,
@@ -109,6 +109,10 @@ export async function inTurn<Item, Result>(
 
 const [GROUP, TRANSACTION] = [0, 1];
 const NOBODY = { nodeId: -1, host: "", port: -1 };
+export const NO_COORDINATOR: typeof NOBODY & Result = {
+  ...NOBODY,
+  ...refused(ERROR.coordinatorNotAvailable, "no member leads"),
+};
 
 function denialOfKey(call: Call, keyType: number, key: string): Denial {
   if (keyType === TRANSACTION) return denialOfTransaction(call, key, "describe");
@@ -135,10 +139,7 @@ export const FIND_COORDINATOR: Handler = serve(
   async ({ coordinatorKeys }, call) => {
     const cluster = await currentCluster(call);
     if (cluster instanceof Disconnect) return cluster;
-    const found =
-      cluster.leader === null
-        ? { ...NOBODY, ...refused(ERROR.coordinatorNotAvailable, "no member leads") }
-        : { ...cluster.leader, ...OK };
+    const found = cluster.leader === null ? NO_COORDINATOR : { ...cluster.leader, ...OK };
     return { ...found, coordinators: coordinatorKeys.map((key) => ({ key, ...found })) };
   },
 );

@@ -1,20 +1,14 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. src/groups/member-assigned.ts decides about them.
 
 import { freeze } from "../../../base/encoding/bytes.ts";
-import { decodeTopicLists } from "../../../entries/consumer-protocol.ts";
-import {
-  CONSUMER_TYPE,
-  faultOfGroupName,
-  SESSION_MS_MAX,
-  SESSION_MS_MIN,
-} from "../../../entries/groups.ts";
+import { faultOfGroupName, SESSION_MS_MAX, SESSION_MS_MIN } from "../../../entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "../../../groups/group-requests.ts";
 import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Heartbeat, JoinGroup, LeaveGroup, SyncGroup } from "../../protocol/group-apis.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/schema.ts";
 import { type Call, type Handler, serve } from "../handler.ts";
-import { asIs, type Denial, denialOfSubscription, forRequest, ofGroup } from "../rights.ts";
+import { asIs, forRequest, ofGroup } from "../rights.ts";
 import { codeOf, inTurn, isRetried, refusalHere } from "./coordinator.ts";
 
 /** Clients offer two or three. */
@@ -25,7 +19,7 @@ const NAME_LENGTH_MAX = 200;
 export const MEMBERSHIP_HANDLERS: readonly Handler[] = [
   serve(
     JoinGroup,
-    forRequest(denialOfJoin, (request, { errorCode }, call) =>
+    forRequest(ofGroup, (request, { errorCode }, call) =>
       notJoined(errorCode, request.memberId, call),
     ),
     join,
@@ -61,15 +55,6 @@ function senderOf(
     member: request.memberId,
     instance: request.groupInstanceId || null,
   };
-}
-
-/** Only consumers have subscriptions. The members of other groups, such as Connect's, read nothing. */
-function denialOfJoin(request: RequestOf<typeof JoinGroup>, call: Call): Denial {
-  const protocols = request.protocolType === CONSUMER_TYPE ? request.protocols : [];
-  const topics = protocols.flatMap(({ metadata }) => [
-    ...(decodeTopicLists("subscription", metadata)?.keys() ?? []),
-  ]);
-  return ofGroup(request, call) ?? denialOfSubscription(call, new Set(topics));
 }
 
 function notJoined(errorCode: number, memberId: string, call: Call): ResponseOf<typeof JoinGroup> {

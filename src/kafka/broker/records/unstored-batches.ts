@@ -3,8 +3,7 @@
 // could never be stored afterwards (KAFKA-15591). So each connection remembers the earliest batch of
 // each partition that is not stored yet.
 //
-// That does not reach across a change of leader. If a new producer sends its second batch to the new
-// leader before it has retried the first, the first is refused as out of order, as in Kafka.
+// That does not reach across a change of leader, which src/node/requests/appends.ts handles.
 
 import { after, type Instant, millis } from "../../../base/ids.ts";
 import {

@@ -277,8 +277,9 @@ async function commitOffsets(
   return { topics };
 }
 
-async function end(request: RequestOf<typeof EndTxn>, call: Call): Promise<Reply<typeof EndTxn>> {
-  const result = await transact(call, {
+/** A commit after a timeout is fenced. Kafka 4.3 answers a code that ends Streams (KAFKA-20785). */
+function end(request: RequestOf<typeof EndTxn>, call: Call): Promise<Reply<typeof EndTxn>> {
+  return transact(call, {
     kind: "end",
     id: request.transactionalId,
     by: epochOf(request),
@@ -286,10 +287,4 @@ async function end(request: RequestOf<typeof EndTxn>, call: Call): Promise<Reply
     raisesEpoch: call.version >= PROTOCOL_2_SINCE,
     commits: [],
   });
-  if (result.errorCode !== ERROR.producerFenced || call.version < PROTOCOL_2_SINCE) return result;
-  // In protocol 2, a producer whose transaction has timed out learns that it was aborted.
-  const read = await readTransactions(call, { ids: [request.transactionalId] });
-  const found = typeof read === "number" ? undefined : read[0];
-  const hasTimedOut = found?.phase === "aborted" && found.epoch === request.producerEpoch + 1;
-  return hasTimedOut ? failed(ERROR.invalidTxnState) : result;
 }

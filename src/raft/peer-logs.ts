@@ -1,0 +1,78 @@
+// What peers have reported about their logs. A disk that was rolled back to a snapshot looks intact
+// to its server, so a majority of such servers could elect a leader that lacks committed entries:
+//
+//   A   1 2 3 4 5    reports commit index 4, and that its log ends at 5
+//   B   1 2          rolled back
+//   C   1 2          rolled back
+//
+// Here B and C vote only for A. Both rules below only withhold votes, so they cannot harm safety, and
+// no server waits for a peer that has not reported.
+//
+//   1. A log must reach each reported commit index. While no disk has lost entries, every log that
+//      can win an election does, so this rule needs no time limit.
+//   2. A log must not be behind that of a voter, because a voter that has crashed no longer knows
+//      which of its entries are committed. They may not be, and the voter may be unable to lead. So
+//      this holds only for a while after the voter's first report.
+
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  type Term,
+} from "../base/ids.ts";
+import { isVoterIn, MEMBERS_MAX, type Membership } from "../entries/cluster-members.ts";
+import { type EntryId, isBehind } from "../entries/entry.ts";
+import type { RaftEvent } from "./protocol.ts";
+
+/** Rule 2 lasts this many times electionTimeoutMax. A voter may let two pass before it stands. */
+const LOG_END_TIMEOUTS = 6;
+
+type Report = Extract<RaftEvent, { kind: "peer-log" }>;
+
+interface PeerLog {
+  /** The highest reported commit index, and the term in which the peer's log ended then. */
+  commitIndex: LogIndex;
+  lastTerm: Term;
+  /** The end of the log in the first report, and until when it counts. */
+  readonly end: EntryId;
+  readonly endCountsUntil: Instant;
+}
+
+export class PeerLogs {
+  /** The peer for whose log an election was last held up; null once there is a leader. */
+  awaited: MemberId | null = null;
+  readonly #logs = new Map<MemberId, PeerLog>();
+  readonly #logEndTime: Micros;
+
+  constructor(electionTimeoutMax: Micros) {
+    this.#logEndTime = (LOG_END_TIMEOUTS * electionTimeoutMax) as Micros;
+  }
+
+  reported(now: Instant, { peer, commitIndex, lastIndex, lastTerm }: Report): void {
+    const known = this.#logs.get(peer);
+    if (known === undefined) {
+      const [oldest] = this.#logs.keys();
+      if (oldest !== undefined && this.#logs.size === MEMBERS_MAX) this.#logs.delete(oldest);
+      const end = { index: lastIndex, term: lastTerm };
+      const endCountsUntil = after(now, this.#logEndTime);
+      this.#logs.set(peer, { commitIndex, lastTerm, end, endCountsUntil });
+    } else if (commitIndex > known.commitIndex) {
+      known.commitIndex = commitIndex;
+      known.lastTerm = lastTerm;
+    }
+  }
+
+  /** Whether a log that ends at `last` may be elected. If not, `awaited` names the reason. */
+  admit(now: Instant, last: EntryId, membership: Membership): boolean {
+    this.awaited = null;
+    for (const [peer, log] of this.#logs) {
+      // A log of a later term has diverged already, and the peer could never get its vote.
+      const lacksCommit = last.index < log.commitIndex && last.term <= log.lastTerm;
+      const countsEnd = now < log.endCountsUntil && isVoterIn(membership, peer);
+      if (lacksCommit || (countsEnd && isBehind(last, log.end))) this.awaited = peer;
+    }
+    return this.awaited === null;
+  }
+}
