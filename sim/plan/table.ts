@@ -27,6 +27,7 @@ export const WEIGHTS = {
   "wrong-stores":               [   14,   10,   0,    0,      0,        0,        0,       0,   0],
   "copied-cluster":             [    3,    3,   0,    0,      0,        0,        0,       0,   0],
   "revoked-rights":             [    8,    8,   0,    0,      0,        0,        0,       0,   0],
+  "disk-turnover":              [    8,    6,   0,    0,      0,        0,        0,       0,   0],
   "measured-disks":             [   25,   25,  25,   25,     25,       25,       25,      25,   0],
   "copy-on-write":              [   50,   50,   0,   50,      0,        0,        0,       0,   0],
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],

@@ -4,6 +4,7 @@
 import type { Target } from "../plan.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import { kafkaSteps, librarySteps } from "./client-steps.ts";
+import { diskTurnover } from "./disk-turnover.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
 import { compactedTransactions, restingGroup } from "./long-rests.ts";
 import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
@@ -120,6 +121,7 @@ export const SETUPS = {
   "wrong-stores": wrongStores,
   "copied-cluster": copiedCluster,
   "revoked-rights": revokedRights,
+  "disk-turnover": diskTurnover,
   "measured-disks": measuredDisks,
   "copy-on-write": (s) => s.set({ disk: { ...s.settings.disk, isCopyOnWrite: true } }),
   /** Some nodes wait to be added. */
