@@ -9,6 +9,7 @@ export const RELEASES = [
   { commit: "e11d9379", hasTopics: true, hasTransactions: false },
   { commit: "06bf934c", hasTopics: true, hasTransactions: true },
   { commit: "dcc0bcb8", hasTopics: true, hasTransactions: true },
+  { commit: "35002eb1", hasTopics: true, hasTransactions: true },
 ] as const;
 
 const LACKS_COMMIT = 2;

@@ -92,7 +92,9 @@ test.each([
 test("an embedded node advertises its address, and creates no topics by default", async () => {
   const [address = "", broker = ""] = (await findFreePorts(2)).map((port) => `127.0.0.1:${port}`);
   const options = { name: "n1", dataDir, address, peers: { n1: address } };
-  await expect(createNode({ ...options, kafka: { address } })).rejects.toThrow("EADDRINUSE");
+  await expect(createNode({ ...options, kafka: { address } })).rejects.toThrow(
+    "rpc-port has the port",
+  );
   const node = await createNode({
     ...options,
     rack: "west",

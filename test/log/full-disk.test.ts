@@ -169,7 +169,8 @@ describe("a stop on a full disk", () => {
       driver.disk.failure = { when, code: "ENOSPC" };
     };
     driver.write({ hardState: hardStateOf(2), truncateFrom: 3 as LogIndex });
-    expect(driver.log.status().room).toBe("full");
+    // The index can stay in memory, so the truncation does not wait for it.
+    expect(driver.log.status().room).toBe(ending === ".store" ? "full" : "plenty");
     expect(driver.close()).toMatchObject({ closed: true, poisoned: null });
     expect(reopened(driver.disk.killImage(), SMALL).allEntries()).toEqual(entries.slice(0, 2));
   });
@@ -245,8 +246,7 @@ describe("an index that is not mapped, and finds no room when its segment ends",
     runOthers(driver);
     driver.perform(INDEX);
     driver.disk.failure = { when: isIndexWrite, code: "ENOSPC" };
-    expect(driver.run().log.status().room).toBe("full");
-    expectEntries(driver.retry(), entries.slice(0, 2));
+    expectEntries(driver.run(), entries.slice(0, 2));
     expect(driver.log.status().room).toBe("plenty");
   });
 });

@@ -90,8 +90,7 @@ test("a cluster stops encrypting when its key files begin with `none`", () => {
   expect(cluster.offsets("t")).toEqual(range(0, 20));
   cluster.control({ kind: "settings", changes: { "offload-keep-ms": 1000 } });
   cluster.trim("t", 10);
-  cluster.wait(20_000);
-  expect(cluster.leader.host?.offload()?.keyIds).toEqual([]);
+  cluster.until(() => cluster.leader.host?.offload()?.keyIds.length === 0);
   cluster.restart(cluster.members);
   offloadMore(cluster);
   expect(cluster.offsets("t")).toEqual(range(10, 30));
