@@ -84,11 +84,14 @@ test("a wrong key is still reported when the last object that needs the right on
 });
 
 test("a cluster stops encrypting when its key files begin with `none`", () => {
-  const cluster = encrypting(3);
+  const cluster = new Cluster(3);
+  cluster.control({ kind: "settings", changes: { "offload-keep-ms": 1000 } });
+  cluster.restart(cluster.members, RIGHT);
+  cluster.create("t");
+  offloadMore(cluster);
   cluster.restart(cluster.members, { keyIds: ["", "k"] });
   offloadMore(cluster);
   expect(cluster.offsets("t")).toEqual(range(0, 20));
-  cluster.control({ kind: "settings", changes: { "offload-keep-ms": 1000 } });
   cluster.trim("t", 10);
   cluster.until(() => cluster.leader.host?.offload()?.keyIds.length === 0);
   cluster.restart(cluster.members);
