@@ -66,7 +66,7 @@ import type { ReplicaMemory } from "./memory.ts";
 import type { NodeOptions } from "./protocol.ts";
 import { hasOtherVoters } from "./repair/repairable.ts";
 import { Checkpoints } from "./replica/checkpoints.ts";
-import { FOUNDING_TERM, foundingEntry } from "./replica/first-entry.ts";
+import { FOUNDING_TERM, foundingEntries } from "./replica/first-entry.ts";
 import { diskPatienceOf, logOptionsOf } from "./replica/options.ts";
 import { Pending, type Then } from "./replica/pending.ts";
 import { uncommittedBytesMaxOf } from "./replica/reserve.ts";
@@ -75,9 +75,10 @@ import type { Storage } from "./replica/storage.ts";
 import { SyncTimes } from "./replica/sync-times.ts";
 import { Trims } from "./replica/trims.ts";
 
-/** The first entry of the cluster on its way to the disk. */
+/** The first entries of the cluster on their way to the disk. */
 interface FirstWrite {
-  readonly entry: Entry;
+  readonly entries: readonly Entry[];
+  readonly founding: Founding | null;
   readonly hardState: HardState;
   readonly writeId: number;
 }
@@ -521,31 +522,31 @@ export class Replica implements Storage {
     };
   }
 
-  /** Writes the first entry of a new cluster. Only for an empty log. */
-  bootstrap(membership: Membership): void {
+  /** Writes the first entries of a new cluster. Only for an empty log. */
+  bootstrap(membership: Membership, featureLevel: number): void {
     const raft = this.#raft;
     assert(raft !== null && this.isEmpty, "only an empty log bootstraps a cluster");
     this.performRaft();
     if (this.#lastWriteId > this.#persistedId) return;
     const { term, votedFor } = raft.status();
     const hardState = { term: Math.max(term, FOUNDING_TERM) as Term, votedFor };
-    const entry = foundingEntry(membership);
-    // Raft does not exist until the entry is durable: nothing is answered before.
+    const entries = foundingEntries(membership, featureLevel);
+    // Raft does not exist until they are durable: nothing is answered before.
     this.#raft = null;
     const writeId = ++this.#lastWriteId as WriteId;
-    this.#firstWrite = { entry, hardState, writeId };
-    const { founding } = membership;
-    const write = { writeId, hardState, truncateFrom: null, entries: [entry] };
-    const named = founding === undefined ? write : { ...write, founding };
+    const { founding = null } = membership;
+    this.#firstWrite = { entries, founding, hardState, writeId };
+    this.#writtenLevel = featureLevel;
+    const write = { writeId, hardState, featureLevel, truncateFrom: null, entries };
+    const named = founding === null ? write : { ...write, founding };
     this.#log.step(this.#now, { kind: "write", write: named });
   }
 
-  #finishBootstrap({ entry, hardState }: FirstWrite): void {
+  #finishBootstrap({ entries, founding, hardState }: FirstWrite): void {
     this.#firstWrite = null;
-    const { control } = entry;
-    if (control?.kind === "membership") this.#founding = control.membership.founding ?? null;
-    this.#state.append(entry);
-    const restored = { membership: NO_MEMBERS, base: LOG_START, termRuns: [], tail: [entry] };
+    this.#founding = founding;
+    for (const entry of entries) this.#state.append(entry);
+    const restored = { membership: NO_MEMBERS, base: LOG_START, termRuns: [], tail: entries };
     this.#startRaft({ hardState, ...restored });
   }
 

@@ -8,7 +8,7 @@ import { founderOf, foundingMembership } from "../../src/node/membership/bootstr
 import type { Greeting } from "../../src/node/peers/links.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { BackupFinding } from "../../src/node/protocol.ts";
-import { FOUNDING_TERM, foundingEntry } from "../../src/node/replica/first-entry.ts";
+import { FOUNDING_TERM, foundingEntries } from "../../src/node/replica/first-entry.ts";
 import { runAlone } from "./lone-node.ts";
 
 const instance = (digit: string) => digit.repeat(32);
@@ -69,12 +69,14 @@ test("a joiner has an empty list and founds nothing", () => {
 test("the founding entry is the first, of the first term, and has the membership", () => {
   const membership = foundingMembership(a, list("a", "b"), [greeting(b)]);
   if (membership === null) throw new Error("not founded");
-  const entry = foundingEntry(membership);
+  const [entry, ...others] = foundingEntries(membership, 0);
+  expect(others).toEqual([]);
+  if (entry === undefined) throw new Error("no entry");
   expect(entry).toMatchObject({ index: 1, term: FOUNDING_TERM, prevTerm: 0, offset: 0 });
   const decoded = decodeFrame(entry.frame, 0, { bodyBytesMax: 1000 });
   if (decoded.kind !== "entry") throw new Error(decoded.kind);
   expect(decoded.entry.control).toEqual({ kind: "membership", membership });
-  expect(foundingEntry(membership).frame).toEqual(entry.frame);
+  expect(foundingEntries(membership, 4)[0]?.frame).toEqual(entry.frame);
 });
 
 describe("a node alone that knows of backups", () => {

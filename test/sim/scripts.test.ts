@@ -64,6 +64,17 @@ describe.each(SEEDS)("seed %s", (seed) => {
     );
   });
 
+  test("a new cluster has its feature level although a founder is lost before the first election", async () => {
+    await runScript({ seed, options: { featureLevelMax: 4 } }, async (tools) => {
+      const { cluster, until, logged } = tools;
+      await until(() => logged("cluster-founded").length > 0);
+      await cluster.kill("n2");
+      const leader = await cluster.leader();
+      await until(() => tools.node(leader).host?.status().featureLevel === 4);
+      await tools.send({ kind: "append" });
+    });
+  });
+
   test("a trim ends the wait for a lost segment", async () => {
     await runScript({ seed, options: UNCACHED }, async (tools) => {
       const { until, send, strike, logged } = tools;

@@ -7,7 +7,8 @@
 //      waits to be admitted to it. A founder that is alone on its list first waits a moment for
 //      members of a cluster that lists it, and founds nothing if one says hello.
 //   3. It writes the names and instances of all founders and the identity of the new cluster as
-//      entry 1 of term 1, and answers no peer before that is durable.
+//      entry 1 of term 1. Entry 2 has the feature level that all of them accept, so that level does
+//      not wait for a founder that fails afterwards. It answers no peer before both are durable.
 //
 // A cluster can still be founded twice: when a node has lost its disk and starts before all others.
 // It learns of the first cluster when they say hello, and then stops acknowledging; see
@@ -41,6 +42,7 @@ import { type ClusterInfo, describeClusterInfo } from "../peers/cluster-info.ts"
 import type { Claimant, Greeting, Links } from "../peers/links.ts";
 import type { BackupFinding, MemberAddress, NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
+import { commonLevel } from "./feature-level.ts";
 
 /** How long another cluster's claim to this node counts after it was last made. */
 const CLAIM_TIME: Micros = millis(15_000);
@@ -220,7 +222,8 @@ export class Bootstrap implements Duty {
     const founding = isReadable ? this.make(now, false) : null;
     const voters = membership.voters.join(", ");
     this.#output.notice("info", "cluster-founded", { founding: founding?.id ?? null, voters });
-    this.#replica.bootstrap(founding === null ? membership : { ...membership, founding });
+    const level = commonLevel(this.#context, links, membership);
+    this.#replica.bootstrap(founding === null ? membership : { ...membership, founding }, level);
   }
 
   /** A new identity, for a new log or for one from before identities existed. */

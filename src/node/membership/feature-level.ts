@@ -2,12 +2,12 @@
 // its sender accepts, and the leader proposes the lowest of them. Only open links count: a member
 // that is down may come back with an older release.
 //
-// Only a new cluster passes AUTOMATIC_LEVEL_MAX by itself. In any other, an operator asks for the entry.
+// Beyond AUTOMATIC_LEVEL_MAX, an operator asks for the entry. A new cluster gets its level from bootstrap.ts.
 
 import type { Fault } from "../../base/faults.ts";
 import { AUTOMATIC_LEVEL_MAX } from "../../base/features.ts";
 import { after, type Instant, type MemberId, NEVER, type WallMs } from "../../base/ids.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
+import { type Membership, nameOf } from "../../entries/cluster-members.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
@@ -20,13 +20,10 @@ export class FeatureLevel implements Duty {
   /** Raft may refuse the proposal, for example during a leadership transfer. */
   #retryAt: Instant = NEVER;
   #hasWarned = false;
-  /** Whether this process saw the cluster begin. Null until it leads. */
-  #isNew: boolean | null;
 
   constructor(context: NodeContext, links: Links) {
     this.#context = context;
     this.#links = links;
-    this.#isNew = context.replica.isEmpty ? null : false;
   }
 
   get deadline(): Instant {
@@ -38,11 +35,11 @@ export class FeatureLevel implements Duty {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
     const { replica, options } = this.#context;
     if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
-    const target = this.#automaticLevel();
+    const target = Math.min(acceptedLevel(this.#context), AUTOMATIC_LEVEL_MAX);
     if (replica.state.latestFeatureLevel >= target) return;
     replica.settleEvents();
     const { membership, latestFeatureLevel } = replica.state;
-    const common = Math.min(...membership.members.map(({ id }) => this.#levelOf(id)));
+    const common = commonLevel(this.#context, this.#links, membership);
     const level = Math.min(common, target);
     if (level <= latestFeatureLevel || replica.log.room === "full") return;
     this.#retryAt = after(now, options.electionTimeoutMax);
@@ -51,17 +48,6 @@ export class FeatureLevel implements Duty {
       // Clients wait for the level, and it can rise only while all members are up.
       if (kind === "refused") this.#retryAt = after(now, options.heartbeatInterval);
     });
-  }
-
-  #automaticLevel(): number {
-    const { committed, topics, latestFeatureLevel } = this.#context.replica.state;
-    const accepted = acceptedLevel(this.#context);
-    // A wiped member of an old cluster starts empty, too.
-    this.#isNew ??= committed.endOffset === 0 && !topics.isUsed;
-    this.#isNew &&=
-      latestFeatureLevel === 0 &&
-      this.#links.greetings.every(({ member }) => this.#levelOf(member) >= accepted);
-    return this.#isNew ? accepted : Math.min(accepted, AUTOMATIC_LEVEL_MAX);
   }
 
   onControlEntry({ control, index }: EntryHead): void {
@@ -77,8 +63,7 @@ export class FeatureLevel implements Duty {
     if (this.#context.replica.state.latestFeatureLevel >= level) return null;
     const lack = this.faultOfRaising(level);
     if (lack !== null) return lack;
-    if (level > AUTOMATIC_LEVEL_MAX && this.#isNew === false)
-      return { code: "feature-unavailable", level, nodes: "" };
+    if (level > AUTOMATIC_LEVEL_MAX) return { code: "feature-unavailable", level, nodes: "" };
     return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
   }
 
@@ -86,7 +71,9 @@ export class FeatureLevel implements Duty {
   faultOfRaising(level: number): Fault | null {
     const { latestFeatureLevel, membership } = this.#context.replica.state;
     if (latestFeatureLevel >= level) return null;
-    const lacking = membership.members.filter(({ id }) => this.#levelOf(id) < level);
+    const lacking = membership.members.filter(
+      ({ id }) => levelOf(this.#context, this.#links, id) < level,
+    );
     const nodes = lacking.map(({ id }) => nameOf(id)).join(", ");
     return nodes === "" ? null : { code: "feature-unavailable", level, nodes };
   }
@@ -100,12 +87,17 @@ export class FeatureLevel implements Duty {
     const why = `the cluster is already at level ${featureLevel}, which cannot be lowered: builds without that level cannot run in it`;
     output.notice("warn", "setting-ignored", { setting: "feature-level", why });
   }
+}
 
-  #levelOf(id: MemberId): number {
-    if (id === this.#context.replica.self) return acceptedLevel(this.#context);
-    const greeting = this.#links.greetings.find(({ member }) => member === id);
-    return greeting?.clusterInfo?.levels?.accepted ?? 0;
-  }
+/** The highest level that all these members accept. A member without an open link accepts none. */
+export function commonLevel(context: NodeContext, links: Links, membership: Membership): number {
+  return Math.min(...membership.members.map(({ id }) => levelOf(context, links, id)));
+}
+
+function levelOf(context: NodeContext, links: Links, id: MemberId): number {
+  if (id === context.replica.self) return acceptedLevel(context);
+  const greeting = links.greetings.find(({ member }) => member === id);
+  return greeting?.clusterInfo?.levels?.accepted ?? 0;
 }
 
 /** The setting holds a level back, but cannot undo one that the log already has. */

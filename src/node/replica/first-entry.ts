@@ -1,17 +1,31 @@
-// The entry with which a cluster is bootstrapped. No leader writes it.
+// The entries with which a cluster is bootstrapped. No leader writes them.
 
 import type { LogIndex, Term, WallMs } from "../../base/ids.ts";
 import type { Membership } from "../../entries/cluster-members.ts";
 import { controlDraft } from "../../entries/control.ts";
-import { type Entry, headOf, LOG_START } from "../../entries/entry.ts";
+import {
+  type Control,
+  type Entry,
+  headOf,
+  LOG_START,
+  type LogPoint,
+  pointAfter,
+} from "../../entries/entry.ts";
 import { sealFrame } from "../../log/format/frame.ts";
 
-/** The term of the first entry; every election has a later one. */
+/** The term of the first entries; every election has a later one. */
 export const FOUNDING_TERM = 1 as Term;
 
-/** The first entry of a log. Its time is 0, because log time never runs backwards. */
-export function foundingEntry(membership: Membership): Entry {
-  const draft = controlDraft({ kind: "membership", membership }, 0 as WallMs);
-  const head = headOf(draft, 1 as LogIndex, FOUNDING_TERM, LOG_START);
+/** The first entries of a log: its members, and the feature level that all of them accept. */
+export function foundingEntries(membership: Membership, level: number): Entry[] {
+  const first = entryAfter(LOG_START, { kind: "membership", membership });
+  if (level === 0) return [first];
+  return [first, entryAfter(pointAfter(first), { kind: "feature-level", level })];
+}
+
+/** Its time is 0, because log time never runs backwards. */
+function entryAfter(end: LogPoint, control: Control): Entry {
+  const draft = controlDraft(control, 0 as WallMs);
+  const head = headOf(draft, (end.index + 1) as LogIndex, FOUNDING_TERM, end);
   return { ...head, frame: sealFrame(head, draft.bytes) };
 }
