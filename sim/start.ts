@@ -1,7 +1,7 @@
 // The entry point of `npm run sim` and `cairn sim`. A single run would spend a third of its time on
 // loading a thousand modules and their source maps, so it uses the bundled copy of main.ts.
 
-/** These need the separate modules: for stack traces by source file, or to share them with mutants. */
+/** These arguments need the separate modules: for stack traces by source file, or to share them with mutants. */
 const UNBUNDLED = /^(shrink|--verbose|--seeds|--mutant)(=|$)/;
 
 const args = process.argv.slice(2);

@@ -58,7 +58,7 @@ export function safetyCheckersFor(plan: Plan): Observer[] {
   return [...checkersOfNodes(plan), truth, ...safetyCheckersOfLog(plan, truth)];
 }
 
-/** These compare with the committed log, which the first of them follows. */
+/** These checkers compare with the committed log, which the first of them follows. */
 function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
   const truth = new GroundTruth(plan);
   return [
@@ -91,7 +91,7 @@ function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
   ];
 }
 
-/** These hold for a node whichever log it has. */
+/** These checks hold for a node whichever log it has. */
 function checkersOfNodes(plan: Plan): Observer[] {
   const retentionMs = leastRetentionMs(plan);
   return [

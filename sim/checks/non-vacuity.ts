@@ -114,7 +114,7 @@ const COMMON_MARKS: ReadonlySet<Mark> = new Set([
 /** A batch of at least this size must reach every rare situation. */
 export const MARKED_RUNS_MIN = 200;
 
-/** These need several rare things at once, and a batch of this size to be reached. */
+/** These marks need several rare things at once, and a batch of this size to be reached. */
 const RARE_MARKS: ReadonlySet<Mark> = new Set([
   "snapshot-confirms",
   "log-shortened",

@@ -48,7 +48,7 @@ function u32(value: number): Uint8Array {
   return Uint8Array.of(value, value >> 8, value >> 16, value >> 24);
 }
 
-/** The same records, compressed. */
+/** Returns the same records, compressed. */
 export function packedDraft(draft: Draft): Draft {
   const body = SIM_PACKING.pack(draft.bytes.subarray(FRAME_HEADER_BYTES));
   const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
@@ -56,7 +56,7 @@ export function packedDraft(draft: Draft): Draft {
   return { ...draft, codec: GZIP_CODEC, bodyCrc: crc32c(body), bytes };
 }
 
-/** The same records and producer with a Kafka batch as the body. Empty values become null. */
+/** Returns the same records and producer with a Kafka batch as the body. Empty values become null. */
 export function inKafkaFormat(draft: Draft, isPacked: boolean): Draft {
   const records = recordsIn(draft.bytes, 0).map((each) => ({
     ...each,

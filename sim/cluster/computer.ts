@@ -98,7 +98,7 @@ export interface WrongAddress {
 export class SimComputer extends SimServer implements Computer {
   /** The name by which its cluster knows the node. */
   member: NodeId;
-  /** Its disk is a copy of another node's disk. */
+  /** The node's disk is a copy of another node's disk. */
   isCopy = false;
   isRolledBack = false;
   hasOldVolume = false;
@@ -110,7 +110,7 @@ export class SimComputer extends SimServer implements Computer {
   backup: BackupFacts | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
-  /** They hold from the next start on. Null: it has no store. */
+  /** These settings hold from the next start on. Null: it has no store. */
   storeSettings: StoreSettings | null = {};
   readonly #shortFetches = new Set<RequestId>();
   readonly #parts: ComputerParts;

@@ -34,7 +34,7 @@ export interface FirstDifference {
 export type Compared =
   | { readonly kind: "same"; readonly run: Taped }
   | { readonly kind: "different"; readonly first: FirstDifference; readonly runs: [Taped, Taped] }
-  /** They differ after this many events, but at another place each time. */
+  /** The runs differ after this many events, but at another place each time. */
   | { readonly kind: "unsteady"; readonly after: number; readonly runs: [Taped, Taped] };
 
 /** Runs the plan in this process. */

@@ -27,7 +27,7 @@ import { LeaderRun } from "./raft/lone/leader-run.ts";
 import { StateRun } from "./state/state-run.ts";
 import { TransactionsRun } from "./state/transactions-run.ts";
 
-/** Its methods throw if the part breaks a promise. */
+/** A fuzzer's methods throw if the part breaks a promise. */
 export interface SoloRun {
   /** Draws an input, and checks what the part makes of it. */
   step(): void;

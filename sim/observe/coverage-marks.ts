@@ -116,7 +116,7 @@ const STORE_SUFFIX = ".store";
 const INSTALL_SUFFIX = ".install";
 
 export class CoverageMarks implements Observer {
-  /** It must observe the run, too. */
+  /** This observer must observe the run, too. */
   readonly subjects: Observer = new SubjectMarks((mark) => this.#reach(mark));
   readonly #counts = Object.fromEntries(Object.keys(MARKS).map((mark) => [mark, 0])) as Record<
     Mark,

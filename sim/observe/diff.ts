@@ -11,7 +11,7 @@ const CONTEXT = 8;
 
 /** One event as text. */
 interface DiffLine {
-  /** Its number among the events of nodes; null for other events, which are not compared. */
+  /** The event's number among the events of nodes; null for other events, which are not compared. */
   readonly number: number | null;
   readonly text: string;
 }

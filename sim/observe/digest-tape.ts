@@ -18,7 +18,7 @@ export interface TapedWord {
 }
 
 export interface TapedEvent {
-  /** Its number in the run, from 1. */
+  /** The event's number in the run, from 1. */
   readonly event: number;
   readonly at: Instant;
   /** The digest after this event. */

@@ -38,7 +38,7 @@ interface NodePicture {
 
 /** All files of one kind on one disk. */
 interface FilesPicture {
-  /** Their extension, or the whole name. */
+  /** The files' extension, or the whole name. */
   readonly kind: string;
   readonly count: number;
   readonly bytes: number;

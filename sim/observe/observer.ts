@@ -24,7 +24,7 @@ import type { SimStore, StoreSettings } from "../world/sim-store.ts";
 
 /** One computer of the simulated cluster. It stays the same when its node restarts. */
 export interface Computer {
-  /** Its mistakes in the settings of the object store; null if it has no store. */
+  /** The node's mistakes in the settings of the object store; null if it has no store. */
   readonly storeSettings?: StoreSettings | null;
   readonly name: NodeId;
   /**
@@ -32,7 +32,7 @@ export interface Computer {
    * same names.
    */
   readonly member: NodeId;
-  /** Its position in the plan; 0 is the first node. */
+  /** The node's position in the plan; 0 is the first node. */
   readonly place: number;
   /** Counts the starts of its node, from 1. */
   readonly life: number;
@@ -50,13 +50,13 @@ export interface Computer {
   readonly gossip: GossipStatus | null;
   /** Down for good, because its disk is damaged or has lost durable data. */
   readonly isLost: boolean;
-  /** Its directory is an older copy, the node knows that, and it has not caught up yet. */
+  /** The node's directory is an older copy, the node knows that, and it has not caught up yet. */
   readonly isRolledBack?: boolean;
-  /** Its volume went back to a snapshot, which its node cannot detect. */
+  /** The node's volume went back to a snapshot, which its node cannot detect. */
   readonly hasOldVolume?: boolean;
   /** The process does not run, but is still there. */
   readonly isPaused: boolean;
-  /** It failed for good at the time of healing, and the cluster must recover without it. */
+  /** The node failed for good at the time of healing, and the cluster must recover without it. */
   readonly isOutside: boolean;
   /** The error of its wall clock. */
   readonly wallAheadMs: number;

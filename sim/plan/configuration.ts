@@ -51,7 +51,7 @@ export function drawConfiguration(prng: Prng): Pick<PlanDraft, "options" | "netw
 /** A scan reads whole sectors. */
 const SECTOR_BYTES = 512;
 
-/** These cause thousands of reads if they are small. */
+/** These sizes cause thousands of reads if they are small. */
 const COSTLY_SIZES: ReadonlySet<string> = new Set(["blocksMax", "compactReadBytes"]);
 
 /** Most plans have small sizes, each of them in most of these plans. */

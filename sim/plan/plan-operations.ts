@@ -28,9 +28,9 @@ const groupMember = z.strictObject({
   group: count.max(7),
   /** None: it processes the default topic. */
   topics: z.array(topic),
-  /** It has a name of its own, and gets its partitions back if it returns within its session. */
+  /** The member has a name of its own, and gets its partitions back if it returns within its session. */
   isStatic: z.boolean().default(false),
-  /** It speaks Kafka's classic protocol, and processes no records. */
+  /** The member speaks Kafka's classic protocol, and processes no records. */
   isClassic: z.boolean().optional(),
   sessionMs: z.int().min(1000).default(1000),
   /** How long it works on a batch. */
@@ -125,7 +125,7 @@ export const operation = z.discriminatedUnion("kind", [
   /** Takes a backup of one node's log, part by part. */
   z.strictObject({
     kind: z.literal("backup"),
-    /** It leaves out the base and the first half of the entries, which an earlier backup has. */
+    /** The backup leaves out the base and the first half of the entries, which an earlier backup has. */
     incremental: z.boolean().optional(),
     client,
     atMs: count,

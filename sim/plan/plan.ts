@@ -276,7 +276,7 @@ export const OFFLOAD_STEPS = [
   ...["stored", "trim", "dropped"],
 ] as const;
 
-/** They have no effect in a plan without a `store`. */
+/** These faults have no effect in a plan without a `store`. */
 const storeMishaps = [
   /** One node cannot reach the store. Null: no node can. */
   z.strictObject({
@@ -675,9 +675,9 @@ const second = z.strictObject({
   nodes: z.int().min(1),
   /** As `founders` of the plan. */
   founders: z.int().min(1).nullable().default(null),
-  /** Its nodes have the names of the first cluster's nodes, from n0 on. */
+  /** This cluster's nodes have the names of the first cluster's nodes, from n0 on. */
   sameNames: z.boolean().default(false),
-  /** These name nodes by their places in the whole plan. */
+  /** These operations name nodes by their places in the whole plan. */
   operations: z.array(operation).default([]),
 });
 
@@ -758,7 +758,7 @@ const planForm = z
     /** How much too fast each node's monotonic clock runs, by place, in parts per million. */
     driftPpm: z.array(z.int().min(-100_000).max(100_000)).default([]),
     operations: z.array(operation),
-    /** They use the client library, with the first cluster. */
+    /** Programs use the client library, with the first cluster. */
     programs: z.array(program).max(15).optional(),
     /** The nodes announce a Kafka listener even if no program of the plan needs one. */
     hasKafka: z.boolean().optional(),

@@ -88,7 +88,7 @@ export const program = z.discriminatedUnion("kind", [
     workMs: count.default(0),
     /** During one batch it is cut off from all servers for this long. */
     cutMs: count.default(0),
-    /** Its handler hangs in its first batch: for this long, or for ever if null. */
+    /** The handler hangs in its first batch: for this long, or for ever if null. */
     hangMs: count.nullable().default(0),
     rebalanceMs: z.int().min(1000).default(300_000),
   }),

@@ -34,7 +34,7 @@ export function places(count: number): number[] {
   return Array.from({ length: count }, (_, place) => place);
 }
 
-/** Its times count from the beginning of its row. */
+/** A script's times count from the beginning of its row. */
 export class Script {
   readonly prng: Prng;
   readonly operations: Operation[] = [];

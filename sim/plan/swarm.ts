@@ -33,7 +33,7 @@ export function drawSeed(seed: string, profile: Profile = "swarm"): Plan {
   return new Planner(seed, profile, []).draw();
 }
 
-/** The same without the client library, for `runPlan`. */
+/** Draws a plan without the client library, for `runPlan`. */
 export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
   return new Planner(seed, profile, ["client library"]).draw();
 }
@@ -60,7 +60,7 @@ export function drawFaults(seed: string, nodes: number, healAtMs: number): PlanD
 class Planner {
   readonly #prng: Prng;
   readonly #profile: Profile;
-  /** The same in all scenes, because a cluster of three can do without one disk only. */
+  /** The follower is the same in all scenes, because a cluster of three can do without one disk only. */
   readonly #follower: number;
   readonly #operations: PlanDraft["operations"] = [];
   readonly #programs: Script["programs"] = [];

@@ -57,7 +57,7 @@ export class Rights {
     }));
   }
 
-  /** It does not end, and so the run fails, while a member refuses the subject that keeps its right. */
+  /** The program does not end, and so the run fails, while a member refuses the subject that keeps its right. */
   async run(): Promise<void> {
     const { healed } = this.#environment;
     const [resident, ...others] = this.#subjects as [Subject, ...Subject[]];

@@ -20,7 +20,7 @@ const RETRY_MS = 150;
 const SLACK_BYTES = 200;
 /** The owner gives up on a paused leader. Its second client waits until that leader answers. */
 const [HASTY, PATIENT] = [{ attemptTimeoutMs: 250 }, { attemptTimeoutMs: 4000 }];
-/** These would deny an acknowledged change. */
+/** These errors would deny an acknowledged change. */
 const OUTDATED: ReadonlySet<CairnError["code"]> = new Set([
   "unknown-topic",
   "unknown-partition",

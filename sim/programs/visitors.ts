@@ -157,7 +157,7 @@ export class Visitors {
     return response?.errorCode === ERROR.none ? { ...response, sequence: 0 } : null;
   }
 
-  /** It never retries, because a producer may be forgotten within a fault. */
+  /** The program never retries, because a producer may be forgotten within a fault. */
   async #produce(socket: KafkaSocket, sender: Sender): Promise<number> {
     const { producerId, sequence } = sender;
     const send = this.#newSend(0);

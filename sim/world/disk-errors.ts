@@ -33,7 +33,7 @@ export class DiskErrors {
     return this.#refused;
   }
 
-  /** Those that failed or returned a wrong byte. */
+  /** The reads that failed or returned a wrong byte. */
   get met(): number {
     return this.#refused + this.#misread;
   }

@@ -11,7 +11,7 @@ export interface DiskView {
   readonly isDamaged: boolean;
   /** The disk has acknowledged an operation that it did not do. */
   readonly hasLied: boolean;
-  /** It has held bytes with valid checksums that were not written there. */
+  /** The disk has held bytes with valid checksums that were not written there. */
   readonly hasForeignBytes?: boolean;
   /** A read has returned a wrong byte since the node last started. */
   readonly hasMisread: boolean;

@@ -9,7 +9,7 @@ import type { PlannedMishap } from "../plan/plan.ts";
 export type PlannedRule = Extract<PlannedMishap, { kind: "rule" }>;
 
 export type FrameVerdict =
-  /** It arrives; no random fault applies. */
+  /** The message arrives; no random fault applies. */
   | { readonly kind: "pass" }
   | { readonly kind: "deliver-after"; readonly micros: number }
   | { readonly kind: "drop" };

@@ -28,7 +28,7 @@ export abstract class SimServer {
   readonly wallClock: SimWall;
   /** True during a turn. It stays true if the turn threw. */
   isInTurn = false;
-  /** It failed for good, and is not started again. */
+  /** The machine failed for good, and is not started again. */
   isOutside = false;
   protected readonly prng: Prng;
   protected clock: SimClock | null = null;

@@ -33,7 +33,7 @@ export class SimWall {
     return (WALL_AT_START_MS + elapsedMs + this.#aheadMs) as WallMs;
   }
 
-  /** Its error, unless it stands still. */
+  /** The clock's error, unless it stands still. */
   get aheadMs(): number {
     return this.#aheadMs;
   }

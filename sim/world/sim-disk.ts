@@ -346,7 +346,7 @@ export class SimDisk implements Disk, DiskView {
     return this.#wrongNames.size > 0;
   }
 
-  /** It has held bytes with valid checksums that were not written there. */
+  /** The disk has held bytes with valid checksums that were not written there. */
   get hasForeignBytes(): boolean {
     return this.#isForged || this.hasLied;
   }

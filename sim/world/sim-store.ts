@@ -37,14 +37,14 @@ export interface SimObject {
 export interface StoreSettings {
   /** A wrong path, which leads to a store of its own. */
   readonly path?: string;
-  /** Its key file. An object needs the id that it was written with; its bytes stay readable for checkers. */
+  /** The member's key file. An object needs the id that it was written with; its bytes stay readable for checkers. */
   readonly keyIds?: readonly string[];
 }
 
 /** The process that uses the store. */
 export interface StoreUser extends StoreSettings {
   readonly name: NodeId;
-  /** It runs in a copy of the cluster, of which the witness sees only the deletions. */
+  /** The member runs in a copy of the cluster, of which the witness sees only the deletions. */
   readonly isOfCopy?: boolean;
   /** Runs `arrive` now, when a paused process resumes, or never if the process is gone. */
   deliver(arrive: () => void): void;

@@ -3,7 +3,7 @@
 
 const AVERAGE_BYTES_MAX = 2048;
 
-/** The same bytes, in one part if the parts are short on average. */
+/** Returns the same bytes, in one part if the parts are short on average. */
 export function joinedIfSmall(parts: readonly Uint8Array[]): readonly Uint8Array[] {
   let length = 0;
   for (const part of parts) length += part.length;

@@ -32,12 +32,12 @@ export class AgentMetrics {
     this.watchers = [...counting, new TraceWatcher(version), new LogWatcher(logger)];
   }
 
-  /** The same telemetry, counted if there are metrics. */
+  /** Returns the telemetry, counted if there are metrics. */
   counted(telemetry: Telemetry): Telemetry {
     return this.#metrics === null ? telemetry : new CountingTelemetry(this.#metrics, telemetry);
   }
 
-  /** The same disk, measured if there are metrics. */
+  /** Returns the disk, measured if there are metrics. */
   measured(disk: Disk): Disk {
     return this.#metrics === null ? disk : new MeasuredDisk(disk, this.#metrics);
   }

@@ -22,7 +22,7 @@ export interface ClientServerParts {
   readonly telemetry: Telemetry;
   /** The observers of gRPC calls. */
   readonly watchers: readonly CallWatcher[];
-  /** Those of Kafka requests. */
+  /** The observers of Kafka requests. */
   readonly observers: Observers | null;
   readonly clock: Clock;
 }

@@ -28,7 +28,7 @@ export class KafkaListener {
   readonly #comparing: SharedInterval;
   /** The members and listeners of the last warning about missing listeners. */
   #missing = "";
-  /** The same for addresses that another member advertises, too. */
+  /** Like `#missing`, for addresses that another member advertises, too. */
   #shared = "";
 
   constructor(config: KafkaConfig, settings: AgentConfig, { service, clock, ...parts }: Parts) {

@@ -58,7 +58,7 @@ export interface AssemblyParts {
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
   readonly observers?: Observers;
-  /** Those of the process, for the status. */
+  /** The conditions of the process, for the status. */
   readonly conditions?: () => readonly Condition[];
   /** Wraps the disk to measure it, or returns it unchanged. */
   readonly measured: (disk: Disk) => Disk;

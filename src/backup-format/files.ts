@@ -131,7 +131,7 @@ export class BackupWriter {
   #point: LogPoint;
   /** The end of the last complete file with frames. */
   #framesIndex = 0;
-  /** Those whose state is not complete yet. */
+  /** The checkpoints whose state is not complete yet. */
   readonly #checkpoints: BackupBase[];
   #pieces: BackupPiece[] = [];
   #name: string | null = null;

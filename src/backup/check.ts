@@ -96,7 +96,7 @@ export class BackupCheck {
     return this.#state;
   }
 
-  /** They remove the records before the base that the backup lacks. */
+  /** Trims that remove the records before the base that the backup lacks. */
   get baseTrims(): readonly TopicTrim[] {
     return this.#baseTrims;
   }
@@ -172,7 +172,7 @@ export class BackupCheck {
     return `records ${lost.join(", ")} are missing: the node had lost its oldest files`;
   }
 
-  /** They let the partitions of topics begin after their missing records. */
+  /** Trims that let the partitions of topics begin after their missing records. */
   get trims(): readonly TopicTrim[] {
     return outstanding(this.#baseTrims, this.#state);
   }

@@ -35,7 +35,7 @@ export interface NeededObjects {
   readonly keyIds: readonly string[];
   /** So many are another cluster's, which may delete them at any time. */
   readonly borrowed: number;
-  /** The others stay for at least this long after the state. */
+  /** The minimum time after the backup for which the cluster keeps its own objects. */
   readonly keepMs: number;
 }
 

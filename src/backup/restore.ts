@@ -87,7 +87,7 @@ export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
   readonly point: LogPoint;
   /** The objects that the new cluster borrows. */
   readonly objects: NeededObjects | null;
-  /** Those of them that cannot be read. */
+  /** The objects that cannot be read. */
   readonly damaged: readonly DamagedObject[];
   readonly newer: NewerRecords | null;
   readonly suspended?: SuspendedAccess;
@@ -220,7 +220,7 @@ export interface JoiningBackup {
   /** The cluster whose backup it is. */
   readonly founding: Founding;
   readonly lastTerm: number;
-  /** It has no archive, and one of its topics may be compacted. */
+  /** The backup has no archive, and one of its topics may be compacted. */
   readonly mayCompact: boolean;
 }
 

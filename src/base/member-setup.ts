@@ -5,7 +5,7 @@ export interface MemberSetup {
   readonly version: string;
   /** What must be the same on all members that have it, by the code of its finding. */
   readonly digests: Readonly<Record<string, string>>;
-  /** The same after its next start. 0.3 sends neither this nor `problems`. */
+  /** The member's digests after its next start. 0.3 sends neither this nor `problems`. */
   readonly nextDigests: Readonly<Record<string, string>>;
   /** The problems of this member alone: a detail, or "", by their code. Every client may read it. */
   readonly problems: Readonly<Record<string, string>>;
@@ -30,7 +30,7 @@ export const EMPTY_SETUP: MemberSetup = {
 
 export interface ReportedSetup extends MemberSetup {
   readonly name: string;
-  /** Its clock minus that of the member that got the report. */
+  /** The sender's clock minus that of the member that got the report. */
   readonly clockAheadMs: number;
 }
 

@@ -287,7 +287,7 @@ export function findingOf(
   return { code, level, members, what, remedy };
 }
 
-/** The same for all members that see the finding, although their texts may differ. */
+/** A key that is equal for all members that see the finding, although their texts may differ. */
 export function keyOfFinding({ code, members }: ClusterFinding): string {
   return `${code} ${members}`;
 }

@@ -18,7 +18,7 @@ const WATCH_EVERY_MS = 1_000;
 interface Answer {
   readonly address: string;
   readonly servers: readonly ServerInfo[] | CairnError;
-  /** Its status, or null if it did not answer. */
+  /** The member's status, or null if it did not answer. */
   readonly status: ServerStatus | null;
   readonly ms: number;
 }

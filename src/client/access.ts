@@ -20,7 +20,7 @@ import { CairnError } from "./errors.ts";
 export interface AccessChanges {
   /** "enable" begins to use the log. "resume" accepts the users and rules after a restore. */
   readonly act?: "enable" | "resume";
-  /** They lose their passwords and the rules that allow them something. */
+  /** These users lose their passwords and the rules that allow them something. */
   readonly removeUsers?: readonly string[];
   /** Adds these users, or replaces their passwords. */
   readonly setUsers?: readonly { readonly name: string; readonly password: string }[];
@@ -32,7 +32,7 @@ export interface AccessList {
   /** After a restore they are suspended, and only denials count. */
   readonly mode: "off" | "on" | "suspended";
   readonly users: readonly string[];
-  /** Those in the file of the member that answered. */
+  /** The users in the file of the member that answered. */
   readonly fileUsers: readonly string[];
   readonly rules: readonly AccessRule[];
 }
@@ -103,7 +103,7 @@ export function changeAccessCall(
   };
 }
 
-/** It blocks for some milliseconds, so that a later removal of the user cannot overtake this call. */
+/** Hashing blocks for some milliseconds, so that a later removal of the user cannot overtake this call. */
 function credentialOf(
   user: string,
   mechanism: Mechanism,

@@ -37,13 +37,13 @@ export interface Call<Result> {
   readonly signal: Signal;
   /** Whether it is sent to the leader. */
   readonly leader: boolean;
-  /** It changes nothing. Any server may answer it. */
+  /** The call changes nothing. Any server may answer it. */
   readonly isRead?: true;
   /** Whether it may be sent again after an attempt with an unknown outcome. */
   readonly isRepeatable: boolean;
   /** What it changes, if the order of such changes matters: see ordered-calls.ts. */
   readonly changes?: string;
-  /** It replaces earlier calls with the same `changes`, if those have `replaces`, too. */
+  /** The call replaces earlier calls with the same `changes`, if those have `replaces`, too. */
   readonly replaces?: boolean;
   attempt(channel: Channel, timeoutMs: number, signal?: AbortSignal): Promise<Result>;
 }

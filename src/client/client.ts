@@ -396,7 +396,7 @@ export class CairnClient extends AdminClient {
     name: TopicName,
     options: TypedTopicOptions<Value, Input>,
   ): TypedTopic<Value, Input>;
-  /** The same typed topic, on the cluster of this client. */
+  /** Returns the same typed topic, on the cluster of this client. */
   topic<Value, Input>(topic: TypedTopic<Value, Input>): TypedTopic<Value, Input>;
   /**
    * A topic, to append to it and read it. It need not exist yet. The same name always returns the

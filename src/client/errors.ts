@@ -217,9 +217,9 @@ function codeOf(reason: string): FaultCode | null {
 export type Remedy =
   /** The call was not carried out: try again, on any server. */
   | "retry"
-  /** It may have been carried out: try again only calls that are safe to repeat. */
+  /** The call may have been carried out: try again only calls that are safe to repeat. */
   | "retry-in-doubt"
-  /** It was not carried out, and another attempt would fail, too. */
+  /** The call was not carried out, and another attempt would fail, too. */
   | "give-up";
 
 const REMEDIES: Readonly<Record<CairnErrorCode, Remedy>> = {
@@ -282,13 +282,13 @@ export function inDoubt(error: CairnError): CairnError {
   });
 }
 
-/** The same error of a call that may have been carried out. */
+/** Marks the error of a call that may have been carried out. */
 export function possiblyDone(error: CairnError): CairnError {
   const { code, message, facts, retryAfterMs, cause } = error;
   return new CairnError(code, message, { facts, retryAfterMs, cause, isOutcomeUnknown: true });
 }
 
-/** The same error of a call that was made before another one, which is therefore not sent. */
+/** Marks the error of a call that was made before another one, which is therefore not sent. */
 export function unsent(error: CairnError): CairnError {
   const { code, message, retryAfterMs } = error;
   const facts = { ...error.facts, sent: "no" };

@@ -25,7 +25,7 @@ class Waiting {
   readonly #resolve: (result: unknown) => void;
   readonly #reject: (error: unknown) => void;
   isSettled = false;
-  /** It was sent, or a later call that replaces it. */
+  /** Whether this call, or a later one that replaces it, was sent. */
   isSent = false;
   /** Called when it is settled. */
   readonly after: (() => void)[] = [];

@@ -91,12 +91,12 @@ export interface StoredCredential extends CredentialName {
   readonly serverKey: string;
 }
 
-/** Its parts apply in this order. Applying it twice changes no more than applying it once. */
+/** A change's parts apply in this order. Applying it twice changes no more than applying it once. */
 export interface AccessChange {
   /** The subject that asked for it. */
   readonly by: string;
   readonly act: (typeof ACCESS_ACTS)[number];
-  /** They lose their credentials and the rules that allow. A certificate may have the same name, so denials stay. */
+  /** These users lose their credentials and the rules that allow. A certificate may have the same name, so denials stay. */
   readonly removeUsers: readonly string[];
   readonly removeCredentials: readonly CredentialName[];
   readonly setCredentials: readonly StoredCredential[];

@@ -44,7 +44,7 @@ export interface Membership {
   readonly voters: readonly MemberId[];
   /** The voters of the old configuration; empty unless this one is joint. */
   readonly outgoing: readonly MemberId[];
-  /** They receive the log, but do not count in any majority. */
+  /** Learners receive the log, but do not count in any majority. */
   readonly learners: readonly MemberId[];
   /** Outgoing voters that become learners when the joint configuration ends. */
   readonly learnersNext: readonly MemberId[];

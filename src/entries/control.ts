@@ -219,7 +219,7 @@ function encodeTrim({ startOffset, partition }: Extract<Control, { kind: "trim" 
   return freeze(body);
 }
 
-/** It lists all kinds, so that the compiler asks about a new one. */
+/** This table lists all kinds, so that the compiler asks about a new one. */
 const IS_CLIENT_CONTROL: Readonly<Record<EntryKind, boolean>> = {
   cursor: true,
   fence: true,

@@ -385,7 +385,7 @@ export function spanOf(head: EntryHead): PartitionSpan | null {
   return { id: DEFAULT_PARTITION, offset: head.offset, count: head.count };
 }
 
-/** The same, but an abort list has a span too, by which it is stored and trimmed like records. */
+/** The entry's offsets in its partition. An abort list has a span too, by which it is stored and trimmed like records. */
 export function storedSpanOf(head: EntryHead): PartitionSpan | null {
   return head.partition ?? spanOf(head);
 }

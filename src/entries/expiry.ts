@@ -12,7 +12,7 @@ export interface ProducerPair {
 
 export interface Expiry {
   readonly producers: readonly ProducerPair[];
-  /** They go with their offsets. */
+  /** These groups are removed with their offsets. */
   readonly groups: readonly string[];
 }
 

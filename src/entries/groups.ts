@@ -88,9 +88,9 @@ export interface ConsumerDetails {
   readonly host: string;
   /** A regular expression for topics; empty if it has none. */
   readonly pattern: string;
-  /** It has named this many of its topics. The others, which follow them, match the pattern. */
+  /** The member has named this many of its topics. The others, which follow them, match the pattern. */
   readonly named: number;
-  /** It asks for the assignor "range". */
+  /** The member asks for the assignor "range". */
   readonly wantsRanges: boolean;
   /** A static member has stopped. Its partitions wait for the next process of its instance. */
   readonly isAway: boolean;
@@ -181,7 +181,7 @@ const KINDS = ["generation", "commit", "delete", "delete-offsets"] as const;
 const LAYOUTS = ["assigned", "classic", "detailed", "former", "consumers"] as const;
 /** Added to the count of offsets that have leader epochs. */
 const WITH_EPOCHS = 1 << 24;
-/** The same for offsets of which some are negative. */
+/** Added to the count of offsets of which some are negative. */
 const WITH_NEGATIVES = 1 << 25;
 
 export function encodeGroupChange(change: GroupChange): FrozenBytes {

@@ -74,7 +74,7 @@ export interface KafkaHeader {
   readonly value: Uint8Array | null;
 }
 
-/** It has the shape of a record of Cairn's own batch, so that either converts to the other. */
+/** This type has the shape of a record of Cairn's own batch, so that either converts to the other. */
 export interface KafkaRecord {
   readonly offsetDelta: number;
   /** May be negative. */

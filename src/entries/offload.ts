@@ -29,7 +29,7 @@ export interface PartitionReach extends Reach {
 
 /** What a member needs to find an object in the store, and to know that it is the right one. */
 export interface StoredObject {
-  /** It begins with the id of its writer and a slash. */
+  /** The name begins with the id of its writer and a slash. */
   readonly name: string;
   /** Empty if it is not encrypted. */
   readonly keyId: string;

@@ -116,7 +116,7 @@ export interface BatchFacts {
   readonly count: number;
   /** The size of the largest record: its value, key and headers together. */
   readonly recordBytes: number;
-  /** The same for all records. */
+  /** The size of all records together. */
   readonly totalBytes: number;
   /** Whether all records have a key. */
   readonly isKeyed: boolean;
@@ -145,7 +145,7 @@ export function draftOf(
   );
 }
 
-/** The same for `count` records that are encoded already, after the room for a header. */
+/** Makes a draft for `count` records that are encoded already, after the room for a header. */
 export function draftOfBytes(
   bytes: Uint8Array,
   count: number,

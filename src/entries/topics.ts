@@ -27,7 +27,7 @@ export interface TopicSettings {
   readonly offload?: boolean | null;
   /** Offloaded records leave the disks at this age. Absent or null: the cluster's default. */
   readonly localRetentionMs?: number | null;
-  /** They also leave when a partition has more than this on a disk. */
+  /** Records also leave when a partition has more than this on a disk. */
   readonly localRetentionBytes?: number | null;
   /** The configuration that Kafka clients gave, under their names; null: the default. */
   readonly [name: `kafka.${string}`]: string | null | undefined;
@@ -114,7 +114,7 @@ function kafkaNamesIn(settings: object): `kafka.${string}`[] {
   );
 }
 
-/** These need feature level 3. */
+/** These settings need feature level 3. */
 export const OFFLOAD_NAMES = ["offload", "localRetentionMs", "localRetentionBytes"] as const;
 
 /** The names among these settings that a topic need not have. Null means the same as absent. */
@@ -324,11 +324,11 @@ export interface RecordBounds {
 }
 
 export interface PartitionInfo extends RecordBounds {
-  /** Its number in the log; 0 for the default topic. */
+  /** The partition's number in the log; 0 for the default topic. */
   readonly id: PartitionId;
   /** Absent unless some of its records are only in objects. */
   readonly offloaded?: OffloadedRecords | undefined;
-  /** Its disk space, if that was asked for. */
+  /** The partition's disk space, if that was asked for. */
   readonly sizeBytes?: number;
 }
 

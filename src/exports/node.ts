@@ -91,7 +91,7 @@ export interface CreateNodeOptions {
     /** Default: false. */
     readonly autoCreateTopics?: boolean;
   };
-  /** Its zone. While it is a follower, it serves the Kafka consumers with this `client.rack`. */
+  /** The node's zone. While it is a follower, it serves the Kafka consumers with this `client.rack`. */
   readonly rack?: string;
   /** Where topics keep their old records. Give each member the same store. */
   readonly offload?: {

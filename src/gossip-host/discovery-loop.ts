@@ -29,7 +29,7 @@ export function firstTags(
   return ownTags(options, { status: host.status(), raft: host.raft() });
 }
 
-/** After this many looks with nothing to do, only every fourth is made until a member changes. */
+/** After this many idle polls, discovery polls at a quarter of the rate until a member changes. */
 const QUIET_LOOKS = 40;
 const QUIET_DIVISOR = 4;
 

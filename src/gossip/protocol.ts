@@ -297,7 +297,7 @@ export interface GossipProfile {
   readonly recentIntentTimeout: Micros;
   /** Coalesced user events are delivered at most this long after the first one. */
   readonly userCoalescePeriod: Micros;
-  /** They are delivered earlier when no further event arrives for this long. */
+  /** User events are delivered earlier when no further event arrives for this long. */
   readonly userQuiescentPeriod: Micros;
   readonly queryTimeoutMult: number;
 }

@@ -12,7 +12,7 @@ export interface GroupOptions {
    * that several members give up.
    */
   readonly gathering: Micros;
-  /** The same delay for the first member of a group whose members assign partitions. */
+  /** The delay for the first member of a group whose members assign partitions. */
   readonly firstJoinDelay: Micros;
   readonly sessionTimeoutMsMin: number;
   readonly sessionTimeoutMsMax: number;
@@ -47,7 +47,7 @@ export type GroupEvent =
   | { readonly kind: "cancelled"; readonly id: RequestId; readonly group: string }
   /** The entry of a generation that this machine has proposed is committed. */
   | { readonly kind: "begun"; readonly group: string; readonly generation: number }
-  /** It could not be proposed now. New members receive the `fault`, if it is known. */
+  /** The change could not be proposed now. New members receive the `fault`, if it is known. */
   | {
       readonly kind: "not-begun";
       readonly group: string;

@@ -20,7 +20,7 @@ interface Member {
   total: number;
   readonly wanted: number[];
   readonly extras: number[];
-  /** It owns more than its share of these now, so an extra partition saves a move. */
+  /** The member owns more than its share of these now, so an extra partition saves a move. */
   readonly held: number[];
 }
 

@@ -61,7 +61,7 @@ export class IncomingCheckpoint {
   #isAskedForAll = false;
   /** The received checkpoint, once it is verified. */
   #whole: CheckpointHeader | null = null;
-  /** It will be installed: from now on the file no longer belongs to this class. */
+  /** The checkpoint will be installed: from now on the file no longer belongs to this class. */
   #isClaimed = false;
   #isWorking = false;
 

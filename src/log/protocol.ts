@@ -204,7 +204,7 @@ export type LogEvent =
       readonly generation: number;
       /** Which records are replaced by later ones in the archive; absent: none. */
       readonly compaction?: Compaction | undefined;
-      /** It removes tombstones only before these entries. */
+      /** Compaction removes tombstones only before these entries. */
       readonly deletionsBefore?: ReadonlyMap<PartitionId, LogIndex>;
       readonly time: WallMs;
       /** A file that is mostly live is copied once it has had dead records for this long. */

@@ -32,7 +32,7 @@ export function createFiles(segment: Segment, options: LogOptions, isStart = fal
   return [...createStore(segment, options, isStart), ...createIndex(segment, options)];
 }
 
-/** The same on a full disk: no zeros ahead, and the index stays in memory. */
+/** Creates a segment on a full disk: no zeros ahead, and the index stays in memory. */
 export function createBareFile(segment: Segment, options: LogOptions, isStart = false) {
   segment.storeFileBytes = SEGMENT_HEADER_BYTES;
   segment.indexFileBytes = 0;

@@ -23,7 +23,7 @@ export interface LogView {
   readonly startsAfter: LogIndex;
   /** Entries up to here are durable, and no requested truncation removes them. */
   readonly durableIndex: LogIndex;
-  /** The same as a read of these entries, if all of its result is in memory; otherwise null. */
+  /** Reads these entries if the whole result is in memory; otherwise null. */
   readResident(from: LogIndex, lastIndex: LogIndex, bytesMax: number): readonly Entry[] | null;
   /** The digest of the sealed segment that ends at this entry; null if none does. */
   segmentDigest(lastIndex: LogIndex): SegmentDigest | null;

@@ -44,7 +44,7 @@ export class PartitionCopy {
   readonly #partition: number;
   readonly #positions: Positions;
   readonly #topic: string;
-  /** The same in every process, so that two of them cannot both append a record. 48 bits. */
+  /** This id is equal in every process, so that two of them cannot both append a record. 48 bits. */
   readonly #producer: number;
   readonly #isCompacted: boolean;
   #isOpen = false;

@@ -209,7 +209,7 @@ export const CORRUPT_ENTRIES =
   "some entries are corrupt on this disk: until the other members have sent them again, this node " +
   "serves all others and does not lead";
 
-/** The same, if the oldest files are lost. */
+/** The problem of a log whose oldest files are lost. */
 export const LACKS_START =
   "files at the start of the log are lost: until the other members have sent their entries again, " +
   "this node serves later records only and does not lead. If no member has them, put the files " +

@@ -43,7 +43,7 @@ export interface NodePorts {
   readonly crashPoints: CrashPoints | null;
   /** Absent: compressed records are not compacted. */
   readonly packing?: Packing;
-  /** Those of the process. The status shows them, and the node does not act on them. */
+  /** The conditions of the process. The status shows them, and the node does not act on them. */
   readonly conditions?: (() => readonly Condition[]) | undefined;
   /** A user's own state machine; null without one. */
   readonly machine: StateMachine | null;

@@ -138,7 +138,7 @@ export class FrameRuns {
   }
 }
 
-/** Those that still remove records in a later state. */
+/** The trims that still remove records in a later state. */
 export function outstanding(trims: readonly TopicTrim[], { topics }: State): TopicTrim[] {
   return trims.filter((control) => {
     const id = partitionOf({ control });

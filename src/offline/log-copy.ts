@@ -13,7 +13,7 @@ import type { Procedure } from "./procedure.ts";
 export class LogCopy {
   readonly #log: OfflineLog;
   #summary: ArchiveSummary | null = null;
-  /** It waits for its frames. Until then another one with the same index may replace it. */
+  /** This checkpoint waits for its frames. Until then another one with the same index may replace it. */
   #base: Checkpoint | null = null;
   /** The log wants the frames after this index; null if it wants none. */
   #after: LogIndex | null = null;

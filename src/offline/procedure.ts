@@ -1,7 +1,7 @@
 // Work that waits for a disk or for files, written as a generator. A command runs it with promises.
 // The simulator has none, and resumes the same generator whenever its disk has made a step.
 
-/** It yields a function that starts the wait, and is resumed with the result. */
+/** A procedure yields a function that starts the wait, and is resumed with the result. */
 export type Procedure<Result = void> = Generator<() => Promise<unknown>, Result, unknown>;
 
 /** Like `await`, but a value that is no promise does not suspend the procedure. */

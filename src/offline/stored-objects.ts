@@ -20,7 +20,7 @@ import { awaited, forEachAtOnce, type Procedure } from "./procedure.ts";
 const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 const OBJECTS_AT_ONCE = 16;
 
-/** It repeats a read that has failed or was broken off, so a short answer is the object's fault. */
+/** The store repeats a read that has failed or was broken off, so a short answer is the object's fault. */
 export interface ObjectStore {
   perform(operation: StoreOperation): StoreResult | Promise<StoreResult>;
 }

@@ -20,7 +20,7 @@ const VERSION = 1;
 /** These first bytes of an object give the length of its directory. */
 export const PREAMBLE_BYTES = 17;
 
-/** Its reach is that of its own records. */
+/** A block's reach is that of its own records. */
 export interface BlockRow extends Reach {
   readonly firstOffset: Offset;
   readonly bytes: number;
@@ -29,7 +29,7 @@ export interface BlockRow extends Reach {
 
 export interface PartitionRow {
   readonly id: PartitionId;
-  /** Its number in the topic. */
+  /** The partition's number in the topic. */
   readonly ordinal: number;
   /** The reach of all earlier objects. */
   readonly before: Reach;

@@ -280,7 +280,7 @@ export function encodeAppendBatchesResponse(results: readonly AppendResult[]): B
   return bytes;
 }
 
-/** It is malformed unless it has `count` results. */
+/** The response is malformed unless it has `count` results. */
 export function decodeAppendBatchesResponse(
   bytes: Uint8Array,
   count: number,

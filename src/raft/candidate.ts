@@ -148,7 +148,7 @@ export class Candidate {
     return false;
   }
 
-  /** Its own vote counts once it is durable, like any other. */
+  /** The candidate's own vote counts once it is durable, like any other. */
   persisted(): void {
     if (this.#server.journal.isHardStateDurable) this.#round.tally.granted(this.#server.self);
   }

@@ -488,9 +488,9 @@ export interface PeerStatus {
   readonly inFlight: number;
   /** Unanswered bytes of frames in replicate mode; otherwise 0. */
   readonly bytesInFlight: number;
-  /** It lost entries and does not count in any majority until it has recovered. */
+  /** The peer lost entries and does not count in any majority until it has recovered. */
   readonly isMending: boolean;
-  /** It reported that its disk is full. */
+  /** The peer reported that its disk is full. */
   readonly isFull: boolean;
 }
 

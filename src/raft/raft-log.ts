@@ -194,7 +194,7 @@ export class RaftLog {
     );
   }
 
-  /** The same for any two indexes, without the entries whose sizes are forgotten. */
+  /** The bytes between any two indexes, without the entries whose sizes are forgotten. */
   knownBytesBetween(after: LogIndex, to: LogIndex): number {
     if (to <= this.#floor) return 0;
     return this.bytesBetween(after < this.#floor ? this.#floor : after, to);

@@ -105,7 +105,7 @@ export class Server {
 
   /** The number of the loss of entries that the log has not recovered from; 0 if there is none. */
   get loss(): number {
-    return this.copy?.floor === null ? this.copy.loss : (this.journal.hardState.loss ?? 0);
+    return this.copy?.floor === null ? this.copy.recoveryNonce : (this.journal.hardState.loss ?? 0);
   }
 
   /** The durable log has the entry that a leader appended because of the loss. */

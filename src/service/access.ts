@@ -261,7 +261,7 @@ export function faultOfRule(object: string | null, action: string): string | nul
   return action === "consume" ? null : `${kind} only need the action consume, not ${action}`;
 }
 
-/** The same for rules that earlier builds accepted. These cause a warning, so that agents still start. */
+/** Finds mistakes in rules that earlier builds accepted. These cause a warning, so that agents still start. */
 export function doubtOfRule(object: string | null, action: string): string | null {
   if (object === null) return null;
   const why = faultOfRule(object, action) ?? whyUnused(object, action);
@@ -370,7 +370,7 @@ export class Access {
     return login?.isFromLog ? this.#refusalOfLog() : null;
   }
 
-  /** The same for an administrative act on a part of the log, which the audit log records. */
+  /** Checks the right for an administrative act on a part of the log, which the audit log records. */
   refusalOfAct(caller: Caller, need: Need): Fault | null {
     const refused = this.refusal(caller, need);
     if (refused === null) this.#notice(caller, "admin-act", need);

@@ -6,7 +6,7 @@ import type { Responses } from "./memory/responses.ts";
 
 /** Where a call came from, for the audit log. */
 export interface CallOrigin {
-  /** Its name in the table of access.ts. */
+  /** The method's name in the table of access.ts. */
   readonly method: string;
   /** The client's address, or null without a connection. */
   readonly peer: string | null;

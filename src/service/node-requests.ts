@@ -390,7 +390,7 @@ export function faulted(answer: Answer | Faulted): Faulted {
   return answer;
 }
 
-/** The same, for requests that a stopping node may answer in another way. */
+/** The fault in an unexpected answer. A stopping node may answer with another kind. */
 export function faultOf(answer: Answer | Faulted): Fault {
   return answer.kind === "fault" ? answer.fault : { code: "not-serving", state: "stopping" };
 }

@@ -45,9 +45,9 @@ export interface AccessCheckpoint {
 
 /** The table as of one entry. */
 export interface AccessView {
-  /** The same object until an entry changes anything. */
+  /** Returns the same object until an entry changes anything. */
   summary(): { readonly mode: AccessMode; readonly users: number; readonly rules: number };
-  /** The same array until an entry changes it. */
+  /** Returns the same array until an entry changes it. */
   rulesOf(subject: string): readonly AccessRule[];
   credentialsOf(user: string): readonly StoredCredential[];
   all(): AccessCheckpoint;

@@ -172,7 +172,7 @@ export class GroupTable {
     return this.sorted(committed).filter((group) => !this.#isExpired(group, now, committed));
   }
 
-  /** The same groups, unsorted. PERF: copies no offsets. */
+  /** The live groups, unsorted. PERF: copies no offsets. */
   live(now: WallMs): readonly GroupView[] {
     const { committed } = this.#history;
     const live = this.#byName.committedValues.filter(
@@ -197,7 +197,7 @@ export class GroupTable {
     return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** The same, once those that have changed are encoded. */
+  /** The groups for a checkpoint, once those that have changed are encoded. */
   *checkpointed(index: LogIndex): Steps<GroupWithOffsets[]> {
     for (const stored of this.#byName.values(index)) {
       const group = withOffsets(stored, index);

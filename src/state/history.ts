@@ -174,7 +174,7 @@ export class VersionedMap<Key, Value> {
     return this.#table.committedSize;
   }
 
-  /** The same array until a change is committed. */
+  /** Returns the same array until a change is committed. */
   get committedValues(): readonly Value[] {
     this.#table.committedValues ??= this.values(this.#history.committed);
     return this.#table.committedValues;
@@ -199,7 +199,7 @@ export class VersionedMap<Key, Value> {
     return values;
   }
 
-  /** Those of `keys` that have a value after the last entry. PERF: goes through the shorter list. */
+  /** The items of `keys` that have a value after the last entry. PERF: goes through the shorter list. */
   keysAmong(keys: ReadonlySet<Key>): Key[] {
     const { slots, size } = this.#table;
     if (slots.size > keys.size || slots.size > size)

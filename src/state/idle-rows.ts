@@ -78,7 +78,7 @@ export class IdleRows {
     return this.#offsetsExpiryMs ?? OFFSETS_KEPT_MS;
   }
 
-  /** Those whose time is over. */
+  /** Takes the items whose time is over. */
   expired(take: Take): void {
     const settings = this.#settings;
     const graceMs = settings["idle-grace-ms"];
@@ -98,7 +98,7 @@ export class IdleRows {
     );
   }
 
-  /** Those that may go to make room in a table. */
+  /** Takes the items that may go to make room in a table. */
   spare(table: AgeingTable, take: Take): void {
     const state = this.#state;
     if (table === "transactional-ids") this.#ids(this.#settings["idle-grace-ms"], take);
@@ -129,7 +129,7 @@ export class IdleRows {
     );
   }
 
-  /** Those that were idle for `idleMs`, and cannot be retrying. */
+  /** Takes the producers that were idle for `idleMs`, and cannot be retrying. */
   #producers(order: UseOrder<Producer>, idleMs: number, take: Take): void {
     const graceMs = this.#settings["idle-grace-ms"];
     const ownSince = this.#since(Math.max(idleMs, OWN_GRACES * graceMs));

@@ -59,7 +59,7 @@ export class OffloadTable {
 
   // ---- committed, unless an index is given ----
 
-  /** Those with objects, unsorted. The same array until one of them changes. */
+  /** The topics with objects, unsorted. The same array until one of them changes. */
   get topics(): readonly OffloadedTopic[] {
     return this.#topics.committedValues;
   }

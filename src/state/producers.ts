@@ -35,13 +35,13 @@ export const BATCHES_REMEMBERED = 8;
 
 /** COMPAT 0.1c: below level 3, a full table removes a producer that was idle for this long. */
 export const PRODUCER_IDLE_MS = 3_600_000;
-/** The same for one of Kafka's, which stops retrying earlier and can continue after its removal. */
+/** The idle time for a Kafka producer, which stops retrying earlier and can continue after its removal. */
 export const KAFKA_PRODUCER_IDLE_MS = 300_000;
 /** The sequences of Kafka's producers wrap to 0 here. */
 const KAFKA_SEQUENCES = 0x8000_0000;
 /** COMPAT 0.1c: how many producers partition 0 remembers below level 3, on every member. */
 export const PRODUCERS_MAX = 10_000;
-/** The same for all other partitions together. */
+/** Like PRODUCERS_MAX, for all other partitions together. */
 export const TOPIC_PRODUCERS_MAX = 100_000;
 
 export const PRODUCERS_FULL: Fault = { code: "overloaded", what: "producers", retryAfterMs: 1000 };

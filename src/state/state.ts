@@ -115,7 +115,7 @@ export class State {
   readonly transientProducers: UseOrder<Producer> = new UseOrder((each) => lastBatch(each).index);
   readonly chosenProducers: UseOrder<Producer> = new UseOrder((each) => lastBatch(each).index);
   readonly #history: History;
-  /** Those of partition 0 and all others: the format gives each a limit and a list of its own. */
+  /** The producers of partition 0 and all others: the format gives each a limit and a list of its own. */
   readonly #producers: readonly [ProducerTable, ProducerTable];
   readonly #cursors: CursorTable;
   readonly #membership: Versioned<Membership>;
@@ -298,7 +298,7 @@ export class State {
     return this.startOffsetAt(this.#committed.index);
   }
 
-  /** The same after the entry at `index`, committed or not. */
+  /** The start offset after the entry at `index`, committed or not. */
   startOffsetAt(index: LogIndex): Offset {
     return this.topics.recordsAt(DEFAULT_PARTITION, index).startOffset;
   }
@@ -531,7 +531,7 @@ export class State {
     return withoutPauses(this.stepsTo(index));
   }
 
-  /** The same in steps. The entry must not be released before the last one. */
+  /** Collects the state at `index` in steps. The entry must not be released before the last one. */
   stepsTo(index: LogIndex): Steps<StateAt> {
     const inReach = index >= this.#kept.index && index <= this.#committed.index;
     assert(inReach, "a checkpoint is of a committed entry that is still known", index);
@@ -569,7 +569,7 @@ export class State {
     return encodeStateAt(this.stateAt(this.#committed.index), EMPTY_BYTES);
   }
 
-  /** The same for all entries, committed or not: what the next append is checked against. */
+  /** Encodes the state after all entries, committed or not: what the next append is checked against. */
   encodeLatest(): FrozenBytes {
     return encodeStateAt(withoutPauses(this.#stateAfter(this.#end.index)), EMPTY_BYTES);
   }

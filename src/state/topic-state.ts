@@ -48,7 +48,7 @@ import { type PartitionRanges, TransactionRanges } from "./transactions/ranges.t
 /** A partition that a client has named. */
 export interface FoundPartition extends PartitionInfo {
   readonly kind: "partition";
-  /** Its number in the topic, from 0. */
+  /** The partition's number in the topic, from 0. */
   readonly ordinal: number;
   /** The index of the entry that created its topic. */
   readonly topicId: number;
@@ -326,7 +326,7 @@ export class TopicState {
     return this.#nextPartition.latest > 1 || this.#groups.size > 0;
   }
 
-  /** Those that were created, which the limit counts. */
+  /** The partitions that were created, which the limit counts. */
   get partitionCount(): number {
     return this.#places.size - 1;
   }

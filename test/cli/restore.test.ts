@@ -232,7 +232,7 @@ describe("with a time limit", () => {
     const none = restore(stand(backupOf(0)), into, { until: timeOf(0) });
     await expect(none).rejects.toThrow("--until: the first record is of 1970-01-01T00:00:00.001Z");
     const earlier = restore(stand(backupOf(11)), into, { until: timeOf(9) });
-    await expect(earlier).rejects.toThrow("begins with the log of 1970-01-01T00:00:00.010Z");
+    await expect(earlier).rejects.toThrow("this backup can restore is 1970-01-01T00:00:00.010Z");
     expect([existsSync(into), existsSync(`${into}.unfinished`)]).toEqual([false, false]);
   });
 });

@@ -226,7 +226,7 @@ function timeLimitOf(request: Request, electionTimeoutMaxMs: number): number | n
   }
 }
 
-/** These wait for new records, for members of a group, or for a node that may never come. */
+/** These requests wait for new records, for members of a group, or for a node that may never come. */
 function mayOutlastRecovery(request: Request): boolean {
   if (request.kind === "fetch") return request.wait;
   if (request.kind === "fetch-partitions") return request.parts.every(({ wait }) => wait);

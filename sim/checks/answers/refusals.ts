@@ -9,7 +9,7 @@ import type { CommittedLog } from "../raft/committed-log.ts";
 
 type Append = Extract<ClientRequest, { kind: "append" }>;
 
-/** These depend on earlier appends, so a leader that lacks committed entries must not give them. */
+/** These refusals depend on earlier appends, so a leader that lacks committed entries must not give them. */
 export const REST_ON_LOG: ReadonlySet<Fault["code"]> = new Set([
   "sequence-gap",
   "producer-fenced",

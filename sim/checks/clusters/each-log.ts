@@ -26,7 +26,7 @@ interface CheckedLog {
   readonly truth: GroundTruth;
   readonly history: ClientHistory | undefined;
   readonly trims: Trims | undefined;
-  /** Its records when a restore ended it. */
+  /** The log's records when a restore ended it. */
   batches?: CommittedBatches | undefined;
   readonly checkers: Observers;
 }
@@ -42,7 +42,7 @@ const WHILE_UP = [
   "kafkaAsked",
   "kafkaAnswered",
 ] as const;
-/** These go to the log that the node had last. */
+/** These events go to the log that the node had last. */
 const AT_ANY_TIME = [
   "nodeStarted",
   "nodeStopped",

@@ -68,7 +68,7 @@ export interface DiskListener {
 /** The checkpoint that replaces the removed start of a log. */
 interface LogBase {
   readonly at: LogPoint;
-  /** It was installed as a snapshot, so entries in other files no longer count. */
+  /** The checkpoint was installed as a snapshot, so entries in other files no longer count. */
   readonly isInstall: boolean;
 }
 

@@ -36,7 +36,7 @@ interface Life {
   hasError: boolean;
   /** Stores that it has created. Their caches are not those that a crash left. */
   readonly created: Set<string>;
-  /** It has synced an index or read a checkpoint since its status was read. */
+  /** The node has synced an index or read a checkpoint since its status was read. */
   mayHaveRepaired: boolean;
   /** The corrupt entries that it has reported, unless the disk has changed since. */
   known: LogStatus["corrupt"];

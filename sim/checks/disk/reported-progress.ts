@@ -31,7 +31,7 @@ interface Life {
   readonly incoming: Map<string, number>;
   /** How far it has last reported each partition as compacted. */
   compacted: ReadonlyMap<PartitionId, LogIndex>;
-  /** Its open fetches, with what it had reported when they came. */
+  /** The node's open fetches, with what it had reported when they came. */
   readonly fetches: Map<RequestId, Pick<Life, "compacted"> & { readonly request: ClientRequest }>;
 }
 

@@ -21,7 +21,7 @@ export interface Subject {
 /** A part of a response with its error code. For each code it can have, it says when that is true. */
 export interface Claim extends Subject, Partial<Record<ErrorName, Condition>> {
   readonly code: number;
-  /** Its success may be as old as the log of the node that answers. */
+  /** A success may be as old as the log of the node that answers. */
   readonly isLocal?: true;
 }
 
@@ -65,7 +65,7 @@ export const MEANINGS: Partial<Record<ErrorName, (at: LogView, subject: Subject)
   producerFenced: isFenced,
 };
 
-/** These only ask the client to try again, here or elsewhere. They must end after the faults. */
+/** These errors only ask the client to try again, here or elsewhere. They must end after the faults. */
 export const RETRIES: ReadonlySet<number> = new Set([
   ERROR.leaderNotAvailable,
   ERROR.notLeaderOrFollower,

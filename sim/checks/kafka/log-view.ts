@@ -80,7 +80,7 @@ export class LogView {
     return this.topic(topic) === null && this.before.topic(topic) !== null;
   }
 
-  /** Those of a partition that does not exist are NaN, so no comparison with them is true. */
+  /** The bounds of a partition that does not exist are NaN, so no comparison with them is true. */
   bounds(topic: string | undefined, ordinal: number): Bounds {
     const partition = this.partition(topic, ordinal);
     if (partition === null) return { start: Number.NaN, stable: Number.NaN, end: Number.NaN };

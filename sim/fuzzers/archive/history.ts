@@ -67,7 +67,7 @@ export class History {
     return (id) => (id === DEFAULT_PARTITION ? startOffset : (starts.get(id) ?? (0 as Offset)));
   }
 
-  /** Those of `entries` up to `index` with records of the partition that are not trimmed by then. */
+  /** The items of `entries` up to `index` with records of the partition that are not trimmed by then. */
   keptOf(id: PartitionId, index: LogIndex, entries: Entries = this.entries): Entry[] {
     const start = this.startsAt(index)(id) ?? 0;
     return entries.filter((entry) => {

@@ -83,7 +83,7 @@ export interface Turn {
 
 export class FleetNode {
   readonly name: string;
-  /** Its address, which distinguishes members with one name. */
+  /** The member's address, which distinguishes members with one name. */
   readonly key: string;
   readonly options: GossipOptions;
   gossip: Gossip;

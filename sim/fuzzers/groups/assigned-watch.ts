@@ -33,10 +33,10 @@ interface Member extends Timeouts {
   since: number | null;
   partitions: readonly PartitionId[];
   heardAt: number;
-  /** Its time to give up partitions has begun between these two. Null: it may not be asked. */
+  /** The member's time to give up partitions has begun between these two. Null: it may not be asked. */
   unaskedAt: number;
   askedAt: number | null;
-  /** Its last answer from this leader. */
+  /** The member's last answer from this leader. */
   told: Assigned | null;
   beat: { readonly asked: Asked<HeartbeatRequest>; readonly until: number } | null;
 }

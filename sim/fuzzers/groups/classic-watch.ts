@@ -378,7 +378,7 @@ function knows({ protocols }: Member, name: string): boolean {
   return protocols.some((each) => each.name === name);
 }
 
-/** It stays the same when a static member restarts. */
+/** The name stays the same when a static member restarts. */
 function nameOf(member: Pick<Member, "id" | "instance"> | undefined): string | undefined {
   return member?.instance ?? member?.id;
 }

@@ -48,7 +48,7 @@ export interface GroupWatch {
 export interface GroupClients {
   /** One of them does anything; null: it sends nothing. */
   drawRequest(): GroupRequest | null;
-  /** Those that do not wait do what a correct client does next. */
+  /** The members that do not wait do what a correct client does next. */
   nextRequests(): GroupRequest[];
   /** The request that was drawn last, or one of those, was sent. */
   sent(asked: Asked): void;

@@ -37,7 +37,7 @@ export interface End {
 }
 
 export class LinksWire {
-  /** Those that their process has not closed, or seen closed. */
+  /** The ends that their process has not closed, or seen closed. */
   ends: End[] = [];
   /** Until the run takes them. */
   readonly dials: string[] = [];

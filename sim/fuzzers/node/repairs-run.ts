@@ -178,7 +178,7 @@ export class RepairsRun {
   readonly #prng: Prng;
   readonly #wire = new LossyWire();
   readonly #members = MEMBERS.map((id) => new Member(id, this.#wire));
-  /** Its log is never damaged. */
+  /** This member's log is never damaged. */
   readonly #keeper: MemberId;
   #now = 0 as Instant;
   #trimmed = 0;

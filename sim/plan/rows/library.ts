@@ -77,7 +77,7 @@ export const LIBRARY = {
 
   transactions,
 
-  /** Its large record exceeds the node's own limits, and most segments, reads and messages. */
+  /** The owner's large record exceeds the node's own limits, and most segments, reads and messages. */
   "topic-owner"(s) {
     s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
     s.require(s.has("topics"));

@@ -6,7 +6,7 @@ import { type Fault, places, type Request, type Rows, type Script } from "../scr
 import { LARGE, SMALL_SEGMENTS, topicRead } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";
 
-/** They are drawn last, so the rest of a plan is the same with and without them. */
+/** These rows are drawn last, so the rest of a plan is the same with and without them. */
 export const OFFLOADING = {
   /** The topics of all other rows offload, unless they are compacted or limited by size. */
   offloading(s) {

@@ -22,7 +22,7 @@ import {
 
 /** Longer than most pauses, so that a leader which wakes up finds requests. */
 const TIMEOUT_MS = 2500;
-/** It goes on without the responses after this time. */
+/** The program goes on without the responses after this time. */
 const PATIENCE_MS = 150;
 
 export class KafkaAdmin {

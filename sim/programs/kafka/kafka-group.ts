@@ -49,7 +49,7 @@ interface Member {
   owned: readonly number[] | null;
   /** The last generation in which it has committed after the faults. */
   settledIn: number | null;
-  /** Its process ends before its next request, and another one starts. */
+  /** The process ends before its next request, and another one starts. */
   isDoomed: boolean;
 }
 

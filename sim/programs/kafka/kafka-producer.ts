@@ -21,7 +21,7 @@ const NOT_STORED: readonly number[] = [
   ERROR.notEnoughReplicas,
   ERROR.kafkaStorageError,
 ];
-/** These are harmless only while an earlier batch of the partition is unacknowledged. */
+/** These errors are harmless only while an earlier batch of the partition is unacknowledged. */
 const OUT_OF_ORDER: readonly number[] = [ERROR.outOfOrderSequenceNumber, ERROR.unknownProducerId];
 
 interface Batch {

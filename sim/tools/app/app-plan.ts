@@ -22,7 +22,7 @@ export const FAULTS = {
   partition: "cannot reach the other nodes",
 } as const;
 
-/** These strike the nodes that the fault names. They are drawn only if `kinds` asks for them. */
+/** These faults strike the nodes that the fault names. They are drawn only if `kinds` asks for them. */
 const NODE_KINDS: readonly AppFault["kind"][] = ["node-crash", "power-loss", "partition"];
 
 /** The points in the life of a process at which a fault can be aimed, and how the story names them. */
@@ -44,13 +44,13 @@ export interface AppFault {
   /** When it begins, or begins to wait for its point. 0 is the start of the program. */
   readonly atMs: number;
   readonly forMs: number;
-  /** It goes on beyond `forMs` if the program has longer timeouts. */
+  /** The fault goes on beyond `forMs` if the program has longer timeouts. */
   readonly outlastsTimeouts?: boolean;
   /** Without `at`: which spawned process it strikes, modulo their number. Default 0. */
   readonly process?: number;
   /** The nodes that `node-crash`, `power-loss` or `partition` strikes; 0 is n0. Default: the leader. */
   readonly nodes?: readonly number[];
-  /** It strikes the process that reaches this point. */
+  /** The fault strikes the process that reaches this point. */
   readonly at?: AppPoint;
   /** With `at`: the point is reached for the nth time since `atMs`. Default 1. */
   readonly nth?: number;

@@ -44,7 +44,7 @@ export class RuleIndex {
   readonly #byAction = new Map<string, Objects>();
   /** Each subject of the policy, with its own name and its direct roles. */
   readonly #roles = new Map<string, Set<string>>();
-  /** The same with the roles of roles, for the subjects that have made a request. */
+  /** Like `#roles`, but with the roles of roles, for the subjects that have made a request. */
   readonly #names = new Map<string, ReadonlySet<string>>();
 
   constructor(compares: Comparisons, lines: readonly PolicyLine[]) {

@@ -106,7 +106,7 @@ async function takeBoth(directory: string, fd: number, held: Server[]): Promise<
   }
 }
 
-/** The same for every path that leads to the directory. */
+/** An id that is equal for every path that leads to the directory. */
 function identityOf(fd: number): Promise<string> {
   return new Promise((resolve, reject) => {
     fstat(fd, { bigint: true }, (error, { dev, ino }) => {
@@ -152,7 +152,7 @@ function listening(path: string): Promise<Server> {
 
 type Holder =
   | { readonly kind: "alive"; readonly pid: number | null }
-  /** It was released between two attempts, or its holder is ending: try again. */
+  /** The lock was released between two attempts, or its holder is ending: try again. */
   | { readonly kind: "going" }
   /** No process listens: only the file is left. */
   | { readonly kind: "dead" };

@@ -69,7 +69,7 @@ export function replaceFiles(...files: readonly NewFile[]): Promise<void> {
   return performed(replacing(files));
 }
 
-/** The same, synchronously. */
+/** The synchronous form of `replaceFiles`. */
 export function replaceFilesSync(...files: readonly NewFile[]): void {
   performSync(replacing(files));
 }

@@ -18,7 +18,7 @@ export interface OpenFile {
    * opened.
    */
   isDurable: boolean;
-  /** It had a name when it was opened; some network disks never report names. */
+  /** The file had a name when it was opened; some network disks never report names. */
   readonly isNamed: boolean;
   /** A second descriptor, whose writes are durable when they return; null until it is needed. */
   durableFd: number | null;

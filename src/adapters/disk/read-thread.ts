@@ -12,7 +12,7 @@ const IDLE_MS = 60_000;
 const SLOW_MS = 1;
 const SLOW_READS_MAX = 4;
 
-/** It is text, so that it also runs in a program's bundle. */
+/** The thread's code is text, so that it also runs in a program's bundle. */
 const PROGRAM = `
   const { readSync } = require("node:fs");
   const { parentPort } = require("node:worker_threads");

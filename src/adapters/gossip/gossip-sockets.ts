@@ -242,7 +242,7 @@ export class GossipSockets implements GossipNetwork {
   }
 }
 
-/** The same memory as a Uint8Array: `slice` copies there, but not on a Buffer. */
+/** Returns the same memory as a Uint8Array: `slice` copies there, but not on a Buffer. */
 function plain(bytes: Buffer): FrozenBytes {
   return freeze(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
 }

@@ -162,7 +162,7 @@ class GatheredWrites {
 
 function ignore(): void {}
 
-/** The same bytes in fewer buffers. */
+/** Returns the same bytes in fewer buffers. */
 function joined(messages: readonly Buffer[]): readonly Buffer[] {
   if (messages.length === 1) return messages;
   const parts: Buffer[] = [];

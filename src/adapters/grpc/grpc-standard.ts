@@ -38,7 +38,7 @@ const REFLECTION_METHODS = {
   "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": "bidi",
 };
 
-/** Their methods; each needs a row in the access table. */
+/** The standard services' methods; each needs a row in the access table. */
 export const STANDARD_PATHS: readonly string[] = Object.keys({
   ...HEALTH_METHODS,
   ...REFLECTION_METHODS,

@@ -29,7 +29,7 @@ export function grpcStatusOf(fault: Fault, requestId: string | null = null): Sta
   return { code, details: message, metadata };
 }
 
-/** The same facts for one partition in a call for many. */
+/** Describes a fault with the same facts for one partition in a call for many. */
 export function failureOf(fault: Fault): Failure {
   const { reason, message, facts, retryAfterMs } = statusOf(fault);
   return { reason, message, facts, retryAfterMs: Math.ceil(retryAfterMs ?? 0) };

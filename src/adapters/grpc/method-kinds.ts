@@ -188,7 +188,7 @@ export class UnreadAnswers {
     return true;
   }
 
-  /** They were sent, or their call was cancelled. */
+  /** Forgets bytes that were sent, or their call was cancelled. */
   remove(peer: string, bytes: number): void {
     const unread = (this.#byPeer.get(peer) ?? 0) - bytes;
     assert(unread >= 0, "a connection frees no more than it holds", unread);

@@ -86,7 +86,7 @@ export class Sasl implements Passwords {
     });
   }
 
-  /** It changes with the users of the log. */
+  /** A value that changes with the users of the log. */
   get #version(): unknown {
     return this.#lease?.views?.committed.summary();
   }

@@ -50,7 +50,7 @@ export function scramKeys(
 
 const decoded = new WeakMap<readonly StoredCredential[], Credentials>();
 
-/** Those of one user of the log. The result is the same object until they change. */
+/** The credentials of one user of the log. The result is the same object until they change. */
 export function credentialsIn(stored: readonly StoredCredential[] = []): Credentials | undefined {
   if (stored.length > 0 && !decoded.has(stored)) {
     const pairs = stored.map(({ mechanism, iterations, ...hex }) => {

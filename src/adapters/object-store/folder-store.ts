@@ -20,7 +20,7 @@ function call<Result>(watch: Watch | undefined, work: () => Promise<Result>): Pr
   return FILE_BULKHEADS.offload.run(work, watch);
 }
 
-/** It also runs after the operation was abandoned. */
+/** The cleanup also runs after the operation was abandoned. */
 function cleanUp({ moved }: Watch, work: () => Promise<void>): Promise<void> {
   return call({ moved, signal: new AbortController().signal }, work);
 }

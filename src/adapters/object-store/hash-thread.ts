@@ -7,7 +7,7 @@ import { Worker } from "node:worker_threads";
 /** Filling it blocks the event loop for about a millisecond. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
-/** It is text, so that it also runs in a program's bundle. A window that is not full is the last. */
+/** The thread's code is text, so that it also runs in a program's bundle. A window that is not full is the last. */
 const PROGRAM = `
   const { createHash, createHmac } = require("node:crypto");
   const { parentPort, workerData: { algorithm, key, window } } = require("node:worker_threads");

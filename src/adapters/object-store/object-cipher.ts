@@ -41,7 +41,7 @@ export async function inRounds(
   }
 }
 
-/** The same bytes in chunks of CHUNK_BYTES. It copies only those that span several parts. */
+/** Returns the same bytes in chunks of CHUNK_BYTES. It copies only those that span several parts. */
 export async function chunksOf(parts: readonly Uint8Array[]): Promise<Uint8Array[]> {
   const chunks: Uint8Array[] = [];
   const pieces: Uint8Array[] = [];

@@ -25,7 +25,7 @@ export interface OffloadStoreOptions {
   readonly readKeys?: (() => KeyFile) | undefined;
   /** A read that gets no byte for this long is tried again, as the connection may be dead. */
   readonly readSilenceMs?: number;
-  /** The same for other operations. */
+  /** Like `readSilenceMs`, for other operations. */
   readonly silenceMs?: number;
 }
 
@@ -88,7 +88,7 @@ export class OffloadStore implements ObjectStorePort {
     void this.perform(operation).then((result) => this.#inbox?.storeDone(storeId, result));
   }
 
-  /** The same operations for commands. It never rejects. */
+  /** Performs an operation for a command. It never rejects. */
   async perform(operation: StoreOperation): Promise<StoreResult> {
     try {
       switch (operation.kind) {

@@ -103,7 +103,7 @@ export function readSecrets(file: string, named: string): Uint8Array[] {
   return readKeyLines(file, named).map((line) => secretOf(line, file, named));
 }
 
-/** The same for offloaded objects, where the line `none` stands for no encryption. */
+/** Reads the keys for offloaded objects, where the line `none` stands for no encryption. */
 export function readObjectKeys(file: string, named: string): (ObjectKey | null)[] {
   return readKeyLines(file, named).map((line) =>
     line === "none" ? null : new ObjectKey(secretOf(line, file, named)),

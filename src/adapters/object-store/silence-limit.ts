@@ -19,7 +19,7 @@ export class SilenceLimit {
     this.#limitMs = firstMs;
   }
 
-  /** It ends in time even if the work ignores the signal, as a hung file system does. */
+  /** The call ends in time even if the work ignores the signal, as a hung file system does. */
   async run<Result>(stop: AbortSignal, work: (watch: Watch) => Promise<Result>): Promise<Result> {
     stop.throwIfAborted();
     const limitMs = this.#limitMs;

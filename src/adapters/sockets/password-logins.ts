@@ -35,7 +35,7 @@ export class PasswordLogins {
   readonly #passwords: PasswordCheck;
   readonly #refusals: RefusalLog;
   readonly #loginMsMax: number;
-  /** Those without a certificate, by their TCP socket. */
+  /** The connections without a certificate, by their TCP socket. */
   readonly #connections = new WeakMap<Socket, Connection>();
   /** Calls that wait for a verdict. Each holds some memory, even if they share one hash. */
   readonly #waitingByHost = new Map<string, number>();

@@ -13,7 +13,7 @@ export interface MetricsServerOptions {
   readonly port: number;
   /** The current metrics as text for Prometheus. */
   readonly metrics: () => Promise<string>;
-  /** The same as grpc.health.v1 reports for "" and for "liveness". */
+  /** What grpc.health.v1 reports for "" and for "liveness". */
   readonly isReady: () => boolean;
   readonly isAlive: () => boolean;
   /** Both probes list these after their verdict. */

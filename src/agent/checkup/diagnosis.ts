@@ -87,7 +87,7 @@ function grouped(
   return groups;
 }
 
-/** It blames nobody: the one member that differs may have the only right file. */
+/** A difference blames nobody: the one member that differs may have the only right file. */
 function* ofDifferences({ setups }: ClusterView): Findings {
   const codes = new Set(
     setups.flatMap(({ digests, nextDigests }) => Object.keys({ ...digests, ...nextDigests })),

@@ -14,7 +14,7 @@ export const WATCH_EVERY_MS = 5000;
 const [LOW_FROM, LOW_UNTIL] = [0.9, 0.8];
 const CRASHES_MIN = 3;
 const CRASHES_WITHIN_MS = 3_600_000;
-/** It exists while an agent runs, so an agent that finds it follows a crash. */
+/** This file exists while an agent runs, so an agent that finds it follows a crash. */
 const RUNNING_FILE = ".running";
 
 export interface ProcessSources {

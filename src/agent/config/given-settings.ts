@@ -74,7 +74,7 @@ export class GivenSettings {
     return this.#given.has(name);
   }
 
-  /** The same as in `values`, for a name that is computed. */
+  /** Looks a computed name up in `values`. */
   valueOf<Name extends SettingName>(name: Name): ValueOf<Name> {
     return this.values[fieldName(name) as keyof SettingValues] as ValueOf<Name>;
   }

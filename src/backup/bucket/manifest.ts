@@ -46,9 +46,9 @@ const file = z.object({
   end: point,
   /** A later backup continues after it. The last segment of a backup is usually not full. */
   isFull: z.boolean(),
-  /** It has records of a topic besides the default one. COMPAT 0.1a: absent before 0.1b. */
+  /** The backup has records of a topic besides the default one. COMPAT 0.1a: absent before 0.1b. */
   hasTopics: z.boolean().optional(),
-  /** It has a compacted topic, or an entry that makes one. Absent as `hasTopics` is. */
+  /** The backup has a compacted topic, or an entry that makes one. Absent as `hasTopics` is. */
   compacts: z.boolean().optional(),
 });
 

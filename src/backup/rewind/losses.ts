@@ -14,7 +14,7 @@ export interface Gap {
 export interface Losses {
   /** Trimmed, deleted or offloaded after the cut. */
   readonly missing: Gap[];
-  /** The same, but they may also have been written after the cut. */
+  /** Like `missing`, but these records may also have been written after the cut. */
   readonly doubtful: Gap[];
   /** Compacted, either before or after the cut: the log does not say when. */
   readonly compacted: Gap[];
@@ -28,7 +28,7 @@ export interface Losses {
   assumesTimeout?: true;
   /** The last time before the cut at which consumers and transactions are known exactly. */
   exactUntil?: string;
-  /** They let the partitions begin after `missing`, since readers would wait for those records. */
+  /** Trims that let the partitions begin after `missing`, since readers would wait for those records. */
   readonly trims: Control[];
 }
 

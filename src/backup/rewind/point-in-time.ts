@@ -123,7 +123,7 @@ export class PointInTime {
     const summary = this.#summary;
     const first = (summary?.origin ?? at).timestamp;
     if (first > this.#untilMs && this.#older.read === undefined) {
-      const what = `the backup begins with the log of ${exactUtcText(first)}`;
+      const what = `the earliest time that this backup can restore is ${exactUtcText(first)}`;
       throw new Failure(`--until: ${what}; an older backup may have more`, "bad-input");
     }
     this.#state = stateOf(checkpoint);

@@ -40,12 +40,12 @@ import { type RewoundRanges, RewoundTransactions } from "./rewound-transactions.
 export interface RewindSources {
   /** The state at the end of an older backup, whose records are restored first; or an empty one. */
   readonly older: State;
-  /** Those of both backups before the cut, ascending. */
+  /** The checkpoints of both backups before the cut, ascending. */
   readonly checkpoints: readonly Checkpoint[];
   /** The newer backup has nothing up to here. */
   readonly origin: LogPoint;
   readonly later: State;
-  /** It has taken the frames of the older backup. */
+  /** The tracker of aborts, which has taken the frames of the older backup. */
   readonly aborts: RewoundAborts;
   /** Whether to leave out entries of the very same time as the earlier state, if some are missing. */
   readonly prefersExact: boolean;
@@ -144,7 +144,7 @@ export class Rewind {
     this.#isExact = true;
   }
 
-  /** They are followed from where the earlier state has stopped. */
+  /** Transactions are followed from where the earlier state has stopped. */
   get #transactions(): RewoundTransactions {
     this.#followed ??= new RewoundTransactions(this.#earlier, this.#later, this.#untilMs);
     return this.#followed;

@@ -31,7 +31,7 @@ export interface PartitionAborts {
   readonly listedTo: Offset;
   /** The ranges that those lists lack. */
   readonly aborted: AbortedRange[];
-  /** Those of them whose outcome is unknown. */
+  /** The ranges whose outcome is unknown. */
   readonly unproven: AbortedRange[];
 }
 
@@ -186,7 +186,7 @@ export function without(range: AbortedRange, from: number, to: number): AbortedR
   ].filter(({ firstOffset, endOffset }) => firstOffset < endOffset);
 }
 
-/** Those of `ranges` that share an offset with one of `others` of the same producer. */
+/** The items of `ranges` that share an offset with one of `others` of the same producer. */
 function overlapping(
   ranges: readonly AbortedRange[],
   others: readonly AbortedRange[],

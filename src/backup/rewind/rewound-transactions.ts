@@ -52,7 +52,7 @@ interface Batches {
 
 interface Span extends ProducerEpoch {
   readonly partitions: Map<PartitionId, Batches>;
-  /** Those that were trimmed or deleted later, so that only a marker or list has their outcome. */
+  /** The partitions that were trimmed or deleted later, so that only a marker or list has their outcome. */
   readonly removed: Set<PartitionId>;
   /** The first batch after the last pause. */
   resumedIndex: number;

@@ -7,7 +7,7 @@ const POLYNOMIAL = 0x82f63b78;
 const SLICES = 16;
 /** Creating a DataView costs as much as 100 bytes of checksum. It pays off from this length on. */
 const LONG_BYTES = 512;
-/** The same for a call of native code. */
+/** A call of native code pays off from this length on. */
 const NATIVE_BYTES = 1024;
 
 export type Crc32c = (bytes: Uint8Array, before: number) => number;

@@ -16,7 +16,7 @@ export function utcText(wall: WallMs): string {
   return `${dateText(days)}T${time.map(twoDigits).join(":")}Z`;
 }
 
-/** The same to the millisecond: 2026-12-24T10:05:00.250Z. */
+/** Formats a time to the millisecond: 2026-12-24T10:05:00.250Z. */
 export function exactUtcText(wall: number): string {
   return `${utcText(wall as WallMs).slice(0, -1)}.${String(wall % 1000).padStart(3, "0")}Z`;
 }

@@ -144,7 +144,7 @@ async function spanOf(
   };
 }
 
-/** The same of a topic: all partitions, or one. */
+/** The span of a topic: all partitions, or one. */
 async function topicSpanOf(
   client: CairnClient,
   name: string,

@@ -136,7 +136,7 @@ export async function runListBackups(
 
 interface NeededKeys {
   readonly keyIds: readonly string[];
-  /** Those that the key file lacks. */
+  /** The ids of keys that the key file lacks. */
   readonly missingKeyIds: readonly string[];
 }
 

@@ -25,7 +25,7 @@ export interface Found {
   /** Null unless it is in a segment. */
   readonly position: Position | null;
   readonly body: () => Promise<Uint8Array>;
-  /** Its body is corrupt. */
+  /** The entry's body is corrupt. */
   readonly isCorrupt: boolean;
 }
 
@@ -37,7 +37,7 @@ interface Place {
 interface Surroundings {
   readonly place: Place;
   readonly transaction: TransactionLabel | undefined;
-  /** It is printed instead of a position. */
+  /** This text is printed instead of a position. */
   readonly home: string;
 }
 

@@ -70,7 +70,7 @@ export interface Plan {
   /** The intact parts between them. One becomes the new log. */
   readonly parts: readonly Part[];
   readonly part: Part;
-  /** It belongs to the first part. */
+  /** The archive belongs to the first part. */
   readonly archive: RecoveredArchive | null;
   /** A user's own state machine applies the log. */
   readonly hasMachine: boolean;

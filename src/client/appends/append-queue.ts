@@ -77,7 +77,7 @@ export class PendingAppend {
 
 /** Appends that are sent together. */
 export class Batch {
-  /** Those that settle before anything was sent are taken out. */
+  /** Appends that settle before anything was sent are taken out. */
   appends: readonly PendingAppend[];
   /** Null before it is encoded, and when it must be encoded anew. */
   request: Buffer | null = null;

@@ -99,7 +99,7 @@ export class AppendStream {
     return this.#isOpen;
   }
 
-  /** It ended with an error before it got a response. */
+  /** The call ended with an error before it got a response. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }

@@ -248,7 +248,7 @@ export class Channel {
     return response;
   }
 
-  /** The same for an append. Appends in a row share a stream. */
+  /** Sends one append. Appends in a row share a stream. */
   async appendOne({ request, timeoutMs }: AppendAttempt): Promise<AppendResponse> {
     const decode = decodeAppendResponse;
     // With a span for each append, each has a call.
@@ -300,7 +300,7 @@ export class Channel {
     );
   }
 
-  /** The same for a stream of requests and responses. */
+  /** Opens a stream of requests and responses. */
   duplex(path: string, connectMs: number, signal: AbortSignal): Promise<AppendCall> {
     return this.#open(path, connectMs, signal, (client, metadata) =>
       client.makeBidiStreamRequest(path, asIs, asIs, metadata),

@@ -31,9 +31,9 @@ export interface Original {
   readonly attempts: number;
   /** How many of `retryDelaysMs` it has waited for. */
   readonly delays: number;
-  /** Its last attempt has killed the process. */
+  /** The record's last attempt has killed the process. */
   readonly wasPoison?: boolean;
-  /** Its topic was deleted while it waited, and another one has that name now. */
+  /** The record's topic was deleted while it waited, and another one has that name now. */
   readonly isOrphan?: boolean;
 }
 

@@ -205,7 +205,7 @@ export class ConsumerGroup {
     process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
   }
 
-  /** Its members, and where it is. Rejects with "group-not-found" if there is no such group. */
+  /** Returns the group's members and positions. Rejects with "group-not-found" if there is no such group. */
   async describe(options: { readonly signal?: AbortSignal } = {}): Promise<GroupDescription> {
     const { signal } = callOptions("describe", options);
     const [group] = await describeGroups(this.#client, this.name, signal);

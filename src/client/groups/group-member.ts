@@ -78,7 +78,7 @@ interface Loan<Item = never> {
   cancelTimeout(): void;
   /** When another member began to wait for a partition of this one; Infinity if none has. */
   awaitedFrom: number;
-  /** Its partition is not read until the program wants more of it. */
+  /** The partition is not read until the program wants more of it. */
   isPaused: boolean;
   /** While a transaction is open, or after one has failed, the member commits nothing by itself. */
   transaction: "open" | "failed" | null;

@@ -101,7 +101,7 @@ const CHUNK_BYTES_MAX = 1024 * 1024;
 const TIMEOUT_MS = 10_000;
 /** Duplicates are recognised among this many letters. */
 const IDENTITIES_MAX = 100_000;
-/** These concern a letter or its topic. Any other error ends the replay, also with `skipRefused`. */
+/** These errors concern a letter or its topic. Any other error ends the replay, also with `skipRefused`. */
 const REFUSALS: ReadonlySet<string> = new Set([
   "malformed",
   "record-too-large",

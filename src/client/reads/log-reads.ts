@@ -164,7 +164,7 @@ export class LogReads {
     }
   }
 
-  /** The same read with the offset that it begins at. */
+  /** Returns the read with the offset that it begins at. */
   async #locate(
     { time, onBeyondEnd }: ReadPlan,
     read: PartitionRead,

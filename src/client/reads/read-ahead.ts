@@ -33,7 +33,7 @@ interface Item {
   readonly response: Response;
 }
 
-/** Its items are views of one buffer, which is held until the last of them is taken. */
+/** A response's items are views of one buffer, which is held until the last of them is taken. */
 interface Response {
   bytes: number;
   asideBytes?: number;

@@ -55,7 +55,7 @@ export function Cluster(): VNode {
   );
 }
 
-/** Those of `cairn doctor`. Each opens to show its remedy. */
+/** The findings of `cairn doctor`. Each opens to show its remedy. */
 function Findings(): VNode {
   const [findings] = usePolled("findings", {});
   return (

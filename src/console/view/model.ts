@@ -110,7 +110,7 @@ export interface PositionRow {
 export interface GroupDetails {
   readonly members: readonly { readonly id: string; readonly topics: readonly string[] }[];
   readonly topics: readonly string[];
-  /** Those with the most lag first. */
+  /** The positions, with the largest lag first. */
   readonly positions: Listing<PositionRow>;
   readonly lag: Series;
 }

@@ -10,7 +10,7 @@ class UnpackError extends Error {}
 
 /** Up to this length a loop is faster than a call into the runtime. */
 const LOOP_BYTES_MAX = 32;
-/** The same for a loop that copies four bytes at once. */
+/** Like LOOP_BYTES_MAX, for a loop that copies four bytes at once. */
 const WORD_LOOP_BYTES_MAX = 256;
 
 export function fail(failure: UnpackFailure): never {

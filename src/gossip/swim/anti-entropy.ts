@@ -41,7 +41,7 @@ export class AntiEntropy {
     );
   }
 
-  /** Those that are still missing. */
+  /** The remembered members that are still missing. */
   get remembered(): readonly RememberedMember[] {
     const missed = [...this.#remembered].filter(([node]) => this.#roster.get(node) === null);
     return missed.map(([node, address]) => ({ node, address }));

@@ -32,7 +32,7 @@ export interface BrokerContext {
   readonly dataDir?: string;
   /** The node's listeners, by the names of Kafka's configuration, which tools show. */
   readonly listenerConfig?: Readonly<Record<string, string>>;
-  /** Those of the users file, each with its credentials by mechanism. */
+  /** The users of the users file, each with its credentials by mechanism. */
   readonly users?: () => ReadonlyMap<string, Readonly<Record<string, { iterations: number }>>>;
   /** Derives the keys that verify a salted password. Absent: no password can be set. */
   readonly scramKeys?: (
@@ -53,12 +53,12 @@ export interface Call extends BrokerContext {
   /** The name and version of the client's library; empty if it has not sent them. */
   readonly software: string;
   readonly history: StatusHistory;
-  /** Those of the connection. */
+  /** The unstored batches of the connection. */
   readonly unstored: UnstoredBatches;
   readonly checks: BatchChecks;
   readonly reads: ConnectionReads;
   readonly rackReads: RackReads;
-  /** It leaves when the connection closes, which cancels its latest request to the node. */
+  /** The caller leaves when the connection closes, which cancels its latest request to the node. */
   readonly caller: Caller;
   readonly listener: Listener;
   /** Holds the memory of the records in the response. */

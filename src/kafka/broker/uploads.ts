@@ -79,7 +79,7 @@ export class Upload {
   #taken = 0;
   #at: Instant;
   #isClientsTurn = true;
-  /** Its clock is the time that the client has taken. */
+  /** The pace's clock is the time that the client has taken. */
   readonly #pace = new Pace(0);
 
   constructor(lane: Lane, uploader: Uploader, now: Instant) {

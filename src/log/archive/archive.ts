@@ -120,7 +120,7 @@ export class Archive {
     return isKept ? this.#manifest.summary.origin : this.#parts.bounds.start;
   }
 
-  /** It also holds after a commit that is under way, which a pin comes too late to stop. */
+  /** The summary also holds after a commit that is under way, which a pin comes too late to stop. */
   get summary(): ArchiveSummary {
     const summary = { ...this.#manifest.summary, origin: this.origin };
     return this.#next === null ? summary : joined(summary, this.#next.summary);

@@ -32,7 +32,7 @@ const HEADER_BYTES = 16;
 /** A file of frames, with its table. Neither changes, except that corrupt bytes are repaired. */
 export interface ArchiveFile {
   readonly id: number;
-  /** Its entries lie after this index and end at `last`. */
+  /** The file's entries lie after this index and end at `last`. */
   readonly after: LogIndex;
   readonly last: LogPoint;
   readonly bytes: number;

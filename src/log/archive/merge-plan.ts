@@ -19,13 +19,13 @@ export interface Usage {
   readonly file: ArchiveFile;
   /** At most the size of a copy. */
   readonly liveBytes: number;
-  /** It has records that are trimmed or deleted. */
+  /** The file has records that are trimmed or deleted. */
   readonly hasDead?: boolean;
-  /** It must be copied: it has replaced records, or has had dead ones for too long. */
+  /** The file must be copied: it has replaced records, or has had dead ones for too long. */
   readonly isDue: boolean;
   /** Trims have reached every partition that is left in it. */
   readonly isExpiring: boolean;
-  /** It cannot be joined with others, because it is damaged or being repaired. */
+  /** The file cannot be joined with others, because it is damaged or being repaired. */
   readonly isApart: boolean;
 }
 

@@ -101,7 +101,7 @@ export class RowRead<File> {
   readonly #source: RowSource<File>;
   readonly #gapBytes: number;
   readonly #batches: RowBatch<File>[] = [];
-  /** They come after the entries of the batches. */
+  /** These entries come after the entries of the batches. */
   readonly #cached: Entry[] = [];
   #count = 0;
   #frameBytesLeft: number;

@@ -66,7 +66,7 @@ export class Clocks {
   #wasEverCompared = false;
   /** The known clocks differ, and no majority of the voters agrees with `reached`. */
   #isDivided = false;
-  /** They differ by more than a leap. */
+  /** The clocks differ by more than a leap. */
   #isFarDivided = false;
   /** No majority agrees, and a voter that has not answered yet may change that. */
   #lacksAnswers = true;

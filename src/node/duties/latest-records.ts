@@ -20,7 +20,7 @@ import { KeyOffsets } from "./key-offsets.ts";
 const BLOCK_RECORDS = 1024;
 /** About how much memory a block takes. */
 const BLOCK_BYTES = 64;
-/** The same for a run of aborted batches. */
+/** About how much memory a run of aborted batches takes. */
 const RUN_BYTES = 16;
 
 /** What is known of one partition. */

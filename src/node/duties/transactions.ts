@@ -55,7 +55,7 @@ export class TransactionDuty implements Duty {
     this.#pausedUntil = null;
   }
 
-  /** It runs before Raft's output is taken, so a decision and its markers share one fsync. */
+  /** This duty runs before Raft's output is taken, so a decision and its markers share one fsync. */
   advance(now: Instant): void {
     const { replica } = this.#context;
     if (now < (this.#pausedUntil ?? now)) return;

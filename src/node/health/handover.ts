@@ -43,7 +43,7 @@ export class Handover implements Duty {
   readonly #context: NodeContext;
   readonly #health: Pick<Health, "conditions" | "conditionsOf">;
   readonly #disks: Disks;
-  /** These outlast a term, because leadership may come back. */
+  /** These fields outlast a term, because leadership may come back. */
   #pause = 0;
   #notBefore = 0 as Instant;
   /** Transfers that have failed in a row. Each moves on to the next candidate. */

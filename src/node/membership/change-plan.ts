@@ -46,7 +46,7 @@ interface View {
 const DONE: ChangeStep = { kind: "done" };
 const NO_VOTER: ChangeStep = { kind: "refused", what: "the change would leave no voter" };
 
-/** The same name with another data directory. */
+/** Whether both have the same name with another data directory. */
 export function isOtherInstance(one: MemberId, other: MemberId): boolean {
   return nameOf(one) === nameOf(other) && one !== other;
 }

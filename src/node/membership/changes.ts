@@ -34,7 +34,7 @@ const RETRY: Micros = millis(100);
  * A change that makes no progress for this long is refused. The refusal says what it waited for.
  */
 const PATIENCE: Micros = millis(30_000);
-/** The same while no node answers at the address. */
+/** The shorter timeout while no node answers at the address. */
 const GREETING_PATIENCE: Micros = millis(5000);
 /**
  * The same for changes that no operator requested. After a failure they also pause for this long,

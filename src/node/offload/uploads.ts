@@ -58,7 +58,7 @@ export class ObjectUploads {
   #backlog: Backlog = emptyBacklog();
   /** The part of the backlog in topics that have enough for an object. */
   #readyBytes = 0;
-  /** Its write has failed, and may still arrive. Repeating it as it is leaves no orphan. */
+  /** An upload whose write has failed, and may still arrive. Repeating it as it is leaves no orphan. */
   #unwritten: Upload | null = null;
   /** No entry names it yet. It is kept while its comparison is repeated. */
   #unlisted: Written | null = null;

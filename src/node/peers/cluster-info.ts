@@ -30,7 +30,7 @@ export interface ClusterInfo {
    * none, and serves Kafka's consumers only as the leader.
    */
   readonly rack?: string | undefined;
-  /** Its committed feature level, and the highest that it accepts. Absent if both are 0. */
+  /** The sender's committed feature level, and the highest that it accepts. Absent if both are 0. */
   readonly levels?: { readonly committed: number; readonly accepted: number };
 }
 

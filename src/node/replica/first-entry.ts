@@ -23,7 +23,7 @@ export function foundingEntries(membership: Membership, level: number): Entry[] 
   return [first, entryAfter(pointAfter(first), { kind: "feature-level", level })];
 }
 
-/** Its time is 0, because log time never runs backwards. */
+/** The entry's time is 0, because log time never runs backwards. */
 function entryAfter(end: LogPoint, control: Control): Entry {
   const draft = controlDraft(control, 0 as WallMs);
   const head = headOf(draft, (end.index + 1) as LogIndex, FOUNDING_TERM, end);

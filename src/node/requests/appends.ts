@@ -63,7 +63,7 @@ interface Waiter {
 export class Appends {
   /** Requests that wait for the clocks or for a read, and their answer if leadership is lost. */
   readonly #searching = new Map<RequestId, () => Fault>();
-  /** Those of them that wait for the voters' clocks, in order. */
+  /** The appends that wait for the voters' clocks, in order. */
   readonly #held: AppendRequest[] = [];
   /** Proposed, without a verdict. A change of a transaction has the epoch for its answer. */
   readonly #proposed = new Map<RequestId, ProducerEpoch | undefined>();

@@ -40,7 +40,7 @@ interface Fetch {
   request: FetchRequest;
   /** By the place of their part in the request; null once they are in an answer. */
   readonly slots: (Slot | null)[];
-  /** Those that may have something to report, in the order in which they get their turn. */
+  /** The slots that may have something to report, in the order in which they get their turn. */
   readonly ready: Set<Slot>;
   /** The places of the parts that have an offloaded block. They outlast the slots of one answer. */
   readonly holding: Set<number>;

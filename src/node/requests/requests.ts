@@ -59,7 +59,7 @@ export interface RequestParts {
 export interface Standing {
   /** Why the node refuses requests now; null while it serves. */
   notServing(): Fault | null;
-  /** The same for reads of committed records, which a node with a failed disk still serves. */
+  /** Like `notServing`, for reads of committed records, which a node with a failed disk still serves. */
   notReading(): Fault | null;
   notLeader(): Fault;
   /** COMPAT 0.1a: other members that have no link, or do not know topics. */

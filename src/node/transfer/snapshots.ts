@@ -122,7 +122,7 @@ export class Snapshots {
   readonly #sendings = new Map<MemberId, Sending>();
   /** One snapshot at a time. When the leader changes, the new one continues it. */
   #receiving: Receiving | null = null;
-  /** Its checkpoint has arrived, and its frames are on their way. */
+  /** The snapshot's checkpoint has arrived, and its frames are on their way. */
   #isDownloading = false;
 
   constructor(

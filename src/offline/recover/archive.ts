@@ -27,7 +27,7 @@ export class RecoveredArchive {
   readonly #startOf: StartOf;
   readonly base: Checkpoint;
   summary: ArchiveSummary;
-  /** They let partitions begin after their lost records. */
+  /** Trims that let partitions begin after their lost records. */
   trims: readonly TopicTrim[] = [];
   /** What no directory has, as text for people. */
   losses: readonly string[] = [];

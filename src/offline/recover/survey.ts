@@ -52,7 +52,7 @@ export interface Survey {
   readonly missing: Damage | null;
 }
 
-/** The same with its open log. */
+/** A survey with its open log. */
 export interface SurveyedLog extends Survey {
   readonly log: OfflineLog;
   readonly hasArchive: boolean;

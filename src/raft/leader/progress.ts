@@ -186,7 +186,7 @@ export class Progress {
     return waiting >= this.#bytesWaitingMax;
   }
 
-  /** It lost entries and does not count in any majority until it has recovered. */
+  /** The peer lost entries and does not count in any majority until it has recovered. */
   get isRecovering(): boolean {
     return this.#losses.isRecovering;
   }

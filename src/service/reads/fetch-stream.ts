@@ -59,7 +59,7 @@ const UNKNOWN: ReadonlySet<string> = new Set([
 
 interface Subscribed {
   readonly asked: Subscription;
-  /** Its place in `#parts`; null until this member is as fresh as the client asked. */
+  /** The subscription's place in `#parts`; null until this member is as fresh as the client asked. */
   nth: number | null;
   /** False if this member already has all records up to the requested end. */
   readonly waits: boolean;
@@ -74,7 +74,7 @@ export class FetchStream {
   /** The parts of the next fetch, and their subscriptions. The node skips unchanged objects. */
   readonly #parts: FetchPart[] = [];
   readonly #active: Subscribed[] = [];
-  /** These begin after the next check of freshness. */
+  /** These subscriptions begin after the next check of freshness. */
   readonly #pending = new Set<Subscribed>();
   /** What that check must show; "local" if none is due. */
   #wanted: Consistency = "local";

@@ -107,7 +107,7 @@ export class AdminRequests {
     return { kind: "fault", fault: { code: "not-serving", state: "opening" } };
   }
 
-  /** The same with what the agent finds. */
+  /** The status, with what the agent finds. */
   async examinedStatus(caller: Caller): Promise<(StatusAnswer & Examination) | Faulted> {
     const answer = this.status(caller);
     if (answer.kind === "fault") return answer;

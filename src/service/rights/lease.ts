@@ -33,7 +33,7 @@ export interface LeasePorts {
 export class RightsLease {
   readonly #ports: LeasePorts;
   #provedAt = Number.NEGATIVE_INFINITY;
-  /** It has led or caught up since it started, so it has had every committed entry. */
+  /** The node has led or caught up since it started, so it has had every committed entry. */
   #wasCurrent = false;
   #running: Promise<boolean> | null = null;
   #next: Promise<boolean> | null = null;

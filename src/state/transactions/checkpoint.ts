@@ -46,7 +46,7 @@ export interface PreviousEpoch extends ProducerEpoch {
 export interface TransactionsCheckpoint {
   /** Sorted by producer id. */
   readonly producers: readonly TransactionalProducer[];
-  /** Those that the leader has yet to append, sorted by producer id. */
+  /** The markers that the leader has yet to append, sorted by producer id. */
   readonly markers: readonly Marker[];
   /** Sorted by partition. */
   readonly ranges: readonly PartitionRanges[];

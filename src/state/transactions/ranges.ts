@@ -129,7 +129,7 @@ export class TransactionRanges {
     return this.#partitions.get(id)?.open.some((range) => range.producerId === producerId) === true;
   }
 
-  /** Those with aborted ranges, ascending. */
+  /** The partitions with aborted ranges, ascending. */
   get partitions(): PartitionId[] {
     const some = this.#partitions.values().filter(({ aborted }) => aborted.size > 0);
     return some.map(({ partition }) => partition).sort((a, b) => a - b);

@@ -39,7 +39,7 @@ export function ofAnyGroup({ groupId }: { readonly groupId: string }, call: Call
   return denialOfGroup(call, storedNameOf(groupId));
 }
 
-/** The same for a request that only describes the group. */
+/** Checks the right for a request that only describes the group. */
 export function ofDescribed({ groupId }: { readonly groupId: string }, call: Call): Denial {
   return denialOfGroup(call, storedNameOf(groupId), "describe");
 }
@@ -84,7 +84,7 @@ export async function readGroups(
   return answer.kind === "groups" ? answer : codeOf(faultOf(answer));
 }
 
-/** The same for transactions. */
+/** Asks the node for its transactions. */
 export async function readTransactions(
   { service, caller }: Call,
   which: {

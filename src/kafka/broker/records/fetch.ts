@@ -41,7 +41,7 @@ interface Reading {
   readonly fetchOffset: number;
   /** The partition as it was last seen, or an error code. */
   found: FoundPartition | number;
-  /** It replaces the error. */
+  /** A redirect replaces the error. */
   redirect: Redirect | null;
   next: number;
   /** The leader epoch of the position `next`, once a read has moved it; else -1. */
@@ -443,7 +443,7 @@ function responseOf(reading: Reading) {
   };
 }
 
-/** It comes first, so that the rights of all partitions of a session are checked each time. */
+/** The session comes first, so that the rights of all partitions of a session are checked each time. */
 const inSession: RightOf<typeof Fetch> = async (request, call, handle) => {
   const { session } = call.reads;
   const full = session.expand(request, call.version, call.random);

@@ -92,7 +92,7 @@ export class PartitionTimes {
 export class TimeIndex {
   readonly #partitions = new Map<number, PartitionTimes>();
 
-  /** It changes when records are added. */
+  /** A number that changes when records are added. */
   get progress(): number {
     return [...this.#partitions.values()].reduce((sum, { endOffset }) => sum + endOffset, 0);
   }

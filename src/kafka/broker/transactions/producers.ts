@@ -187,7 +187,7 @@ async function initProducerId(
   return transact(call, { kind: "init", id, by, timeoutMs, newProducerId });
 }
 
-/** PERF: only the leader can append the entry, so it is confirmed only for an unknown partition. */
+/** PERF: skips the leadership check unless a partition is unknown. The append checks it anyway. */
 async function resolveFor<Asked extends { readonly partitionIndex: number }>(
   call: Call,
   asked: Parameters<typeof resolve<Asked>>[1],

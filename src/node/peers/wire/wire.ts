@@ -59,7 +59,7 @@ const FEATURE_AWAITS = 1;
 /** Always set: the receiver sends frame-requests only to nodes that say they understand them. */
 const FEATURE_FRAMES = 2;
 
-/** The same for entries-requests. */
+/** The sender understands entries-requests. */
 const FEATURE_ENTRIES = 4;
 
 /** The receiver is refused: it runs on a copy of a data directory whose original is in use. */
