@@ -93,11 +93,11 @@ export class GossipFleet {
   }
 
   /**
-   * False when the condition did not hold within `patience`. Time stops at the event that made it
+   * False when the condition did not hold within `timeout`. Time stops at the event that made it
    * true.
    */
-  runUntil(isSo: () => boolean, patience: Micros): boolean {
-    const end = this.now + patience;
+  runUntil(isSo: () => boolean, timeout: Micros): boolean {
+    const end = this.now + timeout;
     while (!isSo()) {
       if (this.timeline.next > end) return false;
       this.timeline.advance();

@@ -290,8 +290,13 @@ function keyed(name: string, nth: number): Buffer {
       const key = Buffer.from(`key-${nth * BATCH_RECORDS + at}`);
       return { key, value: randomBytes(VALUE_BYTES) };
     }),
-    ...{ producerId: 0, epoch: 0, sequence: 0, gzip: null },
-    ...{ expectedEndOffset: null, fencingToken: null, topic: { name, partition: 0 } },
+    producerId: 0,
+    epoch: 0,
+    sequence: 0,
+    gzip: null,
+    expectedEndOffset: null,
+    fencingToken: null,
+    topic: { name, partition: 0 },
   });
 }
 
@@ -325,8 +330,12 @@ function appends(client: Client, loop: Loop, topics: readonly string[]): () => P
 function batchFor(name: string): Buffer {
   return encodeAppendRequest({
     records: Array.from({ length: BATCH_RECORDS }, () => ({ value: randomBytes(VALUE_BYTES) })),
-    ...{ producerId: 0, epoch: 0, sequence: 0, gzip: null },
-    ...{ expectedEndOffset: null, fencingToken: null },
+    producerId: 0,
+    epoch: 0,
+    sequence: 0,
+    gzip: null,
+    expectedEndOffset: null,
+    fencingToken: null,
     ...(name === "" ? {} : { topic: { name, partition: 0 } }),
   });
 }
@@ -373,7 +382,10 @@ async function readAgain(client: Client, request: Buffer, loop: Loop): Promise<L
 function lastRecords(name: string): Buffer {
   return encodeReadRequest({
     from: { kind: "last", count: READ_BATCHES * BATCH_RECORDS },
-    ...{ bytesMax: 0, maxWaitMs: 0, consistency: "local", endOffset: null },
+    bytesMax: 0,
+    maxWaitMs: 0,
+    consistency: "local",
+    endOffset: null,
     ...(name === "" ? {} : { topic: { name, partition: 0 } }),
   });
 }

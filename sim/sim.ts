@@ -25,7 +25,7 @@ export {
   encodePlan,
   type Plan,
   type PlanDraft,
-  type PlannedMishap,
+  type PlannedFault as PlannedMishap,
   type PlannedOperation,
   planOf,
 } from "./plan/plan.ts";

@@ -26,7 +26,7 @@ import { explainsStop } from "./cluster/supervisor.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
 import type { Observers } from "./observe/observers.ts";
-import type { Plan, PlannedMishap } from "./plan/plan.ts";
+import type { Plan, PlannedFault } from "./plan/plan.ts";
 import type { SimStore } from "./world/sim-store.ts";
 import { Timeline } from "./world/timeline.ts";
 
@@ -137,7 +137,7 @@ export class World implements Stage {
   }
 
   /** Begins a fault that the plan does not have, after the current event. */
-  strike(fault: PlannedMishap): void {
+  strike(fault: PlannedFault): void {
     this.#datacenter.faults.beginSoon(fault);
   }
 

@@ -21,8 +21,8 @@ import { TopicAnswers } from "./answers/topic-answers.ts";
 import { Checker } from "./checker.ts";
 import { type DiskListener, DiskWatch } from "./disk/disk-watch.ts";
 import type { CommittedLog } from "./raft/committed-log.ts";
+import { DurabilityChecker } from "./raft/durability-checker.ts";
 import { LostEntries } from "./raft/lost-entries.ts";
-import { Promises } from "./raft/promises.ts";
 import { type Durability, Safety } from "./raft/safety.ts";
 import { type Vote, voteOf } from "./raft/vote.ts";
 import { GroupModel } from "./state/group-model.ts";
@@ -45,7 +45,7 @@ export class GroundTruth extends Checker implements Durability {
   );
   readonly state: ReplicatedState;
   readonly #termBefore = this.safety.lineage.termAt.bind(this.safety.lineage);
-  readonly #promises = new Promises(this.safety, this, this.report);
+  readonly #promises = new DurabilityChecker(this.safety, this, this.report);
   readonly #losses = new LostEntries(this.committed, this.#termBefore, this.report);
   readonly #disks = new Map<NodeId, { readonly computer: Computer; readonly watch: DiskWatch }>();
   readonly #listeners: ((node: Computer) => DiskListener)[] = [(node) => this.#listenerFor(node)];
@@ -249,7 +249,7 @@ export class GroundTruth extends Checker implements Durability {
     frame: FrozenBytes,
     message: RaftMessage | null,
   ): void {
-    this.#look(from);
+    this.#poll(from);
     if (message === null) {
       this.topicAnswers.received(to, copiesIn(frame, BATCH_BYTES_MAX));
       return;
@@ -266,20 +266,20 @@ export class GroundTruth extends Checker implements Durability {
   }
 
   operationSubmitted(node: Computer): void {
-    this.#look(node);
+    this.#poll(node);
   }
 
   answered(node: Computer): void {
-    this.#look(node);
+    this.#poll(node);
   }
 
   afterTurn(node: Computer): void {
-    this.#look(node);
+    this.#poll(node);
     this.#looked = null;
   }
 
   /** Checks the state of Raft once per turn, before any output of the turn is checked. */
-  #look(node: Computer): void {
+  #poll(node: Computer): void {
     if (this.#looked === node) return;
     this.#looked = node;
     const raft = node.raft ?? this.#lastOfLeader(node);

@@ -15,7 +15,7 @@ import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
 const REBALANCE_MS = 600;
 const HEARTBEAT_MICROS = 200_000;
 /** Longer than a join or an assignment waits for the other members. */
-const PATIENCE_MICROS = 1_200_000;
+const TIMEOUT_MICROS = 1_200_000;
 /** All lists have "range", so that no member is refused. */
 const PROTOCOLS = [["range"], ["sticky", "range"], ["range", "sticky"]] as const;
 
@@ -85,9 +85,14 @@ export class ClassicMember {
       return { name, metadata: bytesOfText(`${name} ${id} ${this.#planned.topics.join()}`) };
     });
     const request: GroupRequest = {
-      ...{ kind: "classic-join", ...this.#from, protocolType: "consumer", protocols },
-      ...{ newMember: `${this.#name}.${++this.#joins}`, isIdRequired: prng.chance(1, 2) },
-      ...{ sessionTimeoutMs: this.#planned.sessionMs, rebalanceTimeoutMs: REBALANCE_MS },
+      kind: "classic-join",
+      ...this.#from,
+      protocolType: "consumer",
+      protocols,
+      newMember: `${this.#name}.${++this.#joins}`,
+      isIdRequired: prng.chance(1, 2),
+      sessionTimeoutMs: this.#planned.sessionMs,
+      rebalanceTimeoutMs: REBALANCE_MS,
     };
     this.#ask(request, () => this.#join());
   }
@@ -136,7 +141,7 @@ export class ClassicMember {
     if (code === "unknown-member") this.#id = "";
     const mustJoin =
       code === "unknown-member" || code === "old-generation" || code === "rebalance-in-progress";
-    if (fault === null) this.#caller.lookElsewhere();
+    if (fault === null) this.#caller.tryAnotherNode();
     else this.#caller.learnFrom(fault);
     this.#later(this.#caller.drawBackoff(), mustJoin ? () => this.#join() : again);
   }
@@ -145,8 +150,8 @@ export class ClassicMember {
   #ask(request: GroupRequest, again: () => void): void {
     const computer = this.#caller.believedLeader();
     const make: RequestMaker = (requestId) => ({ kind: "group-member", requestId, request });
-    const patience = request.kind === "classic-heartbeat" ? ATTEMPT_MICROS : PATIENCE_MICROS;
-    const requestId = this.#caller.ask(computer, make, patience, (reply) => {
+    const timeout = request.kind === "classic-heartbeat" ? ATTEMPT_MICROS : TIMEOUT_MICROS;
+    const requestId = this.#caller.ask(computer, make, timeout, (reply) => {
       const answer = reply?.answer ?? null;
       if (this.#isOver) return;
       if (answer === null) this.#cancel();

@@ -183,12 +183,12 @@ export class ClientControls {
     const { call, conditions } = underWay;
     const code = fault?.code ?? null;
     if (fault !== null) this.#caller.learnFrom(fault);
-    else this.#caller.lookElsewhere();
-    const isInDoubt = code === null || code === "outcome-unknown";
-    if (isInDoubt) underWay.isUncertain = true;
+    else this.#caller.tryAnotherNode();
+    const isOutcomeUnknown = code === null || code === "outcome-unknown";
+    if (isOutcomeUnknown) underWay.isUncertain = true;
     // Without a condition, a retry could undo what others did after the first request.
     const isConditional = Object.keys(conditions).length > 0;
-    const mayRetry = isInDoubt ? isConditional : RETRY_FAULTS.has(code);
+    const mayRetry = isOutcomeUnknown ? isConditional : RETRY_FAULTS.has(code);
     if (mayRetry && call.attempts < ATTEMPTS_MAX) {
       this.#caller.after(this.#caller.drawBackoff(), () => this.#try(underWay));
       return;

@@ -14,7 +14,7 @@ import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
 import { recordsIn } from "./sim-packing.ts";
 import { recordIdOf } from "./sim-record.ts";
 
-const STREAM_PATIENCE_MICROS = 2_500_000;
+const STREAM_TIMEOUT_MICROS = 2_500_000;
 /** One entry at a time, a few, or many. */
 const READ_BYTES_MAX: readonly number[] = [1, 1500, 16_384, 16_384];
 
@@ -55,8 +55,8 @@ export class ClientReads {
     const call = context.history.begin(id, question, context.timeline.now);
     call.attempts = 1;
     const make: RequestMaker = (requestId) => ({ kind: "fetch", requestId, from, bytesMax, wait });
-    const patience = wait ? STREAM_PATIENCE_MICROS : ATTEMPT_MICROS;
-    const requestId = this.#caller.ask(computer, make, patience, (reply) => {
+    const timeout = wait ? STREAM_TIMEOUT_MICROS : ATTEMPT_MICROS;
+    const requestId = this.#caller.ask(computer, make, timeout, (reply) => {
       if (reply === null && wait) this.#cancel(computer, requestId);
       then(this.#returned(call, from, computer, reply));
     });

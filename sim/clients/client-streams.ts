@@ -111,7 +111,7 @@ export class ClientStreams {
     if (left.length === 0) then();
     else if (batches.length - left.length === sentCount) this.#send(left, then);
     else if (mayRetry || fault.code === "outcome-unknown") {
-      if (fault === null) this.#caller.lookElsewhere();
+      if (fault === null) this.#caller.tryAnotherNode();
       else this.#caller.learnFrom(fault);
       const count = fault !== null && mayRetry ? BATCHES_AFTER_REFUSAL : left.length;
       this.#caller.after(this.#caller.drawBackoff(), () => this.#send(left, then, count));

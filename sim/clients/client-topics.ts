@@ -183,10 +183,10 @@ export class ClientTopics {
   #notAppended(append: AppendUnderWay, fault: Fault | null): void {
     const code = fault?.code ?? null;
     this.#learn(fault);
-    const isInDoubt = code === null || code === "outcome-unknown";
-    if (isInDoubt) append.isUncertain = true;
+    const isOutcomeUnknown = code === null || code === "outcome-unknown";
+    if (isOutcomeUnknown) append.isUncertain = true;
     const { question, sequence, call } = append;
-    if (question.producerId !== 0 && (isInDoubt || RETRY_FAULTS.has(code))) {
+    if (question.producerId !== 0 && (isOutcomeUnknown || RETRY_FAULTS.has(code))) {
       this.#caller.after(this.#caller.drawBackoff(), () => this.#tryAppend(append));
       return;
     }
@@ -240,8 +240,8 @@ export class ClientTopics {
     then: (answer: Answer | null) => void,
   ): void {
     const make: RequestMaker = (requestId) => ({ kind: "fetch", requestId, ...request });
-    const patience = request.wait ? FOLLOW_MICROS : ATTEMPT_MICROS;
-    const target = this.#caller.ask(computer, make, patience, (reply) => {
+    const timeout = request.wait ? FOLLOW_MICROS : ATTEMPT_MICROS;
+    const target = this.#caller.ask(computer, make, timeout, (reply) => {
       const answer = reply?.answer ?? null;
       if (answer === null && request.wait) {
         const cancel: RequestMaker = () => ({ kind: "cancel", requestId: target });
@@ -349,7 +349,7 @@ export class ClientTopics {
 
   #learn(fault: Fault | null): void {
     if (fault !== null) this.#caller.learnFrom(fault);
-    else this.#caller.lookElsewhere();
+    else this.#caller.tryAnotherNode();
   }
 }
 

@@ -24,7 +24,7 @@ export function administerGroup(caller: Caller, planned: Planned, then: () => vo
       return;
     }
     caller.ask(caller.believedLeader(), make, ATTEMPT_MICROS, (last) => {
-      if (last === null) caller.lookElsewhere();
+      if (last === null) caller.tryAnotherNode();
       else if (last.answer.kind === "fault") caller.learnFrom(last.answer.fault);
       then();
     });

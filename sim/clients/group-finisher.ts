@@ -8,7 +8,7 @@ import { freshnessOf } from "./client-reads.ts";
 import { GroupMember, namesOf, type PlannedMember } from "./group-member.ts";
 import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";
 
-const LOOK_AGAIN_MICROS = 150_000;
+const POLL_INTERVAL_MICROS = 150_000;
 
 export class GroupFinisher {
   readonly #caller: Caller;
@@ -28,8 +28,18 @@ export class GroupFinisher {
     this.#isQuiet = isQuiet;
     this.#planned = {
       kind: "group-member",
-      ...{ client: caller.id, group, topics: [...topics], sessionMs: 3000, workMs: 0, forMs: 0 },
-      ...{ atMs: 0, times: 1, everyMs: 0, isStatic: false, pauseMs: 0, leaves: true },
+      client: caller.id,
+      group,
+      topics: [...topics],
+      sessionMs: 3000,
+      workMs: 0,
+      forMs: 0,
+      atMs: 0,
+      times: 1,
+      everyMs: 0,
+      isStatic: false,
+      pauseMs: 0,
+      leaves: true,
     };
   }
 
@@ -37,7 +47,7 @@ export class GroupFinisher {
     this.#member = new GroupMember(this.#caller, this.#planned, "last", () => {
       this.#isDone = true;
     });
-    this.#lookLater();
+    this.#pollLater();
   }
 
   /** A request of a new member would remind the leader of work that it has forgotten. */
@@ -47,7 +57,7 @@ export class GroupFinisher {
       (requestId) => ({ kind: "read-groups", requestId, names }),
       (answer) => {
         if (answer?.kind === "groups" && (answer.groups[0]?.members.length ?? 0) === 0) this.join();
-        else this.#caller.after(2 * LOOK_AGAIN_MICROS, () => this.joinWhenEmpty());
+        else this.#caller.after(2 * POLL_INTERVAL_MICROS, () => this.joinWhenEmpty());
       },
     );
   }
@@ -59,20 +69,20 @@ export class GroupFinisher {
     return `the last member of ${this.#group} has not processed all records of its topics`;
   }
 
-  #lookLater(): void {
+  #pollLater(): void {
     if (this.#isDone) return;
-    this.#caller.after(LOOK_AGAIN_MICROS, () => {
-      if (this.#isQuiet()) this.#look();
-      else this.#lookLater();
+    this.#caller.after(POLL_INTERVAL_MICROS, () => {
+      if (this.#isQuiet()) this.#poll();
+      else this.#pollLater();
     });
   }
 
-  #look(): void {
+  #poll(): void {
     this.#ask(
       (requestId) => ({ kind: "read-topics", requestId, names: this.#topics }),
       (answer) => {
         const ends = answer?.kind === "topics" ? endsIn(answer) : null;
-        if (ends === null || this.#member?.hasDone(ends) !== true) this.#lookLater();
+        if (ends === null || this.#member?.hasDone(ends) !== true) this.#pollLater();
         else this.#lookAtMembers();
       },
     );
@@ -86,7 +96,7 @@ export class GroupFinisher {
       (answer) => {
         const isAlone = answer?.kind === "groups" && (answer.groups[0]?.members.length ?? 0) < 2;
         if (isAlone) this.#member?.leave();
-        else this.#lookLater();
+        else this.#pollLater();
       },
     );
   }
@@ -98,7 +108,7 @@ export class GroupFinisher {
     const leader = this.#caller.believedLeader();
     const answered = (answer: Answer | null) => {
       const isLate = answer?.kind === "fault" && answer.fault.code === "deadline-exceeded";
-      if (answer === null || isLate) this.#caller.lookElsewhere();
+      if (answer === null || isLate) this.#caller.tryAnotherNode();
       else if (answer.kind === "fault") this.#caller.learnFrom(answer.fault);
       then(answer);
     };

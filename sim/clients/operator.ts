@@ -39,11 +39,11 @@ export function isOperatorTask(planned: PlannedOperation): planned is PlannedTas
 const ATTEMPT_MICROS = 400_000;
 /** A leader answers when a change is complete or has failed. */
 const CHANGE_ATTEMPT_MICROS = 3_000_000;
-const LOOK_AGAIN_MICROS = 1_000;
+const POLL_INTERVAL_MICROS = 1_000;
 /** Each attempt to trim is an entry of its own, which needs space on the disks. */
 const TRIM_MICROS = 5_000_000;
 /** The time between a trim and the next look at the disks. */
-const LOOK_AT_ROOM_MICROS = 1_000_000;
+const ROOM_POLL_MICROS = 1_000_000;
 const BACKOFF_MIN_MICROS = 20_000;
 const BACKOFF_MAX_MICROS = 200_000;
 
@@ -112,7 +112,7 @@ export class Operator {
       const ends = computers.map(({ host }) => host?.status().endOffset ?? 0);
       return trimTo(Math.min(offsetMax, Math.max(...ends)) as Offset);
     };
-    const lookAgain = (answer: Answer | null) => {
+    const pollAgain = (answer: Answer | null) => {
       const { led } = this.#context.quorums;
       const isFull = (computer: SimComputer) => {
         const isMember = led === null || takesPart(computer, led);
@@ -125,10 +125,10 @@ export class Operator {
       this.#isDone = !isAnyFull;
       if (isAnyFull) this.makeRoom(end);
       // Clients may still append and fill the disks again.
-      else timeline.after(LOOK_AT_ROOM_MICROS, () => lookAgain(null));
+      else timeline.after(ROOM_POLL_MICROS, () => pollAgain(null));
     };
     const ended = (answer: Answer | null) => {
-      timeline.after(LOOK_AT_ROOM_MICROS, () => lookAgain(answer));
+      timeline.after(ROOM_POLL_MICROS, () => pollAgain(answer));
     };
     this.#try({ make, attemptMicros: TRIM_MICROS, ended, repeats: () => this.#repeatsTrim() });
   }
@@ -151,7 +151,7 @@ export class Operator {
       if (this.#context.isClosing) this.#isDone = true;
       else if (planned.atMs < (this.#context.beginsAtMs ?? 0)) this.#skip();
       else if (planned.kind === "transfer" && this.#context.isResting()) this.#skip();
-      else if (this.#isTooEarly(planned)) this.#next(timeline.now + LOOK_AGAIN_MICROS);
+      else if (this.#isTooEarly(planned)) this.#next(timeline.now + POLL_INTERVAL_MICROS);
       else this.#run(planned);
     });
   }

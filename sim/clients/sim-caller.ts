@@ -103,7 +103,7 @@ export class Caller {
   ask(
     computer: SimComputer,
     make: RequestMaker,
-    patience: number,
+    timeout: number,
     then: (reply: Reply) => void,
     first: RequestMaker | null = null,
   ): RequestId {
@@ -117,7 +117,7 @@ export class Caller {
       then(reply);
       this.#answered = null;
     };
-    this.after(patience, () => once(null));
+    this.after(timeout, () => once(null));
     const before = first === null ? null : this.inSession(first).make;
     return this.context.path.ask(computer, held.make, once, before);
   }
@@ -203,10 +203,10 @@ export class Caller {
     this.#newcomer = place < 0 ? (this.context.everyone.find(isLeader) ?? null) : null;
     if (place >= 0) this.#place = place;
     else if (this.#newcomer !== null) return;
-    else if (RETRY_FAULTS.has(fault.code) || fault.code === "other-cluster") this.lookElsewhere();
+    else if (RETRY_FAULTS.has(fault.code) || fault.code === "other-cluster") this.tryAnotherNode();
   }
 
-  lookElsewhere(): void {
+  tryAnotherNode(): void {
     this.#newcomer = null;
     this.#place = this.prng.below(this.context.computers.length);
   }

@@ -230,7 +230,7 @@ export class SimClient {
   #notAppended(append: AppendUnderWay, fault: Fault | null): void {
     const code = fault?.code ?? null;
     if (fault !== null) this.#caller.learnFrom(fault);
-    else this.#caller.lookElsewhere();
+    else this.#caller.tryAnotherNode();
     if (code === null || code === "outcome-unknown") append.isUncertain = true;
     const mayRetry = code === null || code === "outcome-unknown" || RETRY_FAULTS.has(code);
     if (append.question.producerId !== 0 && mayRetry) {
@@ -317,7 +317,7 @@ export class SimClient {
         return;
       }
       if (answer?.kind === "fault") this.#caller.learnFrom(answer.fault);
-      else this.#caller.lookElsewhere();
+      else this.#caller.tryAnotherNode();
       this.#caller.after(this.#caller.drawBackoff(), () => this.#tryCheckTail(call, then));
     });
   }

@@ -7,13 +7,13 @@ import { controlDraft } from "../../src/entries/control.ts";
 import type { Control } from "../../src/entries/entry.ts";
 import { Digest } from "../observe/digest.ts";
 import { Observers } from "../observe/observers.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import { SimNetwork } from "../world/sim-network.ts";
 import { type ComputerParts, membersOf, SimComputer } from "./computer.ts";
 import type { FaultParts } from "./disk-faults.ts";
 import { NODE_FRAMES } from "./node-frames.ts";
 
-type Planned = Extract<PlannedMishap, { kind: "cluster-copy" }>;
+type Planned = Extract<PlannedFault, { kind: "cluster-copy" }>;
 
 const OPERATOR_MICROS = 700_000;
 
@@ -72,13 +72,23 @@ function partsOfCopy({ plan, timeline, store }: FaultParts): ComputerParts {
   network.calm();
   const ignore = () => undefined;
   return {
-    ...{ plan, timeline, network, prng, digest: new Digest(), members: membersOf(plan) },
+    plan,
+    timeline,
+    network,
+    prng,
+    digest: new Digest(),
+    members: membersOf(plan),
     observers: new Observers([], plan.options.batchBytesMax),
     gossip: null,
     store: store && { plug: (user) => store.plug({ ...user, isOfCopy: true }) },
     machineOf: () => null,
-    ...{ starts: ignore, answered: ignore, effect: ignore, reachedCrashPoint: ignore },
-    ...{ wentDown: ignore, tookTurn: ignore, disputed: ignore },
+    starts: ignore,
+    answered: ignore,
+    effect: ignore,
+    reachedCrashPoint: ignore,
+    wentDown: ignore,
+    tookTurn: ignore,
+    disputed: ignore,
     stopped: (computer) => computer.retire(),
   };
 }

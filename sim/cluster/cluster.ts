@@ -92,7 +92,13 @@ export class SimCluster {
     // Clients of different clusters write different records.
     const from = 1 + clusterPlan.first * RECORDS_MAX;
     return {
-      ...{ timeline, path, history, values, isSound, returned, altered },
+      timeline,
+      path,
+      history,
+      values,
+      isSound,
+      returned,
+      altered,
       computers: this.computers,
       everyone: this.#parts.computers,
       quorums: this.quorums,

@@ -49,7 +49,7 @@ const CLUSTER_ID = "51a7e0000000000000000000000ca1f7";
  */
 const TURNS_A_CHECK = 4;
 
-const SERVING_LOOK_MICROS = 50_000;
+const SERVING_POLL_MICROS = 50_000;
 
 /** Makes the user's state machine for one life of a node; null if there is none. */
 export type MachineOf = (name: NodeId, life: number) => NodePorts["machine"];
@@ -323,7 +323,7 @@ export class SimComputer extends SimServer implements Computer {
   #awaitServing(origin: number, prng: Prng): void {
     const { life } = this;
     const { timeline, plan, gossip: network } = this.#parts;
-    timeline.after(SERVING_LOOK_MICROS, () => {
+    timeline.after(SERVING_POLL_MICROS, () => {
       const host = this.#host;
       if (host === null || this.life !== life || plan.discovery === null || network === null)
         return;
@@ -333,8 +333,14 @@ export class SimComputer extends SimServer implements Computer {
         return;
       }
       this.#discovery = new SimDiscovery({
-        ...{ name: this.member, place: this.place, address: this.address },
-        ...{ plan, planned: plan.discovery, clusterPlan: this.#clusterPlan, host, network },
+        name: this.member,
+        place: this.place,
+        address: this.address,
+        plan,
+        planned: plan.discovery,
+        clusterPlan: this.#clusterPlan,
+        host,
+        network,
         contacts: [
           ...contactsOf(this.#clusterPlan, plan.discovery),
           ...this.#wrongAddress.map(({ toward }) => toward.place),
@@ -581,7 +587,7 @@ const SNAPSHOT_BYTES_MAX = 16 * 1024 * 1024;
 const SNAPSHOT_PART_BYTES = 64;
 
 /** A member redials within its longest pause; the answer takes a little longer. */
-const FOUNDING_MARGIN_MS = 200;
+const BOOTSTRAP_MARGIN_MS = 200;
 
 function nodeOptionsOf(
   plan: Plan,
@@ -633,12 +639,12 @@ function nodeOptionsOf(
     redialMin: millis(redialMinMs),
     redialMax: millis(redialMaxMs),
     // A single node has no other node that could know a cluster.
-    foundingPatience: millis(plan.nodes === 1 ? 0 : redialMaxMs + FOUNDING_MARGIN_MS),
+    bootstrapWait: millis(plan.nodes === 1 ? 0 : redialMaxMs + BOOTSTRAP_MARGIN_MS),
     scrubEvery: millis(scrubEveryMs),
     // Runs take only seconds, so cleaning begins early.
     cleanAfter: millis(300),
-    clockPatience: millis(clockPatienceMs),
-    ...(backupPatienceMs === undefined ? {} : { backupPatience: millis(backupPatienceMs) }),
+    clockGracePeriod: millis(clockPatienceMs),
+    ...(backupPatienceMs === undefined ? {} : { backupTimeout: millis(backupPatienceMs) }),
   };
 }
 

@@ -3,8 +3,8 @@
 import { INDEX_SLOT_BYTES } from "../../src/log/format/index-file.ts";
 import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
 import type { Observers } from "../observe/observers.ts";
-import type { Plan, PlannedMishap } from "../plan/plan.ts";
-import type { CommonMishaps } from "../world/common-mishaps.ts";
+import type { Plan, PlannedFault } from "../plan/plan.ts";
+import type { CommonFaults } from "../world/common-faults.ts";
 import type { PlaceOfRot } from "../world/sim-disk.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
 import type { SimStore } from "../world/sim-store.ts";
@@ -21,7 +21,7 @@ import type { Supervisor } from "./supervisor.ts";
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
 
-type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
+type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
 type DiskFault = Planned<
   `disk-${string}` | "bit-rot" | "slow-reads" | "lost-write" | "lose-file" | "forge"
 >;
@@ -44,11 +44,11 @@ export interface FaultParts {
 export class DiskFaults {
   readonly #parts: FaultParts;
   readonly #observers: Observers;
-  readonly #common: CommonMishaps;
+  readonly #common: CommonFaults;
   /** Nodes that are recovering lost entries. */
   readonly #recovering = new Set<SimComputer>();
 
-  constructor(parts: FaultParts, common: CommonMishaps) {
+  constructor(parts: FaultParts, common: CommonFaults) {
     this.#parts = parts;
     this.#observers = parts.observers;
     this.#common = common;

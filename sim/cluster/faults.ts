@@ -6,16 +6,16 @@ import type { NodeId } from "../../src/base/ids.ts";
 import type { CrashPoint } from "../../src/ports/crash-points.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
 import type { Observers } from "../observe/observers.ts";
-import type { Moment, PlannedMishap, PlannedOutsider, Target } from "../plan/plan.ts";
+import type { Moment, PlannedFault, PlannedOutsider, Target } from "../plan/plan.ts";
 import { ArmedCrashes } from "../world/armed-crashes.ts";
-import { CommonMishaps, isCommon } from "../world/common-mishaps.ts";
+import { CommonFaults, isCommon } from "../world/common-faults.ts";
 import type { SimNetwork } from "../world/sim-network.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimCluster } from "./cluster.ts";
 import { startClusterCopy } from "./cluster-copy.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskFaults, type FaultParts } from "./disk-faults.ts";
-import { beginStoreMishap, beginWrongStore, type StoreMishap } from "./store-faults.ts";
+import { beginStoreFault, beginWrongStore, type PlannedStoreFault } from "./store-faults.ts";
 
 /** How long an operator needs to correct a wrong address. */
 const CORRECTION_MICROS = 2_000_000;
@@ -24,7 +24,7 @@ const CORRECTION_MICROS = 2_000_000;
 const NO_COMPUTER = "nowhere" as NodeId;
 
 /** A respite does not leave these out, because later rows or checks depend on them. */
-const PAIRED: ReadonlySet<PlannedMishap["kind"]> = new Set([
+const PAIRED: ReadonlySet<PlannedFault["kind"]> = new Set([
   "respite",
   "wall-step",
   "shorten-retention",
@@ -34,7 +34,7 @@ type PlannedCrash = Planned<"crash">;
 
 type PlannedMoment = Planned<"crash-at-moment">;
 
-type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
+type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
 
 export class Faults {
   readonly #timeline: Timeline;
@@ -47,7 +47,7 @@ export class Faults {
   #moments: MomentDetector | null = null;
   #awaited: { readonly planned: PlannedMoment; left: number }[] = [];
   /** The faults that can strike any program. */
-  readonly #common: CommonMishaps;
+  readonly #common: CommonFaults;
   readonly #parts: FaultParts;
   readonly disks: DiskFaults;
   #isHealed = false;
@@ -60,7 +60,7 @@ export class Faults {
     this.#computers = parts.computers;
     this.#first = parts.first;
     this.#observers = observers;
-    this.#common = new CommonMishaps(
+    this.#common = new CommonFaults(
       timeline,
       network,
       this.#computers,
@@ -220,12 +220,12 @@ export class Faults {
   }
 
   /** Begins a fault that has waited for an event, after that event. A rule decides its frame, too. */
-  beginSoon(fault: PlannedMishap, afterMs = 0): void {
+  beginSoon(fault: PlannedFault, afterMs = 0): void {
     if (fault.kind === "rule") this.#begin(fault);
     else this.#timeline.after(afterMs * 1000, () => this.#begin(fault));
   }
 
-  #begin(fault: PlannedMishap): void {
+  #begin(fault: PlannedFault): void {
     if (this.#isHealed || (!PAIRED.has(fault.kind) && this.#first.isResting())) return;
     this.#observers.notify("mishapBegan", fault);
     if (isCommon(fault)) {
@@ -299,10 +299,10 @@ export class Faults {
     }
   }
 
-  #beginInStore(fault: StoreMishap): void {
+  #beginInStore(fault: PlannedStoreFault): void {
     const { store } = this.#parts;
     const node = "node" in fault && fault.node !== null ? this.find(fault.node).name : null;
-    if (store !== null) this.#common.endLater(fault, beginStoreMishap(store, fault, node));
+    if (store !== null) this.#common.endLater(fault, beginStoreFault(store, fault, node));
   }
 
   #beginCrash({ node, how, effect, downMs }: PlannedCrash): void {

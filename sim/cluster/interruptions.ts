@@ -5,10 +5,10 @@
 import type { RequestId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import type { Answer, ClientRequest } from "./requests.ts";
 
-export type PlannedInterruption = Extract<PlannedMishap, { kind: "interrupt" }>;
+export type PlannedInterruption = Extract<PlannedFault, { kind: "interrupt" }>;
 
 /** The kinds of requests, as plans name them. */
 export type Interrupted = PlannedInterruption["request"];
@@ -31,14 +31,14 @@ const FAILURES: ReadonlySet<string> = new Set([
 ]);
 
 export class Interruptions implements Observer {
-  readonly #begin: (fault: PlannedMishap) => void;
+  readonly #begin: (fault: PlannedFault) => void;
   #stage: Stage | null = null;
   #armed: PlannedInterruption[] = [];
   /** Requests of the awaited kinds without an answer. */
   readonly #offered = new Map<RequestId, { readonly node: Computer; readonly kind: Interrupted }>();
 
   /** `begin` starts a fault after the current event. */
-  constructor(begin: (fault: PlannedMishap) => void) {
+  constructor(begin: (fault: PlannedFault) => void) {
     this.#begin = begin;
   }
 
@@ -53,7 +53,7 @@ export class Interruptions implements Observer {
     if (now < (plan.calmAtMs ?? plan.healAtMs) * 1000) this.#strike(node, "repair");
   }
 
-  mishapBegan(fault: PlannedMishap): void {
+  mishapBegan(fault: PlannedFault): void {
     if (fault.kind === "interrupt") this.#armed.push(fault);
   }
 
@@ -119,11 +119,11 @@ function kindOf(request: ClientRequest): Interrupted | null {
   }
 }
 
-function faultsOf({ how, atMs, forMs }: PlannedInterruption, node: number): PlannedMishap[] {
+function faultsOf({ how, atMs, forMs }: PlannedInterruption, node: number): PlannedFault[] {
   if (how === "stop") return [{ kind: "stop", node, atMs, downMs: forMs }];
   if (how === "pause") return [{ kind: "pause", node, atMs, forMs }];
   // Otherwise the other nodes would complete the request first.
-  const cut: PlannedMishap = { kind: "partition", side: [node], atMs, forMs };
+  const cut: PlannedFault = { kind: "partition", side: [node], atMs, forMs };
   if (how === "cut") return [cut];
   const failing = { error: "sync", failPerMille: 1000, restartMs: forMs } as const;
   return [cut, { kind: "disk-error", node, ...failing, atMs, forMs }];

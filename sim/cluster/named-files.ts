@@ -12,10 +12,10 @@ import {
   indexOfCheckpoint,
 } from "../../src/log/format/file-names.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 
-export type NamedFile = Extract<PlannedMishap, { kind: "lose-file" }>["file"];
+export type NamedFile = Extract<PlannedFault, { kind: "lose-file" }>["file"];
 
 /** A store that an operator deleted or cut off. */
 export interface LostStore {

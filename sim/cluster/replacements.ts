@@ -8,7 +8,7 @@ import type { ObjectStore } from "../../src/offline/stored-objects.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
 import type { BackupFacts, Call } from "../clients/history.ts";
 import type { Observers } from "../observe/observers.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import type { Timeline } from "../world/timeline.ts";
@@ -18,16 +18,16 @@ import { furthestIndexOn, logIn } from "./node-files.ts";
 import type { Quorums } from "./quorums.ts";
 import { type RestoredAs, restoredDisk } from "./restored-disk.ts";
 
-export type PlannedRestart = Extract<PlannedMishap, { kind: "restart" }>;
+export type PlannedRestart = Extract<PlannedFault, { kind: "restart" }>;
 export type PlannedReplacement = Extract<
-  PlannedMishap,
+  PlannedFault,
   { kind: "wipe" | "older-image" | "rollback" }
 >;
-type PlannedRestore = Extract<PlannedMishap, { kind: "restore" }>;
-type PlannedOlderImage = Extract<PlannedMishap, { kind: "older-image" | "rollback" }>;
+type PlannedRestore = Extract<PlannedFault, { kind: "restore" }>;
+type PlannedOlderImage = Extract<PlannedFault, { kind: "older-image" | "rollback" }>;
 
 /** How often a waiting fault looks again. */
-const LOOK_MICROS = 20_000;
+const POLL_INTERVAL_MICROS = 20_000;
 
 export interface ReplacementParts {
   readonly timeline: Timeline;
@@ -47,7 +47,7 @@ export interface ReplacementParts {
 export class Replacements {
   readonly #parts: ReplacementParts;
   readonly #images = new Map<PlannedOlderImage, DiskImage>();
-  readonly #backups = new Map<PlannedMishap, Call>();
+  readonly #backups = new Map<PlannedFault, Call>();
   /** The highest commit index that any node has known. */
   #committed = 0;
   /**
@@ -88,7 +88,7 @@ export class Replacements {
   }
 
   /** Null if it has failed, or is not complete yet. */
-  #backupFor(planned: PlannedMishap): BackupFacts | null {
+  #backupFor(planned: PlannedFault): BackupFacts | null {
     const facts = this.#backups.get(planned)?.facts;
     return facts?.kind === "backup" && facts.damage === null ? facts : null;
   }
@@ -131,7 +131,7 @@ export class Replacements {
     const isSpare = isCopy || this.#othersHoldAll(computer);
     const isNeeded = !isSpare || !this.#parts.canSpareDisks([computer]);
     if (isBounded && isNeeded) {
-      timeline.after(LOOK_MICROS, () => this.begin(planned, computer));
+      timeline.after(POLL_INTERVAL_MICROS, () => this.begin(planned, computer));
     } else if (damage.maybeLose(computer.place)) this.#replace(planned, computer);
   }
 
@@ -152,7 +152,7 @@ export class Replacements {
     }) as [SimComputer[], SimComputer[]];
     const emptied = isBounded ? this.#withoutNeeded(losers) : losers;
     if (isBounded && emptied.length > 0 && !this.#othersHoldAll(...emptied)) {
-      timeline.after(LOOK_MICROS, () => this.beginRestart(planned));
+      timeline.after(POLL_INTERVAL_MICROS, () => this.beginRestart(planned));
       return;
     }
     for (const computer of new Set([...nodes, ...emptied])) {

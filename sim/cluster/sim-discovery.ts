@@ -35,7 +35,7 @@ import type { Answer } from "./requests.ts";
 type PlannedDiscovery = NonNullable<Plan["discovery"]>;
 
 const GOSSIP_PORT = 7946;
-const LOOK_EVERY: Micros = millis(250);
+const POLL_INTERVAL: Micros = millis(250);
 const JOIN_AGAIN: Micros = millis(1000);
 /**
  * Far above the request ids of simulated clients and operators. PERF: still a small integer for V8.
@@ -173,7 +173,7 @@ export class SimDiscovery {
     );
     kept.remembered = toRemember(this.#gossip.status());
     this.#joinContacts();
-    this.#gossip.later(LOOK_EVERY, () => this.#look());
+    this.#gossip.later(POLL_INTERVAL, () => this.#poll());
   }
 
   /** What the node knows by gossip, for checkers. */
@@ -208,13 +208,13 @@ export class SimDiscovery {
     this.#life.network.unplug(this.#endpoint);
   }
 
-  #look(): void {
+  #poll(): void {
     const { host, clock, telemetry } = this.#life;
     const gossip = this.#gossip.status().members.map(({ node, status, tags }) => {
       return { name: node, status, tags: Object.fromEntries(tags) };
     });
     const view = { status: host.status(), raft: host.raft(), gossip };
-    const { tags, findings, change, notices, joinsAgain } = this.#discovery.look(clock.now(), view);
+    const { tags, findings, change, notices, joinsAgain } = this.#discovery.poll(clock.now(), view);
     this.#life.looked(clock.now(), view, change);
     if (joinsAgain === true) this.#askContacts();
     for (const notice of notices) telemetry.notice(notice);
@@ -230,7 +230,7 @@ export class SimDiscovery {
         this.maybeAnswered({ kind: "fault", requestId, fault });
       }
     }
-    this.#gossip.later(LOOK_EVERY, () => this.#look());
+    this.#gossip.later(POLL_INTERVAL, () => this.#poll());
   }
 
   #joinContacts(): void {

@@ -9,22 +9,22 @@ import type { StoreOperation, StoreResult } from "../../src/ports/object-store.t
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import { isClaim, type SimStore } from "../world/sim-store.ts";
 import type { SimComputer } from "./computer.ts";
 
-type Planned<Kind> = Extract<PlannedMishap, { kind: Kind }>;
-export type StoreMishap = Planned<
+type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
+export type PlannedStoreFault = Planned<
   "store-outage" | "slow-store" | "damaged-object" | "locked-objects"
 >;
 type Aimed = Planned<"at-offload-step">;
 /** Starts a fault after the current event, or later. */
-type Begin = (fault: PlannedMishap, afterMs?: number) => void;
+type Begin = (fault: PlannedFault, afterMs?: number) => void;
 
 /** Begins a fault of the store, and returns what ends it. */
-export function beginStoreMishap(
+export function beginStoreFault(
   store: SimStore,
-  fault: StoreMishap,
+  fault: PlannedStoreFault,
   node: NodeId | null,
 ): () => void {
   if (fault.kind === "store-outage") {
@@ -96,7 +96,7 @@ export class OffloadSteps implements Observer {
     this.#begin = begin;
   }
 
-  mishapBegan(fault: PlannedMishap): void {
+  mishapBegan(fault: PlannedFault): void {
     if (fault.kind === "at-offload-step") this.#armed.push({ fault, left: fault.nth });
   }
 
@@ -143,7 +143,7 @@ function stepOf({ control }: EntryHead): Aimed["step"] | null {
   return change === "stored" || change === "dropped" ? change : null;
 }
 
-function faultOf({ how, atMs, forMs }: Aimed, node: number): PlannedMishap {
+function faultOf({ how, atMs, forMs }: Aimed, node: number): PlannedFault {
   switch (how) {
     case "process":
     case "power":

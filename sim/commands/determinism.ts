@@ -19,7 +19,7 @@ import { runPlanAsync } from "../run-async.ts";
 export type TapedRun = (window: number | null) => Taped | Promise<Taped>;
 
 /** How often two runs are repeated if they differ at another place each time. */
-const LOOKS_MAX = 4;
+const ATTEMPTS_MAX = 4;
 
 /** The first event in which two runs differ. */
 export interface FirstDifference {
@@ -52,7 +52,7 @@ export function tapedHere<M extends StateMachine>(
 /** Runs both, and up to four times more if they differ. */
 export async function compareRuns(one: TapedRun, other: TapedRun): Promise<Compared> {
   let [a, b] = [await one(null), await other(null)];
-  for (let looks = 0; looks < LOOKS_MAX; looks++) {
+  for (let looks = 0; looks < ATTEMPTS_MAX; looks++) {
     if (isSame(a, b)) return looks === 0 ? { kind: "same", run: a } : unsteady(a, b);
     const window = lastCommonCheckpoint(a.checkpoints, b.checkpoints);
     [a, b] = [await one(window), await other(window)];

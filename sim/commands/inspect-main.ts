@@ -1,9 +1,9 @@
 // The command line for a closer look at one run: stopped at an instant, compared with itself
-// without a mishap, or written to a trace file.
+// without a fault, or written to a trace file.
 
 import { closeSync, mkdirSync, openSync, writeFileSync, writeSync } from "node:fs";
 import path from "node:path";
-import { describeDivergence, diffRuns, NoSuchMishap, withoutMishap } from "../observe/diff.ts";
+import { describeDivergence, diffRuns, NoSuchFault, withoutFault } from "../observe/diff.ts";
 import { describeInspection, inspectRun } from "../observe/inspect.ts";
 import type { Observer } from "../observe/observer.ts";
 import { formOf, traceInto } from "../observe/trace-file.ts";
@@ -32,13 +32,13 @@ export async function runInspection(
   return EXIT_CODES[verdict.kind];
 }
 
-/** Prints where the run differs from itself without the mishap. Returns the exit code. */
+/** Prints where the run differs from itself without the fault. Returns the exit code. */
 export async function diffWithout(plan: Plan, which: string, print: Print): Promise<number> {
-  let without: ReturnType<typeof withoutMishap>;
+  let without: ReturnType<typeof withoutFault>;
   try {
-    without = withoutMishap(plan, which);
+    without = withoutFault(plan, which);
   } catch (error) {
-    if (error instanceof NoSuchMishap) throw new UsageError(error.message);
+    if (error instanceof NoSuchFault) throw new UsageError(error.message);
     throw error;
   }
   print(`without  ${JSON.stringify(without.left)}`);

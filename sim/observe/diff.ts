@@ -1,7 +1,7 @@
 // Finds the first event in which two runs differ, and prints the events around it. Both plans run
 // twice: first only the hashes of events are kept, then the texts around the difference.
 
-import type { Plan, PlannedMishap } from "../plan/plan.ts";
+import type { Plan, PlannedFault } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
 import { runPlanAsync } from "../run-async.ts";
 import { describeFormatted, EventFormatter, type FormattedEvent } from "./event-formatter.ts";
@@ -32,7 +32,7 @@ export interface Divergence {
 
 /**
  * Runs both plans and finds the first event of a node that differs. Events of the network, such as
- * a cut path, belong to the mishap itself and do not count.
+ * a cut path, belong to the fault itself and do not count.
  */
 export async function diffRuns(one: Plan, other: Plan): Promise<Divergence> {
   const [a, b] = [await numbersOf(one), await numbersOf(other)];
@@ -83,35 +83,35 @@ async function linesOf(plan: Plan, from: number, to: number): Promise<DiffLine[]
   return lines;
 }
 
-/** The mishap to leave out is not in the plan. */
-export class NoSuchMishap extends Error {}
+/** The fault to leave out is not in the plan. */
+export class NoSuchFault extends Error {}
 
 /**
- * The plan without one mishap: "3" for the third one, a kind if there is only one of it, or
+ * The plan without one fault: "3" for the third one, a kind if there is only one of it, or
  * "kind.2" for the second one of a kind.
  */
-export function withoutMishap(
+export function withoutFault(
   plan: Plan,
   which: string,
-): { readonly plan: Plan; readonly left: PlannedMishap } {
+): { readonly plan: Plan; readonly left: PlannedFault } {
   const { mishaps } = plan;
   const [kind, nth] = which.split(".");
-  const ofKind = mishaps.filter((mishap) => mishap.kind === kind);
+  const ofKind = mishaps.filter((fault) => fault.kind === kind);
   const left = /^\d+$/.test(which)
     ? mishaps[Number(which) - 1]
     : nth === undefined && ofKind.length > 1
       ? undefined
       : ofKind[Number(nth ?? 1) - 1];
-  if (left === undefined) throw new NoSuchMishap(describeChoice(plan, which));
-  return { plan: { ...plan, mishaps: mishaps.filter((mishap) => mishap !== left) }, left };
+  if (left === undefined) throw new NoSuchFault(describeChoice(plan, which));
+  return { plan: { ...plan, mishaps: mishaps.filter((fault) => fault !== left) }, left };
 }
 
 function describeChoice({ mishaps }: Plan, which: string): string {
   const counts = new Map<string, number>();
-  const rows = mishaps.map((mishap, at) => {
-    const nth = (counts.get(mishap.kind) ?? 0) + 1;
-    counts.set(mishap.kind, nth);
-    return `  ${String(at + 1).padStart(3)}  ${mishap.kind}.${nth} at ${mishap.atMs} ms`;
+  const rows = mishaps.map((fault, at) => {
+    const nth = (counts.get(fault.kind) ?? 0) + 1;
+    counts.set(fault.kind, nth);
+    return `  ${String(at + 1).padStart(3)}  ${fault.kind}.${nth} at ${fault.atMs} ms`;
   });
   const many = (counts.get(which) ?? 0) > 1 ? "is more than one of" : "is none of";
   return `--without ${which}: that ${many} the plan's mishaps:\n${rows.join("\n")}`;

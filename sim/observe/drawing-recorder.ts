@@ -3,7 +3,7 @@
 import type { Instant, LogIndex, NodeId, Term } from "../../src/base/ids.ts";
 import type { RaftStatus, Role } from "../../src/raft/protocol.ts";
 import type { Call, Outcome } from "../clients/history.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
@@ -23,7 +23,7 @@ export interface Extent {
   readonly lastIndex: LogIndex;
 }
 
-export interface Lane {
+export interface Track {
   readonly name: NodeId;
   readonly stretches: Stretch[];
   /** Crashes and damage. */
@@ -44,9 +44,9 @@ export interface Cut {
 const INCIDENTS = ["crash", "stop", "disk-lost", "disk-replaced", "write-lost", "rot"];
 
 export class DrawingRecorder implements Observer {
-  readonly lanes: Lane[] = [];
+  readonly tracks: Track[] = [];
   readonly cuts: Cut[] = [];
-  readonly mishaps: { readonly at: Instant; readonly mishap: PlannedMishap }[] = [];
+  readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault }[] = [];
   /** The highest commit index of any node, each time it grew. */
   readonly commits: Extent[] = [];
   readonly answers: { readonly at: Instant; readonly outcome: Outcome }[] = [];
@@ -63,7 +63,7 @@ export class DrawingRecorder implements Observer {
   attach(stage: Stage): void {
     this.#stage = stage;
     for (const { name } of stage.nodes)
-      this.lanes.push({ name, stretches: [], incidents: [], extents: [] });
+      this.tracks.push({ name, stretches: [], incidents: [], extents: [] });
   }
 
   nodeStarted(node: Computer): void {
@@ -89,14 +89,14 @@ export class DrawingRecorder implements Observer {
   raftChanged(node: Computer, raft: RaftStatus): void {
     this.#stand(node, stanceOf(raft));
     const { lastIndex, commitIndex } = raft;
-    const extents = this.lanes[node.place]?.extents;
+    const extents = this.tracks[node.place]?.extents;
     if (extents?.at(-1)?.lastIndex !== lastIndex) extents?.push({ at: this.#now, lastIndex });
     if (commitIndex > (this.commits.at(-1)?.lastIndex ?? 0))
       this.commits.push({ at: this.#now, lastIndex: commitIndex });
   }
 
-  mishapBegan(mishap: PlannedMishap): void {
-    this.mishaps.push({ at: this.#now, mishap });
+  mishapBegan(fault: PlannedFault): void {
+    this.mishaps.push({ at: this.#now, fault });
   }
 
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
@@ -132,11 +132,11 @@ export class DrawingRecorder implements Observer {
 
   #draw(formatted: FormattedEvent): void {
     if (!INCIDENTS.includes(formatted.kind)) return;
-    this.lanes.find(({ name }) => name === formatted.node)?.incidents.push(formatted);
+    this.tracks.find(({ name }) => name === formatted.node)?.incidents.push(formatted);
   }
 
   #stand({ place, raft }: Computer, stance: LaneRole): void {
-    const stretches = this.lanes[place]?.stretches;
+    const stretches = this.tracks[place]?.stretches;
     const before = stretches?.at(-1);
     const term = raft?.term ?? before?.term ?? (0 as Term);
     if (before?.stance === stance && before.term === term) return;

@@ -1,10 +1,10 @@
-// Draws a run as SVG: a lane for each node with its role, its crashes and partitions, and below
+// Draws a run as SVG: a track for each node with its role, its crashes and partitions, and below
 // them the growth of the logs and the outcomes of appends. Tooltips explain the shapes. Equal plans
 // give equal drawings.
 
 import type { Instant, NodeId } from "../../src/base/ids.ts";
 import type { RunReport } from "../run.ts";
-import type { Cut, DrawingRecorder, Extent, Lane, LaneRole, Stretch } from "./drawing-recorder.ts";
+import type { Cut, DrawingRecorder, Extent, LaneRole, Stretch, Track } from "./drawing-recorder.ts";
 import { describeOutcome } from "./report.ts";
 import { COLOURS, documentOf, END, group, MIDDLE, round, rule, text, withTooltip } from "./svg.ts";
 
@@ -12,7 +12,7 @@ const WIDTH = 1000;
 const LEFT = 76;
 const RIGHT = 984;
 const TOP = 62;
-const LANE = 40;
+const TRACK = 40;
 const BAR = 18;
 const PANEL = 110;
 const GAP = 46;
@@ -41,18 +41,18 @@ export function drawingOf(
 ): string {
   const end = Math.max(report.simulatedMs * 1000, 1) as Instant;
   const x: Scale = (at) => round(LEFT + ((RIGHT - LEFT) * Math.min(at, end)) / end);
-  const lanes = sketch.lanes.map((lane, nth) =>
-    group(TOP + nth * LANE, laneOf(lane, sketch, x, end)),
+  const tracks = sketch.tracks.map((track, nth) =>
+    group(TOP + nth * TRACK, trackOf(track, sketch, x, end)),
   );
-  const logsTop = TOP + sketch.lanes.length * LANE + GAP;
+  const logsTop = TOP + sketch.tracks.length * TRACK + GAP;
   const answersTop = logsTop + PANEL + GAP;
   const bottom = answersTop + PANEL / 2;
   const facts = report.violation?.facts ?? [];
   const height = bottom + 74 + facts.length * 17;
   return documentOf({ title, width: WIDTH, height, left: LEFT }, [
-    mishapsOf(sketch, x),
+    plannedFaultsOf(sketch, x),
     ...ticksOf(end, x, bottom),
-    ...lanes,
+    ...tracks,
     group(logsTop, logsOf(sketch, x, end)),
     group(answersTop, answersOf(sketch, x)),
     ...turningPointsOf(sketch, report, x, bottom),
@@ -79,11 +79,11 @@ function box(x: number, y: number, width: number, height: number, attributes: st
 
 const seconds = (at: Instant): string => `${(at / 1_000_000).toFixed(3)} s`;
 
-/** A small mark above the lanes for each mishap. */
-function mishapsOf({ mishaps }: DrawingRecorder, x: Scale): string {
-  const marks = mishaps.map(({ at, mishap }) =>
+/** A small mark above the tracks for each fault. */
+function plannedFaultsOf({ mishaps }: DrawingRecorder, x: Scale): string {
+  const marks = mishaps.map(({ at, fault }) =>
     withTooltip(
-      `${seconds(at)}: ${JSON.stringify(mishap)}`,
+      `${seconds(at)}: ${JSON.stringify(fault)}`,
       box(x(at) - 1, TOP - 20, 3, 9, fill(RED)),
     ),
   );
@@ -102,8 +102,8 @@ function ticksOf(end: Instant, x: Scale, bottom: number): string[] {
   });
 }
 
-function laneOf(lane: Lane, { cuts }: DrawingRecorder, x: Scale, end: Instant): string[] {
-  const { name, stretches, incidents } = lane;
+function trackOf(track: Track, { cuts }: DrawingRecorder, x: Scale, end: Instant): string[] {
+  const { name, stretches, incidents } = track;
   const bars = stretches.map((stretch, nth) => {
     return barOf(name, stretch, x, stretches[nth + 1]?.at ?? end);
   });
@@ -162,11 +162,11 @@ function cutOf(
   return [withTooltip(`${words}, ${seconds(begin)} to ${seconds(until)}`, line)];
 }
 
-function logsOf({ lanes, commits }: DrawingRecorder, x: Scale, end: Instant): string[] {
-  const all = [...lanes.flatMap(({ extents }) => extents), ...commits];
+function logsOf({ tracks, commits }: DrawingRecorder, x: Scale, end: Instant): string[] {
+  const all = [...tracks.flatMap(({ extents }) => extents), ...commits];
   const most = Math.max(1, ...all.map(({ lastIndex }) => lastIndex));
   const y = (index: number) => round(PANEL - (PANEL * index) / most);
-  const lines = lanes.map(({ name, extents }) => {
+  const lines = tracks.map(({ name, extents }) => {
     const line = `<path d="${stepsOf(extents, x, y, end)}" fill="none" stroke="${BLUE}" stroke-opacity="0.45"/>`;
     return withTooltip(`the last entry in the log of ${name}`, line);
   });
@@ -234,7 +234,7 @@ function turningPointsOf(
     { at: sketch.recoveredAt, words: "all equal", colour: GREEN },
     { at: violation?.at ?? null, words: violation?.property ?? "", colour: RED },
   ];
-  const below = TOP + sketch.lanes.length * LANE + 6;
+  const below = TOP + sketch.tracks.length * TRACK + 6;
   return points.flatMap(({ at, words, colour }, nth) => {
     if (at === null) return [];
     const place = x(at);

@@ -23,7 +23,7 @@ export interface Counts {
   readonly pauses: number;
   /** Crashes at a planned moment. */
   readonly moments: number;
-  /** Disk operations that a mishap made fail. */
+  /** Disk operations that a fault made fail. */
   readonly diskErrors: number;
   readonly diskHangs: number;
   readonly rottenBits: number;

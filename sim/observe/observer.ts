@@ -17,7 +17,7 @@ import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
 import type { Call, History } from "../clients/history.ts";
 import type { LostStore } from "../cluster/named-files.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
-import type { Moment, Plan, PlannedMishap, PlannedOutsider } from "../plan/plan.ts";
+import type { Moment, Plan, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss, DiskView } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import type { SimStore, StoreSettings } from "../world/sim-store.ts";
@@ -128,8 +128,8 @@ export interface Observer {
   nodeCrashed?(node: Computer, kind: CrashKind, loss: CrashLoss): void;
   /** The node stopped by itself. `host` still answers. */
   nodeStopped?(node: Computer, how: Stopped): void;
-  /** A mishap of the plan begins, or begins to wait for its moment. */
-  mishapBegan?(mishap: PlannedMishap): void;
+  /** A fault of the plan begins, or begins to wait for its moment. */
+  mishapBegan?(fault: PlannedFault): void;
   /** A node reached the moment for which a planned crash waited. The crash comes next. */
   momentStruck?(node: Computer, moment: Moment): void;
   /** The node logged an event. */
@@ -187,7 +187,7 @@ export interface Observer {
    * The node stays down for good: it refuses its disk, or the plan has taken the disk away.
    */
   diskLost?(node: Computer): void;
-  /** A mishap cut the paths from `from` to `to`, and back if both ways. */
+  /** A fault cut the paths from `from` to `to`, and back if both ways. */
   pathsCut?(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void;
   /** These paths work again. */
   pathsMended?(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void;
@@ -199,7 +199,7 @@ export interface Observer {
   excused?(proof: string): void;
   /** The cluster has recovered. From here on clients send nothing. */
   recovered?(): void;
-  /** All mishaps are over. From here on the cluster must recover. */
+  /** All faults are over. From here on the cluster must recover. */
   healed?(): void;
   operationSubmitted?(node: Computer, operation: DiskOperation): void;
   /** The operation took effect on the disk. The node learns of it next. */

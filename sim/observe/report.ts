@@ -4,7 +4,7 @@
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import { PROPERTIES, type Property } from "../checks/violation.ts";
 import { isOperatorTask } from "../clients/operator.ts";
-import { fuzzersOf, type NetworkProfile, type Plan, type PlannedMishap } from "../plan/plan.ts";
+import { fuzzersOf, type NetworkProfile, type Plan, type PlannedFault } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
 import type { Mark } from "./coverage-marks.ts";
 import { describeTask, plural } from "./format.ts";
@@ -40,7 +40,7 @@ export function describePlan(plan: Plan): string[] {
     ["operator", plan.operations.filter(isOperatorTask).map(describeTask).join("; ")],
     [
       "mishaps",
-      `${describeMishaps(plan.mishaps)}; healed at ${plan.healAtMs / 1000} s` +
+      `${describePlannedFaults(plan.mishaps)}; healed at ${plan.healAtMs / 1000} s` +
         (plan.finalBlackout ? ", then a final power loss" : ""),
     ],
     [
@@ -74,10 +74,10 @@ function describeWork(plan: Plan): string {
   return `${clients} clients, ${appends} appends at most`;
 }
 
-function describeMishaps(mishaps: readonly PlannedMishap[]): string {
+function describePlannedFaults(mishaps: readonly PlannedFault[]): string {
   const counts = new Map<string, number>();
-  for (const mishap of mishaps) {
-    const name = mishap.kind === "crash" ? `${mishap.how} crash` : mishap.kind;
+  for (const fault of mishaps) {
+    const name = fault.kind === "crash" ? `${fault.how} crash` : fault.kind;
     counts.set(name, (counts.get(name) ?? 0) + 1);
   }
   if (counts.size === 0) return "none";

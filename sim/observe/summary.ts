@@ -1,7 +1,7 @@
 // Says in ordinary words what a run has done: what ran, what was injected, and what was checked. It is
 // what `npm run sim` prints for somebody who does not know the simulator; report.ts has the details.
 
-import { fuzzersOf, type Plan, type PlannedMishap, type PlannedOperation } from "../plan/plan.ts";
+import { fuzzersOf, type Plan, type PlannedFault, type PlannedOperation } from "../plan/plan.ts";
 import type { PlannedProgram } from "../plan/programs.ts";
 import type { RunReport } from "../run.ts";
 import { plural } from "./format.ts";
@@ -11,7 +11,7 @@ const WIDTH = 100;
 const INDENT = 10;
 
 /** Null: it is no fault, or it only waits for its moment and is counted by what it causes. */
-const FAULT_WORDS: Readonly<Record<PlannedMishap["kind"], string | null>> = {
+const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
   "address-reused": "an address taken over by another node",
   "at-offload-step": null,
   "bit-rot": null,
@@ -102,7 +102,7 @@ export function summarizePlan(plan: Plan): string[] {
 export class RunSummary implements Observer {
   readonly #faults = new Map<string, number>();
 
-  mishapBegan({ kind }: PlannedMishap): void {
+  mishapBegan({ kind }: PlannedFault): void {
     const words = FAULT_WORDS[kind];
     if (words !== null) this.#faults.set(words, (this.#faults.get(words) ?? 0) + 1);
   }

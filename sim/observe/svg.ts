@@ -2,7 +2,12 @@
 
 // The colours of Okabe and Ito, which colour-blind people can distinguish.
 export const COLOURS = [
-  ...["#000000", "#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00"],
+  "#000000",
+  "#0072b2",
+  "#d55e00",
+  "#009e73",
+  "#cc79a7",
+  "#e69f00",
   "#56b4e9",
 ];
 

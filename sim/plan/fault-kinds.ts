@@ -1,6 +1,6 @@
 // The kinds of faults that the author of a property test can ask for, and the rows that draw them.
 
-import { BadPlan, type PlannedMishap } from "./plan.ts";
+import { BadPlan, type PlannedFault } from "./plan.ts";
 import type { FAULTS } from "./rows/faults.ts";
 
 /** Each key is the `kind` that the fault has in a plan. */
@@ -16,7 +16,7 @@ export const ROWS_BY_KIND = {
   "slow-disk": ["slow-disk"],
   "disk-error": ["disk-error"],
   "bit-rot": ["bit-rot"],
-} as const satisfies { [Kind in PlannedMishap["kind"]]?: (keyof typeof FAULTS)[] };
+} as const satisfies { [Kind in PlannedFault["kind"]]?: (keyof typeof FAULTS)[] };
 
 export type FaultKind = keyof typeof ROWS_BY_KIND;
 

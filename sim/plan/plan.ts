@@ -1,5 +1,5 @@
 // A plan: everything that a run does, as data. It names the cluster, what its clients do, which
-// mishaps strike when, and the seed for every random choice. Equal plans give equal runs.
+// faults strike when, and the seed for every random choice. Equal plans give equal runs.
 // Plans are drawn from seeds in sim/plan/swarm.ts and executed by sim/world.ts. Times are whole
 // milliseconds unless a name says otherwise.
 
@@ -149,7 +149,7 @@ const outsider = z.strictObject({
   how: z.enum(["power", "pause", "cut", "deaf", "silent", "disk-hang", "small-frames"]),
 });
 
-/** Limits a mishap to the files whose names end like this. */
+/** Limits a fault to the files whose names end like this. */
 const fileEnding = z.enum([
   ".store",
   ".index",
@@ -272,12 +272,17 @@ const interruption = z.strictObject({
 
 /** The store has performed one of these operations, or the leader sends one of these entries. */
 export const OFFLOAD_STEPS = [
-  ...["upload", "read", "claim", "deletion"],
-  ...["stored", "trim", "dropped"],
+  "upload",
+  "read",
+  "claim",
+  "deletion",
+  "stored",
+  "trim",
+  "dropped",
 ] as const;
 
 /** These faults have no effect in a plan without a `store`. */
-const storeMishaps = [
+const storeFaults = [
   /** One node cannot reach the store. Null: no node can. */
   z.strictObject({
     kind: z.literal("store-outage"),
@@ -339,7 +344,7 @@ const storeMishaps = [
   }),
 ] as const;
 
-const mishap = z.discriminatedUnion("kind", [
+const fault = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("crash"),
     node: target,
@@ -374,7 +379,7 @@ const mishap = z.discriminatedUnion("kind", [
     runsEveryMs: z.int().min(1).optional(),
   }),
   interruption,
-  ...storeMishaps,
+  ...storeFaults,
   /**
    * No fault: later faults and transfers are left out until every member has committed what the
    * leader has now. So they cannot hide that a member is stuck. With `isGuided`, each call begins
@@ -690,8 +695,16 @@ const finalFault = z.discriminatedUnion("kind", [
 ]);
 
 const WALK_STEPS = [
-  ...["add", "remove", "promote", "demote", "replace", "set", "transfer"],
-  ...["empty", "wrong", "absent"],
+  "add",
+  "remove",
+  "promote",
+  "demote",
+  "replace",
+  "set",
+  "transfer",
+  "empty",
+  "wrong",
+  "absent",
 ] as const;
 
 /**
@@ -765,9 +778,9 @@ const planForm = z
     /** By place. Kafka's consumers of a rack read from the followers there. */
     racks: z.array(z.string().max(60)).optional(),
     second: second.nullable().default(null),
-    mishaps: z.array(mishap),
+    mishaps: z.array(fault),
     /**
-     * All mishaps end here. From here on the cluster must recover, except for the nodes in
+     * All faults end here. From here on the cluster must recover, except for the nodes in
      * `outside`.
      */
     healAtMs: count,
@@ -873,9 +886,9 @@ export type StoreProfile = Readonly<z.infer<typeof store>>;
 /** What one client does. */
 export type PlannedOperation = Readonly<z.infer<typeof operation>>;
 /** One fault, and when it strikes. */
-export type PlannedMishap = Readonly<z.infer<typeof mishap>>;
+export type PlannedFault = Readonly<z.infer<typeof fault>>;
 /** A moment at which a crash is most dangerous. */
-export type Moment = Extract<PlannedMishap, { kind: "crash-at-moment" }>["moment"];
+export type Moment = Extract<PlannedFault, { kind: "crash-at-moment" }>["moment"];
 export type PlannedOutsider = Readonly<z.infer<typeof outsider>>;
 export type PlannedEffect = Readonly<z.infer<typeof effect>>;
 export type Target = z.infer<typeof target>;
@@ -896,17 +909,17 @@ function placesOf(planned: PlannedOperation): readonly Target[] {
   }
 }
 
-/** All nodes that a mishap names. */
-function targetsOf(mishap: PlannedMishap): readonly Target[] {
-  switch (mishap.kind) {
+/** All nodes that a fault names. */
+function targetsOf(fault: PlannedFault): readonly Target[] {
+  switch (fault.kind) {
     case "partition":
-      return mishap.side;
+      return fault.side;
     case "one-way":
-      return [...mishap.from, ...mishap.to];
+      return [...fault.from, ...fault.to];
     case "rule":
-      return [...(mishap.from ?? []), ...(mishap.to ?? [])];
+      return [...(fault.from ?? []), ...(fault.to ?? [])];
     case "pairs-cut":
-      return mishap.pairs.flat();
+      return fault.pairs.flat();
     case "storm":
     case "corruption":
     case "crash-at-moment":
@@ -920,17 +933,17 @@ function targetsOf(mishap: PlannedMishap): readonly Target[] {
       return [];
     case "store-outage":
     case "wrong-store":
-      return mishap.node === null ? [] : [mishap.node];
+      return fault.node === null ? [] : [fault.node];
     case "restart":
-      return [...mishap.nodes, ...mishap.emptied];
+      return [...fault.nodes, ...fault.emptied];
     case "copied-disk":
-      return [mishap.node, mishap.of];
+      return [fault.node, fault.of];
     case "address-reused":
-      return [mishap.node, mishap.by];
+      return [fault.node, fault.by];
     case "wrong-address":
-      return [mishap.node, mishap.toward, ...(mishap.as === null ? [] : [mishap.as])];
+      return [fault.node, fault.toward, ...(fault.as === null ? [] : [fault.as])];
     default:
-      return [mishap.node];
+      return [fault.node];
   }
 }
 
@@ -965,8 +978,8 @@ export function clusterPlansOf(
   ];
 }
 
-/** Mishaps after which nodes may come to belong to another cluster. */
-export const FOUNDING_AGAIN: ReadonlySet<PlannedMishap["kind"]> = new Set([
+/** Faults after which nodes may come to belong to another cluster. */
+export const FOUNDING_AGAIN: ReadonlySet<PlannedFault["kind"]> = new Set([
   "restart",
   "restore",
   "copied-disk",
@@ -1009,7 +1022,7 @@ export function decodePlan(text: string): Plan {
 }
 
 /**
- * The text of a plan file, with a line for each operation and mishap. Equal plans give equal text.
+ * The text of a plan file, with a line for each operation and fault. Equal plans give equal text.
  */
 export function encodePlan(plan: Plan): string {
   return encodeDraft(planForm.parse(plan));

@@ -9,7 +9,7 @@ type Operation = PlanDraft["operations"][number];
 type TimedFault = PlanDraft["mishaps"][number];
 type Untimed<Each> = Each extends unknown ? Omit<Each, "client" | "atMs"> : never;
 export type Request = Untimed<Operation>;
-export type Fault = Untimed<TimedFault>;
+export type ScriptedFault = Untimed<TimedFault>;
 export type Options = Partial<Plan["options"]>;
 export type Settings = Partial<Omit<PlanDraft, "operations" | "mishaps" | "options">>;
 /** A client. It sends its requests one after the other, from `atMs` on. */
@@ -135,7 +135,7 @@ export class Script {
     this.client()(atMs, ...requests);
   }
 
-  strike(atMs: number, ...faults: Fault[]): void {
+  strike(atMs: number, ...faults: ScriptedFault[]): void {
     for (const fault of faults) this.faults.push({ ...fault, atMs });
   }
 

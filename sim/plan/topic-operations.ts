@@ -48,7 +48,10 @@ export const TOPIC_OPERATIONS = [
   /** Changes settings of the cluster; null returns one to its default. */
   z.strictObject({
     kind: z.literal("change-settings"),
-    ...{ client, atMs: count, times, everyMs: count.default(0) },
+    client,
+    atMs: count,
+    times,
+    everyMs: count.default(0),
     changes: z.partialRecord(z.enum(CLUSTER_SETTING_NAMES), count.nullable()),
   }),
   /** A restored cluster copies the objects that it borrows. */

@@ -1,8 +1,8 @@
 // The traits by which rows of the table exclude each other.
 
-import { FOUNDING_AGAIN, type PlannedMishap, type PlannedOperation } from "./plan.ts";
+import { FOUNDING_AGAIN, type PlannedFault, type PlannedOperation } from "./plan.ts";
 
-type Kind = (PlannedMishap | PlannedOperation)["kind"];
+type Kind = (PlannedFault | PlannedOperation)["kind"];
 
 /** A row has a trait if it has a request or a fault of one of these kinds, or claims it. */
 const KINDS = {

@@ -7,7 +7,7 @@ import type { PlannedProgram } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
 import { type Environment, sleep } from "./program-host.ts";
 
-const PATIENCE_MS = 4000;
+const TIMEOUT_MS = 4000;
 
 export function topicOf({ topic }: PlannedProgram): string {
   return topic === null ? DEFAULT_TOPIC : nameOf(topic);
@@ -35,7 +35,7 @@ export function servicesOf({ context, partsFor }: Environment): NodeService[] {
 
 /** The result of such a call. Undefined if the process is paused or has ended. */
 export function within<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
-  return Promise.race([call, sleep(PATIENCE_MS).then(() => undefined)]);
+  return Promise.race([call, sleep(TIMEOUT_MS).then(() => undefined)]);
 }
 
 export function maybeReport({ stage }: Environment, finding: Finding | null): void {

@@ -12,7 +12,7 @@ import { Send } from "./send.ts";
 import type { ServedRecords } from "./served-records.ts";
 
 const ONE_RECORD = { topic: DEFAULT_TOPIC, partition: null, count: 1, bytes: 16 };
-const IN_DOUBT: readonly Fault["code"][] = ["outcome-unknown", "cancelled"];
+const UNKNOWN_OUTCOMES: readonly Fault["code"][] = ["outcome-unknown", "cancelled"];
 
 export async function produceSingleRecords(
   environment: Environment,
@@ -31,7 +31,7 @@ export async function produceSingleRecords(
     if (leaves === "soon") setTimeout(leave, 1);
     const result = await within(answer);
     if (result?.kind === "appended") send.acknowledged(result.offset);
-    else send.failed(!result || IN_DOUBT.includes(result.fault.code) ? "unknown" : "fail");
+    else send.failed(!result || UNKNOWN_OUTCOMES.includes(result.fault.code) ? "unknown" : "fail");
   };
   const calls: Promise<void>[] = [];
   await repeat(environment, planned, () => {

@@ -21,7 +21,7 @@ export function holdMemory(
     const held = sleep(holdMs);
     for (const service of servicesOf(environment))
       for (const size of SIZES) {
-        const { budget } = service.memory.laneOf(size);
+        const { budget } = service.memory.sizeClassOf(size);
         const share = new Share(() => undefined);
         budget.charge(share, budget.bytesMax + 1);
         void held.then(() => service.run(() => budget.release(share)));

@@ -19,7 +19,7 @@ const RETRY_MS = 150;
 /** For the key and the headers of a record. */
 const SLACK_BYTES = 200;
 /** The owner gives up on a paused leader. Its second client waits until that leader answers. */
-const [HASTY, PATIENT] = [{ attemptTimeoutMs: 250 }, { attemptTimeoutMs: 4000 }];
+const [SHORT_TIMEOUT, LONG_TIMEOUT] = [{ attemptTimeoutMs: 250 }, { attemptTimeoutMs: 4000 }];
 /** These errors would deny an acknowledged change. */
 const OUTDATED: ReadonlySet<CairnError["code"]> = new Set([
   "unknown-topic",
@@ -51,7 +51,7 @@ export class TopicOwner {
   async run(): Promise<void> {
     const { connect, healed } = this.#environment;
     await sleep(this.#planned.atMs);
-    const [owner, second] = [connect(HASTY), connect(PATIENT)];
+    const [owner, second] = [connect(SHORT_TIMEOUT), connect(LONG_TIMEOUT)];
     const isCreated = await this.#create(owner);
     const looks: Promise<unknown>[] = [];
     // The second client finds the first leader.

@@ -10,7 +10,7 @@ import type { Computer, Observer } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";
 import { Trace } from "../observe/trace.ts";
 import { type Plan, type PlanDraft, planOf } from "../plan/plan.ts";
-import type { Fault, Request } from "../plan/script.ts";
+import type { Request, ScriptedFault } from "../plan/script.ts";
 import type { Environment } from "../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../run.ts";
 import { preparePrograms } from "../run-async.ts";
@@ -26,7 +26,7 @@ export interface ScriptTools {
   /** A new client sends these requests, one after the other. Resolves when all have their outcomes. */
   send(...requests: Request[]): Promise<void>;
   /** Begins faults of any kind but those that must be in the plan. */
-  strike(...faults: Fault[]): void;
+  strike(...faults: ScriptedFault[]): void;
   /** The events of this name that the node, or any node, has logged so far. */
   logged(event: string, name?: string): Notice[];
 }
@@ -37,7 +37,7 @@ export type ClusterScript = (tools: ScriptTools) => Promise<void>;
 const DEFAULTS = { format: 1, nodes: 3, operations: [], mishaps: [], healAtMs: 120_000 };
 
 /** Checkers, or the faults themselves, prepare for these kinds when they read the plan. */
-const PLANNED_ONLY: ReadonlySet<Fault["kind"]> = new Set([
+const PLANNED_ONLY: ReadonlySet<ScriptedFault["kind"]> = new Set([
   "address-reused",
   "copied-disk",
   "crash-at-moment",

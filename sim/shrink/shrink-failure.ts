@@ -65,7 +65,7 @@ export async function shrinkFailure(
   return { ...shrunk, plan: { ...shrunk.plan, why }, before, report: best.report, cutOff };
 }
 
-/** The number of operations, programs and mishaps. */
+/** The number of operations, programs and faults. */
 export function sizeOf(plan: Plan): number {
   return (
     plan.operations.length +

@@ -1,5 +1,5 @@
 // The ways to simplify one part of a plan, step by step: shorter, fewer, or closer to the default.
-// They go by the names of fields, so new mishaps need no code here.
+// They go by the names of fields, so new faults need no code here.
 
 import { isOperatorTask } from "../clients/operator.ts";
 import { fuzzersOf, type Plan, planOf, type Target } from "../plan/plan.ts";
@@ -67,7 +67,7 @@ export function* lower(span: Span): Generator<number, void, boolean> {
 
 // ---- rows ----
 
-/** The ways to simplify an operation, a mishap, or a network. */
+/** The ways to simplify an operation, a fault, or a network. */
 export function rungsOf(row: object): Rung[] {
   return Object.entries(row).flatMap(([name, value]: [string, unknown]): Rung[] => {
     if (name === "effect") return value === null ? [] : rungsOfEffect(value as object);
@@ -167,7 +167,7 @@ function calmPlan(): Plan {
 
 /**
  * Versions of the plan with fewer nodes, the smallest number first. They have the first nodes, or
- * those that most mishaps name.
+ * those that most faults name.
  */
 export function withFewerNodes(plan: Plan): Row[] {
   // Plans with two clusters keep their nodes.

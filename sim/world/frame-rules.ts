@@ -4,9 +4,9 @@
 
 import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/base/ids.ts";
-import type { PlannedMishap } from "../plan/plan.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 
-export type PlannedRule = Extract<PlannedMishap, { kind: "rule" }>;
+export type PlannedRule = Extract<PlannedFault, { kind: "rule" }>;
 
 export type FrameVerdict =
   /** The message arrives; no random fault applies. */

@@ -43,7 +43,7 @@ export interface FrameForms {
 const PLAIN_FRAMES: FrameForms = { kindOf: () => "any", identityOf: (name) => name };
 
 /** A frame in transit with its decoded message, which is null once the frame is corrupt. */
-interface Parcel {
+interface Packet {
   readonly frame: FrozenBytes;
   readonly message: unknown;
 }
@@ -67,7 +67,7 @@ class LinkEnd {
   /** Frames that a full path may drop, oldest first. Only kept for paths with a limit. */
   readonly transit: InTransit[] = [];
   /** Frames for the owner that its mailbox had no room for. */
-  refused: Parcel[] = [];
+  refused: Packet[] = [];
 
   constructor(owner: SimEndpoint, id: LinkId, lane: Lane, path: Path) {
     this.owner = owner;
@@ -195,14 +195,14 @@ export class SimNetwork {
   }
 
   /** A frame leaves. */
-  sent(from: NodeId, to: NodeId, lane: Lane, frame: FrozenBytes): Parcel {
+  sent(from: NodeId, to: NodeId, lane: Lane, frame: FrozenBytes): Packet {
     return { frame, message: this.#witness(from, to, lane, frame) ?? null };
   }
 
   /** The frame as it arrives. */
-  delivered(parcel: Parcel): Parcel {
-    const frame = this.#corrupter.passed(parcel.frame);
-    return frame === parcel.frame ? parcel : { frame, message: null };
+  delivered(packet: Packet): Packet {
+    const frame = this.#corrupter.passed(packet.frame);
+    return frame === packet.frame ? packet : { frame, message: null };
   }
 
   /** Makes all paths worse until the next call; (0, 1) ends it. */
@@ -282,9 +282,9 @@ export class SimEndpoint implements Network {
       this.#network.refused(this.name, frame);
       return false;
     }
-    const parcel = this.#network.sent(this.name, end.other.owner.name, end.lane, frame);
-    if (end.hasSpoken) this.#transmit(end, end.other, parcel);
-    else this.#transmitHello(end, end.other, parcel);
+    const packet = this.#network.sent(this.name, end.other.owner.name, end.lane, frame);
+    if (end.hasSpoken) this.#transmit(end, end.other, packet);
+    else this.#transmitHello(end, end.other, packet);
     return true;
   }
 
@@ -383,40 +383,40 @@ export class SimEndpoint implements Network {
     return accepted;
   }
 
-  #transmitHello(end: LinkEnd, to: LinkEnd, parcel: Parcel): void {
+  #transmitHello(end: LinkEnd, to: LinkEnd, packet: Packet): void {
     end.hasSpoken = true;
     if (this.#network.isMute(this.name)) return;
-    const verdict = this.#ruling(to, parcel.frame);
+    const verdict = this.#ruling(to, packet.frame);
     if (verdict?.kind === "drop") return;
     if (end.path.cuts === 0) {
       const delay = delayOf(verdict) ?? end.path.drawDelay();
-      end.earliestArrival = this.#deliver(end, to, parcel, delay);
+      end.earliestArrival = this.#deliver(end, to, packet, delay);
       return;
     }
     this.#notifyClosed(end, CONNECT_TIMEOUT_MICROS, "timed out");
     to.owner.#notifyClosed(to, CONNECT_TIMEOUT_MICROS, "timed out");
   }
 
-  #transmit(end: LinkEnd, to: LinkEnd, parcel: Parcel): void {
+  #transmit(end: LinkEnd, to: LinkEnd, packet: Packet): void {
     const { path } = end;
     if (path.cuts > 0) return;
-    const verdict = this.#ruling(to, parcel.frame);
+    const verdict = this.#ruling(to, packet.frame);
     if (verdict !== null) {
       if (verdict.kind !== "drop")
-        this.#deliver(end, to, parcel, delayOf(verdict) ?? path.drawDelay());
+        this.#deliver(end, to, packet, delayOf(verdict) ?? path.drawDelay());
       return;
     }
-    this.#network.passed(this.name, to.owner.name, parcel.frame, () => {
-      if (end.isOpen && path.cuts === 0) this.#carry(end, to, parcel, path.drawDelay());
+    this.#network.passed(this.name, to.owner.name, packet.frame, () => {
+      if (end.isOpen && path.cuts === 0) this.#carry(end, to, packet, path.drawDelay());
     });
     if (path.drawsDrop()) return;
     const overtakes = path.drawsReorder();
-    const delivered = this.#network.delivered(parcel);
+    const delivered = this.#network.delivered(packet);
     const notBefore = overtakes ? 0 : end.lastArrival;
     const arrival = this.#carry(end, to, delivered, path.drawDelay(), notBefore);
     if (!overtakes) end.lastArrival = arrival;
     const copyDelay = path.drawCopyDelay();
-    if (copyDelay !== null) this.#carry(end, to, parcel, copyDelay);
+    if (copyDelay !== null) this.#carry(end, to, packet, copyDelay);
   }
 
   /** The only place where rules decide about frames. */
@@ -426,8 +426,8 @@ export class SimEndpoint implements Network {
   }
 
   /** Sends a frame to the other end, unless the path drops it. Returns when it arrives. */
-  #carry(end: LinkEnd, to: LinkEnd, parcel: Parcel, delay: number, notBefore = 0): number {
-    if (!end.path.isBounded) return this.#deliver(end, to, parcel, delay, notBefore);
+  #carry(end: LinkEnd, to: LinkEnd, packet: Packet, delay: number, notBefore = 0): number {
+    if (!end.path.isBounded) return this.#deliver(end, to, packet, delay, notBefore);
     const entering: InTransit = { isEvicted: false };
     const evicted = end.path.overflow(end.transit, entering);
     if (evicted !== null) {
@@ -437,14 +437,14 @@ export class SimEndpoint implements Network {
       end.transit.splice(end.transit.indexOf(evicted), 1);
     }
     end.transit.push(entering);
-    return this.#deliver(end, to, parcel, delay, notBefore, entering);
+    return this.#deliver(end, to, packet, delay, notBefore, entering);
   }
 
   /** Delivers a frame, but not before `notBefore`, and not if it was dropped. */
   #deliver(
     end: LinkEnd,
     to: LinkEnd,
-    parcel: Parcel,
+    packet: Packet,
     delay: number,
     notBefore = 0,
     transit: InTransit | null = null,
@@ -456,21 +456,21 @@ export class SimEndpoint implements Network {
       end.inFlight--;
       if (transit?.isEvicted === true) return;
       if (transit !== null) end.transit.splice(end.transit.indexOf(transit), 1);
-      if (to.isOpen) to.owner.#take(to, parcel);
+      if (to.isOpen) to.owner.#take(to, packet);
     };
     timeline.at(arrival, () => end.path.pass(arrive));
     return arrival;
   }
 
   /** Offers a frame to the node, after those that it had refused. */
-  #take(end: LinkEnd, parcel: Parcel): void {
-    if (end.refused.length === 0 && this.#offers(end, parcel)) return;
+  #take(end: LinkEnd, packet: Packet): void {
+    if (end.refused.length === 0 && this.#offers(end, packet)) return;
     if (end.refused.length >= this.#network.profile.linkFramesMax) return;
-    end.refused.push(parcel);
+    end.refused.push(packet);
     if (end.refused.length === 1) this.#offerAgain(end);
   }
 
-  #offers(end: LinkEnd, { frame, message }: Parcel): boolean {
+  #offers(end: LinkEnd, { frame, message }: Packet): boolean {
     if (this.#isPaused || !this.#listening().linkFrame(end.id, frame)) return false;
     if (end.other !== null) this.#network.taken(this.name, end.other.owner.name, message);
     return true;
@@ -484,7 +484,7 @@ export class SimEndpoint implements Network {
 
   #offerRefused(end: LinkEnd): void {
     while (end.refused.length > 0) {
-      if (!this.#offers(end, end.refused[0] as Parcel)) break;
+      if (!this.#offers(end, end.refused[0] as Packet)) break;
       end.refused.shift();
     }
     if (end.refused.length > 0) this.#offerAgain(end);

@@ -29,8 +29,8 @@ export interface ScheduleParts {
 }
 
 /** How long the start of an empty node waits for the place of its backups. */
-const LOOK_MS_MAX = 10_000;
-const LOOK_AGAIN_MS = 5000;
+const POLL_MS_MAX = 10_000;
+const RETRY_MS = 5000;
 
 export class AgentBackups {
   readonly #config: AgentConfig;
@@ -69,8 +69,8 @@ export class AgentBackups {
     if (!(await isLogEmpty(this.#config.dataDir))) return;
     tell({ ...findingOf(bucket, null, null), isUnknown: true });
     await new Promise<void>((start) => {
-      setTimeout(start, LOOK_MS_MAX).unref();
-      this.#look(tell, start).then(start, start);
+      setTimeout(start, POLL_MS_MAX).unref();
+      this.#poll(tell, start).then(start, start);
     });
   }
 
@@ -90,7 +90,7 @@ export class AgentBackups {
   }
 
   /** Asks until the store answers or the node has joined. Rejects when the agent stops. */
-  async #look(tell: (finding: BackupFinding) => void, refused: () => void): Promise<void> {
+  async #poll(tell: (finding: BackupFinding) => void, refused: () => void): Promise<void> {
     const { signal } = this.#stopped;
     const report = (error: unknown) => {
       const remedy = "an empty node bootstraps no cluster until it can read backup-to";
@@ -108,7 +108,7 @@ export class AgentBackups {
         report(error);
         refused();
       }
-      await sleep(LOOK_AGAIN_MS, undefined, { signal });
+      await sleep(RETRY_MS, undefined, { signal });
     } while (await isLogEmpty(this.#config.dataDir).catch(() => true));
   }
 

@@ -52,7 +52,7 @@ export class AgentDiscovery {
     this.membership = membership;
     this.feed = feed;
     this.#keyring = keyring;
-    this.#interval = new SharedInterval(CHECK_EVERY_MS, () => discovery.look());
+    this.#interval = new SharedInterval(CHECK_EVERY_MS, () => discovery.poll());
   }
 
   /** Throws a CommandError if gossip could not start, before the node creates its log. */

@@ -173,9 +173,9 @@ class Agent {
       },
     });
     this.#telemetry = telemetry;
-    watch.look(telemetry);
+    watch.poll(telemetry);
     this.#watching = new SharedInterval(WATCH_EVERY_MS, () => {
-      watch.look(telemetry);
+      watch.poll(telemetry);
       this.#checkup?.beat();
     });
     const { backup } = config;

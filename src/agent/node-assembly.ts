@@ -42,7 +42,7 @@ import { afterAccepts } from "./held-answers.ts";
 import type { TlsPems } from "./security/tls-files.ts";
 
 const SEND_BYTES_MAX = 16 * 1024 * 1024;
-const OPENING_LOOK_MS = 10;
+const OPENING_POLL_MS = 10;
 
 export interface AssemblyParts {
   readonly serverTls: TlsPems | null;
@@ -240,7 +240,7 @@ export class NodeAssembly {
 
   /** True when the node has opened its log and serves, false if it never will. */
   async untilServing(): Promise<boolean> {
-    while (this.isOpening) await new Promise((resolve) => setTimeout(resolve, OPENING_LOOK_MS));
+    while (this.isOpening) await new Promise((resolve) => setTimeout(resolve, OPENING_POLL_MS));
     return this.host.status().state === "serving";
   }
 

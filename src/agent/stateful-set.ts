@@ -11,7 +11,7 @@ import type { Fault } from "../base/faults.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 
-const LOOK_EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 const WAIT_MS = 50;
 
 /** A pod's name ends with its number. */
@@ -46,13 +46,13 @@ export class StatefulSet {
   readonly #ports: StatefulSetPorts;
   readonly #interval: SharedInterval;
   #replicas: Replicas | null = null;
-  #isLooking = false;
+  #isPolling = false;
 
   constructor(pod: PodName, ports: StatefulSetPorts) {
     this.#pod = pod;
     this.#ports = ports;
-    this.#interval = new SharedInterval(LOOK_EVERY_MS, () => void this.look());
-    void this.look();
+    this.#interval = new SharedInterval(POLL_INTERVAL_MS, () => void this.poll());
+    void this.poll();
   }
 
   /** This pod is the only one that is wanted, so it need not wait for others. */
@@ -61,13 +61,13 @@ export class StatefulSet {
   }
 
   /** Asks how many pods are wanted if this node may have to act on it. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     const { role, lastIndex } = this.#ports.host.status();
-    if (this.#isLooking || (role !== "leader" && lastIndex > 0)) return;
-    this.#isLooking = true;
+    if (this.#isPolling || (role !== "leader" && lastIndex > 0)) return;
+    this.#isPolling = true;
     this.#replicas = await this.#read();
     if (this.#replicas !== null) await this.#removeSurplus(this.#replicas);
-    this.#isLooking = false;
+    this.#isPolling = false;
   }
 
   /**

@@ -383,12 +383,12 @@ export function framesIn(name: string, bytes: FrozenBytes): Entry[] {
   });
 }
 
-/** `faultOf` says why an entry cannot be the next one. */
+/** `validate` says why an entry cannot be the next one. */
 function decodeFrames(
   name: string,
   bytes: FrozenBytes,
   from: number,
-  faultOf: (entry: Entry) => string | null,
+  validate: (entry: Entry) => string | null,
 ): Entry[] {
   const view = viewOf(bytes);
   const entries: Entry[] = [];
@@ -397,7 +397,7 @@ function decodeFrames(
     if (decoded.kind === "incomplete") throw damage(name, at, "the file ends inside a frame");
     if (decoded.kind !== "entry") throw damage(name, at, decoded.what);
     const { entry } = decoded;
-    const fault = entry.kind === "marker" ? "a marker" : faultOf(entry);
+    const fault = entry.kind === "marker" ? "a marker" : validate(entry);
     if (fault !== null) throw damage(name, at, `entry ${entry.index}: ${fault}`);
     entries.push(entry);
     const end = at + decoded.length;

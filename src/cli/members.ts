@@ -29,12 +29,12 @@ export async function runMembers(flags: MembersFlags): Promise<void> {
     await watch(target, flags);
     return;
   }
-  const rows = await look(target);
+  const rows = await poll(target);
   await printResult(flags, rows, drawMembers(rows, process.stdout));
 }
 
 /** Throws if no member answers. */
-async function look(target: Target): Promise<readonly MemberRow[]> {
+async function poll(target: Target): Promise<readonly MemberRow[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   const known = new Set(target.addresses);
   const further = [...new Set(seen.flatMap(addressesIn))].filter((address) => !known.has(address));
@@ -127,7 +127,7 @@ async function watch(target: Target, flags: MembersFlags): Promise<void> {
   const screen = isDrawn ? new Screen(output) : new ChangedRows(output);
   try {
     while (!signal.aborted) {
-      await screen.show(await look(target));
+      await screen.show(await poll(target));
       await sleep(WATCH_EVERY_MS, undefined, { signal }).catch(() => undefined);
     }
   } catch (error) {

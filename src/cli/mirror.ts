@@ -1,6 +1,6 @@
 // `cairn mirror`: checks the flags, runs the mirror, and prints what it copied.
 
-import { DEFAULT_TOPIC, faultOfTopicName } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, validateTopicName } from "../entries/topics.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -82,7 +82,7 @@ function beginOf(text: string | undefined): number | null {
 
 function topicsOf({ topics = DEFAULT_TOPIC, begin }: MirrorFlags): readonly string[] {
   const names = topics.split(",").map((name) => name.trim());
-  const wrong = names.find((name) => faultOfTopicName(name.replace(/\*$/, "_")) !== null);
+  const wrong = names.find((name) => validateTopicName(name.replace(/\*$/, "_")) !== null);
   if (wrong !== undefined) {
     const what = `expected a topic's name, or its beginning and *, got "${wrong}"`;
     throw new CommandError(`--topics: ${what}`, EXIT.usage);

@@ -13,7 +13,7 @@ import type { OutputFlags } from "./hints.ts";
 import { totalsOf } from "./status.ts";
 import { drawTop, type Top, type TopMember } from "./top-view.ts";
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 const ANSWER_MS = 900;
 /** The first answer needs a connection. */
 const FIRST_ANSWER_MS = 3_000;
@@ -41,13 +41,13 @@ export async function runTop(flags: OutputFlags): Promise<void> {
   const quit = untilQuit(output);
   try {
     // Errors at the start are printed on the normal screen.
-    let top = await sampler.look();
+    let top = await sampler.poll();
     if (isDrawn) await output.write(ENTER);
     while (!quit.aborted) {
       if (isDrawn) await output.write(pageOf(top));
       else await output.line(JSON.stringify(top));
-      await sleep(LOOK_EVERY_MS, undefined, { signal: quit }).catch(() => undefined);
-      if (!quit.aborted) top = await sampler.look();
+      await sleep(POLL_INTERVAL_MS, undefined, { signal: quit }).catch(() => undefined);
+      if (!quit.aborted) top = await sampler.poll();
     }
   } finally {
     sampler.close();
@@ -102,15 +102,15 @@ class Sampler {
   }
 
   /** Throws a CommandError if no member answers at the first attempt. */
-  async look(): Promise<Top> {
+  async poll(): Promise<Top> {
     // The lists need a leader, and the members must be shown without one, too.
     const listed = Promise.race([this.#list(), sleep(ANSWER_MS, null, { ref: false })]);
     const [answers] = await Promise.all([this.#askAll(), listed]);
     const members = [...answers.values()];
     const refused = members.flatMap((member) => (member instanceof CairnError ? [member] : []));
     const [first] = refused;
-    const isFirstLook = this.#history.length === 0;
-    if (first !== undefined && isFirstLook && refused.length === members.length) {
+    const isFirstPoll = this.#history.length === 0;
+    if (first !== undefined && isFirstPoll && refused.length === members.length) {
       throw describeCairnError(first, this.#target);
     }
     const rows = withoutRepeated(
@@ -182,7 +182,14 @@ class Sampler {
     this.#before.set(address, now);
     const seconds = Math.max(0.001, (now.atMs - before.atMs) / 1000);
     return {
-      ...{ name, address, state, role, term, startOffset, endOffset, answers: true },
+      name,
+      address,
+      state,
+      role,
+      term,
+      startOffset,
+      endOffset,
+      answers: true,
       unsynced: Math.max(0, lastIndex - durableIndex),
       recordsPerSecond: Math.max(0, Math.round((endOffset - before.endOffset) / seconds)),
       ms: Math.round(ms),

@@ -200,7 +200,9 @@ export function gossipQuery(given: GossipQuery): GossipQuery {
   if (typeof (tags ?? {}) !== "object") throw wrong("query: tags", "an object", tags);
   for (const value of Object.values(tags ?? {})) text("query: tags", value);
   return {
-    ...{ name, payload, ack: flag("query: ack", given.ack, true) },
+    name,
+    payload,
+    ack: flag("query: ack", given.ack, true),
     ...(nodes === undefined || nodes === null ? {} : { nodes: texts("query: nodes", nodes) }),
     ...(tags === undefined || tags === null ? {} : { tags }),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),

@@ -11,10 +11,10 @@ import {
   CairnError,
   callSite,
   errorFor,
-  inDoubt,
   mayBeDone,
   possiblyDone,
   remedyOf,
+  unknownOutcome,
 } from "./errors.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 
@@ -108,10 +108,10 @@ export class Caller {
       const attemptMs = attemptTimeoutMs * route.timeoutFactor();
       return Math.max(1, Math.min(attemptMs, deadline + graceMs - this.#time.now()));
     };
-    let isInDoubt = false;
+    let isOutcomeUnknown = false;
     const cancelled = () => {
       const error = aborted(signal as AbortSignal);
-      return isInDoubt ? possiblyDone(error) : error;
+      return isOutcomeUnknown ? possiblyDone(error) : error;
     };
     const isOver = () => this.#time.now() >= deadline;
     for (let isFirst = true; ; isFirst = false) {
@@ -123,11 +123,11 @@ export class Caller {
         if (!(error instanceof CairnError)) throw error;
         if (isFirst && (isOver() || hasTimedOut(signal))) route.timedOut();
         const remedy = remedyOf(error);
-        isInDoubt ||= !isRead && mayBeDone(error);
-        if (remedy === "give-up") throw isInDoubt ? possiblyDone(error) : error;
+        isOutcomeUnknown ||= !isRead && mayBeDone(error);
+        if (remedy === "give-up") throw isOutcomeUnknown ? possiblyDone(error) : error;
         if (isAborted(signal)) throw cancelled();
-        if (remedy === "retry-in-doubt" && !isRepeatable) throw inDoubt(error);
-        failed?.(isInDoubt ? possiblyDone(error) : error);
+        if (remedy === "retry-if-idempotent" && !isRepeatable) throw unknownOutcome(error);
+        failed?.(isOutcomeUnknown ? possiblyDone(error) : error);
         if (!isOver()) {
           await unlessAborted(route.failed(error, leftMs()), signal).catch((failure) => {
             throw isAborted(signal) ? cancelled() : failure;
@@ -135,7 +135,7 @@ export class Caller {
         }
         if (!isOver()) continue;
         const reason = this.routes.explained(error);
-        throw isInDoubt ? possiblyDone(reason) : reason;
+        throw isOutcomeUnknown ? possiblyDone(reason) : reason;
       }
     }
   }

@@ -126,13 +126,20 @@ export class CairnClient extends AdminClient {
     const call = <Result>(made: Call<Result>) => this.#caller.call(made);
     this.#reads = new LogReads({ routes, time, timeoutMs, attemptTimeoutMs, call });
     this.#transactions = new Transactions({
-      ...{ time, call, waiting: totals, queueBytesMax: set.queueBytesMax },
+      time,
+      call,
+      waiting: totals,
+      queueBytesMax: set.queueBytesMax,
       describe: (name) => this.describeTopic(name),
       producerOf: (...place) => new Producer(routes, set, time, totals, ...place),
     });
     this.#topics = new Topics({
       appends: this.#appends,
-      ...{ time, call, reads: this.#reads, waiting: totals, queueBytesMax: set.queueBytesMax },
+      time,
+      call,
+      reads: this.#reads,
+      waiting: totals,
+      queueBytesMax: set.queueBytesMax,
       producerOf: (topic) => {
         if (topic.name === DEFAULT_TOPIC && topic.partition === 0) return this.#producer;
         return new Producer(routes, set, time, totals, topic);

@@ -218,7 +218,7 @@ export type Remedy =
   /** The call was not carried out: try again, on any server. */
   | "retry"
   /** The call may have been carried out: try again only calls that are safe to repeat. */
-  | "retry-in-doubt"
+  | "retry-if-idempotent"
   /** The call was not carried out, and another attempt would fail, too. */
   | "give-up";
 
@@ -229,10 +229,10 @@ const REMEDIES: Readonly<Record<CairnErrorCode, Remedy>> = {
   "store-unavailable": "retry",
   "disk-failed": "retry",
   "disk-full": "retry",
-  "outcome-unknown": "retry-in-doubt",
-  cancelled: "retry-in-doubt",
-  "deadline-exceeded": "retry-in-doubt",
-  unreachable: "retry-in-doubt",
+  "outcome-unknown": "retry-if-idempotent",
+  cancelled: "retry-if-idempotent",
+  "deadline-exceeded": "retry-if-idempotent",
+  unreachable: "retry-if-idempotent",
   "other-cluster": "give-up",
   "offset-out-of-range": "give-up",
   "sequence-gap": "give-up",
@@ -272,7 +272,7 @@ const REMEDIES: Readonly<Record<CairnErrorCode, Remedy>> = {
 };
 
 /** An error after which the call may have been carried out. */
-export function inDoubt(error: CairnError): CairnError {
+export function unknownOutcome(error: CairnError): CairnError {
   const message = `outcome unknown, it may have happened: ${error.message}`;
   const { facts } = error;
   return new CairnError("outcome-unknown", message, {
@@ -304,5 +304,5 @@ export function remedyOf(error: CairnError): Remedy {
 /** Whether the attempt that failed with `error` may have been carried out. */
 export function mayBeDone(error: CairnError): boolean {
   if (error.facts["sent"] === "no") return false;
-  return error.code === "closed" || REMEDIES[error.code] === "retry-in-doubt";
+  return error.code === "closed" || REMEDIES[error.code] === "retry-if-idempotent";
 }

@@ -3,10 +3,10 @@
 
 import {
   DEFAULT_TOPIC,
-  faultOfTopicSettings,
   OFFLOAD_NAMES,
   TOPIC_SETTINGS,
   type TopicSettings,
+  validateTopicSettings,
   withUnlimited,
 } from "../entries/topics.ts";
 import type { TopicDescription, TopicTarget } from "../proto/rpc-messages.ts";
@@ -428,7 +428,7 @@ function topicRequest(call: string, name: string, options: TopicOptions) {
   const unknown = Object.keys(given).find((key) => !names.includes(key));
   const known = names.join(", ");
   const wrong =
-    unknown === undefined ? faultOfTopicSettings(given) : `${unknown}: the settings are ${known}`;
+    unknown === undefined ? validateTopicSettings(given) : `${unknown}: the settings are ${known}`;
   if (wrong !== null) throw new CairnError("malformed", `${call}: settings: ${wrong}`);
   return {
     signal,

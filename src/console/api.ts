@@ -73,7 +73,10 @@ function questionsOf(monitor: Monitor) {
       const { id, partitions, settings: given } = await client.describeTopic(name);
       const settings = { ...TOPIC_SETTINGS, ...given };
       return {
-        ...{ name, id, partitions, sizes: monitor.sizesOf(id) },
+        name,
+        id,
+        partitions,
+        sizes: monitor.sizesOf(id),
         settings: textsOf(settings, partitions.length),
         warnings: warningsOfSettings(settings, MESSAGE_BYTES_MAX),
       };

@@ -17,7 +17,9 @@ const INDENT_MAX = 20;
 export function rowOf(record: TopicRecord): RecordRow {
   const { partition, offset, timestampMs, key, value, isNull } = record;
   return {
-    ...{ partition, offset, timestampMs },
+    partition,
+    offset,
+    timestampMs,
     key: key === undefined ? null : headOf(key, ROW_BYTES_MAX),
     value: isNull === true ? null : headOf(value, ROW_BYTES_MAX),
     bytes: sizeOf(record),

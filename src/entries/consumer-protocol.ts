@@ -7,7 +7,7 @@
 
 import { concat } from "../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
-import { faultOfTopicName } from "./topics.ts";
+import { validateTopicName } from "./topics.ts";
 
 /** The numbers of partitions by topic; none in a subscription. */
 export type TopicLists = ReadonlyMap<string, readonly number[]>;
@@ -26,7 +26,7 @@ export function decodeTopicLists(kind: Kind, bytes: Uint8Array): TopicLists | nu
   for (let left = number(4); left > 0; left--) {
     const topic = decodeUtf8(take(number(2))) ?? "";
     const count = kind === "assignment" ? number(4) : 0;
-    if (faultOfTopicName(topic) !== null || at + 4 * count > bytes.length) return null;
+    if (validateTopicName(topic) !== null || at + 4 * count > bytes.length) return null;
     lists.set(
       topic,
       Array.from({ length: count }, () => number(4)),

@@ -152,14 +152,14 @@ export type GroupChange =
   | { readonly kind: "delete"; readonly group: string };
 
 /** Why a group, member, instance or protocol cannot have this name; null if it can. */
-export function faultOfGroupName(name: string): string | null {
+export function validateGroupName(name: string): string | null {
   const length = utf8Length(name);
   if (length >= 1 && length <= GROUP_NAME_BYTES_MAX) return null;
   return `a name has 1 to ${GROUP_NAME_BYTES_MAX} bytes, not ${length}`;
 }
 
 /** Why these offsets cannot be committed; null if they can. */
-export function faultOfOffsets(offsets: readonly GroupOffset[]): string | null {
+export function validateOffsets(offsets: readonly GroupOffset[]): string | null {
   if (offsets.length > COMMIT_OFFSETS_MAX) {
     return `a commit has at most ${COMMIT_OFFSETS_MAX} offsets, this one has ${offsets.length}`;
   }
@@ -185,7 +185,7 @@ const WITH_EPOCHS = 1 << 24;
 const WITH_NEGATIVES = 1 << 25;
 
 export function encodeGroupChange(change: GroupChange): FrozenBytes {
-  assert(faultOfGroupName(change.group) === null, "a group has a name", change.group);
+  assert(validateGroupName(change.group) === null, "a group has a name", change.group);
   const writer = new FieldWriter();
   writer.varint(VERSION);
   writer.varint(KINDS.indexOf(change.kind));
@@ -335,7 +335,7 @@ function readCommit(reader: FieldReader, group: string): GroupCommit | null {
   const member = isStandalone ? "" : readName(reader);
   if (member === null) return null;
   const offsets = readOffsets(reader);
-  if (offsets === null || faultOfOffsets(offsets) !== null) return null;
+  if (offsets === null || validateOffsets(offsets) !== null) return null;
   return { kind: "commit", group, by: isStandalone ? null : { generation, member }, offsets };
 }
 

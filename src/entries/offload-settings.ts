@@ -32,7 +32,7 @@ export function offloadOf(
 }
 
 /** Why a topic cannot have these stored settings; null if it can. */
-export function faultOfOffload(settings: TopicSettings, hasObjects: boolean): string | null {
+export function validateOffload(settings: TopicSettings, hasObjects: boolean): string | null {
   const { offload, localRetentionMs: localMs, retentionMs } = settings;
   const obstacle = obstacleIn(settings);
   if (obstacle !== null && hasObjects) return `a topic with offloaded records cannot ${obstacle}`;

@@ -98,7 +98,7 @@ export type TopicChange =
     };
 
 /** Why a topic cannot have this name; null if it can. The rules are those of Kafka. */
-export function faultOfTopicName(name: string): string | null {
+export function validateTopicName(name: string): string | null {
   if (name === "") return "a topic needs a name";
   if (name.length > TOPIC_NAME_MAX) {
     return `a topic's name has at most ${TOPIC_NAME_MAX} characters, this one has ${name.length}`;
@@ -148,15 +148,15 @@ export function hasKafkaSettings(change: TopicChange): boolean {
 }
 
 /** Why the settings in a change or in the state are not valid; null if they are. */
-export function faultOfStoredSettings(settings: Partial<TopicSettings>): string | null {
+export function validateStoredSettings(settings: Partial<TopicSettings>): string | null {
   const own = Object.entries(settings).filter(
     ([name, value]) => !(value === CLUSTER_DEFAULT && name.startsWith("retention")),
   );
-  return faultOfTopicSettings(Object.fromEntries(own) as Partial<TopicSettings>);
+  return validateTopicSettings(Object.fromEntries(own) as Partial<TopicSettings>);
 }
 
 /** Why the settings that a client gave are refused; null if they are valid. */
-export function faultOfTopicSettings(settings: Partial<TopicSettings>): string | null {
+export function validateTopicSettings(settings: Partial<TopicSettings>): string | null {
   const odd = kafkaNamesIn(settings).find((name) => typeof (settings[name] ?? "") !== "string");
   if (odd !== undefined) return `${odd}: a text`;
   const { cleanup, offload } = settings;
@@ -246,7 +246,7 @@ export function decodeTopicChange(bytes: Uint8Array): TopicChange | null {
 export function topicChangeOf(json: unknown): TopicChange | null {
   if (typeof json !== "object" || json === null) return null;
   const { kind, name, id, partitions, settings, isCaseSensitive } = json as Record<string, unknown>;
-  if (typeof name !== "string" || faultOfTopicName(name) !== null) return null;
+  if (typeof name !== "string" || validateTopicName(name) !== null) return null;
   if (kind === "delete") return isCount(id) ? { kind, name, id } : { kind, name };
   const known = settingsOf(settings);
   if (known === null) return null;
@@ -271,7 +271,7 @@ function settingsOf(json: unknown): Partial<TopicSettings> | null {
   const settings = Object.fromEntries(
     given.map((name) => [name, (json as Record<string, unknown>)[name]]),
   ) as Partial<TopicSettings>;
-  return faultOfStoredSettings(settings) === null ? settings : null;
+  return validateStoredSettings(settings) === null ? settings : null;
 }
 
 /** A partition of a topic, as a client names it. */

@@ -6,12 +6,12 @@ import * as layout from "../base/encoding/layout.ts";
 import { utf8Length } from "../base/encoding/utf8.ts";
 import { isCount, type Offset, type PartitionId } from "../base/ids.ts";
 import {
-  faultOfGroupName,
-  faultOfOffsets,
   type GroupCommit,
   type GroupOffset,
   putOffsets,
   readOffsets,
+  validateGroupName,
+  validateOffsets,
 } from "./groups.ts";
 
 export const TRANSACTIONAL_ID_BYTES_MAX = 1024;
@@ -86,7 +86,7 @@ export interface AbortedRange {
 export type PendingOffsets = Pick<GroupCommit, "group" | "offsets">;
 
 /** Why a client's change cannot be an entry; null if it can. */
-export function faultOfChange(change: ProducerChange): string | null {
+export function validateChange(change: ProducerChange): string | null {
   const { id, by } = change;
   if (id === "" || utf8Length(id) > TRANSACTIONAL_ID_BYTES_MAX)
     return `a transactional id has 1 to ${TRANSACTIONAL_ID_BYTES_MAX} bytes`;
@@ -100,10 +100,10 @@ export function faultOfChange(change: ProducerChange): string | null {
   }
   for (const { group, by: member } of commitsOf(change)) {
     if (member !== null && !isCount(member.generation)) return "a generation is a whole number";
-    const fault = faultOfGroupName(group) ?? (member && faultOfGroupName(member.member));
+    const fault = validateGroupName(group) ?? (member && validateGroupName(member.member));
     if (fault !== null) return fault;
   }
-  return faultOfPending(commitsOf(change));
+  return validatePending(commitsOf(change));
 }
 
 export function isTransactionTimeout(ms: number): boolean {
@@ -111,9 +111,9 @@ export function isTransactionTimeout(ms: number): boolean {
 }
 
 /** A transaction holds as many offsets as one plain commit. */
-export function faultOfPending(pending: readonly PendingOffsets[]): string | null {
+export function validatePending(pending: readonly PendingOffsets[]): string | null {
   if (pending.length > GROUPS_MAX) return `a transaction has at most ${GROUPS_MAX} groups`;
-  return faultOfOffsets(pending.flatMap(({ offsets }) => offsets));
+  return validateOffsets(pending.flatMap(({ offsets }) => offsets));
 }
 
 export function commitsOf(change: ProducerChange): readonly GroupCommit[] {

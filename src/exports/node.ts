@@ -121,7 +121,7 @@ export interface LinearizableOptions {
 const TIMEOUT_MS = 30_000;
 const GRACE_MS = 2_000;
 /** How often `linearizable` checks what the machine has applied. */
-const LOOK_MS = 2;
+const POLL_INTERVAL_MS = 2;
 
 /**
  * Locks the directory, opens the log, listens and connects to the other members. Resolves when the
@@ -259,7 +259,7 @@ export class EmbeddedNode {
       const pause = async () => {
         if (this.#isEnding) throw new CairnError("closed", "the node was stopped");
         if (signal.aborted) throw reason();
-        await sleep(LOOK_MS);
+        await sleep(POLL_INTERVAL_MS);
       };
       while (this.#isEnding || !(await orAborted(this.#assembly.catchUp(), signal, reason)))
         await pause();

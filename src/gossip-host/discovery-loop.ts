@@ -30,14 +30,14 @@ export function firstTags(
 }
 
 /** After this many idle polls, discovery polls at a quarter of the rate until a member changes. */
-const QUIET_LOOKS = 40;
+const QUIET_POLLS = 40;
 const QUIET_DIVISOR = 4;
 
 export class DiscoveryLoop {
   readonly #ports: DiscoveryPorts;
   readonly #discovery: Discovery;
   /** Calls of `look` since there was something to do. */
-  #idleLooks = 0;
+  #idlePolls = 0;
 
   constructor(options: DiscoveryOptions, ports: DiscoveryPorts) {
     this.#ports = ports;
@@ -52,23 +52,23 @@ export class DiscoveryLoop {
 
   /** Gossip reports that a member has joined, left, or has other tags. */
   memberChanged(): void {
-    this.#idleLooks = 0;
+    this.#idlePolls = 0;
   }
 
   /** Checks the state and does what is due. Call it four times a second. */
-  look(): void {
+  poll(): void {
     // PERF: this is a large part of an idle node's work.
-    this.#idleLooks++;
-    if (this.#idleLooks > QUIET_LOOKS && this.#idleLooks % QUIET_DIVISOR !== 0) return;
+    this.#idlePolls++;
+    if (this.#idlePolls > QUIET_POLLS && this.#idlePolls % QUIET_DIVISOR !== 0) return;
     const { host, membership, clock, telemetry } = this.#ports;
     const view = {
       status: host.status(),
       raft: host.raft(),
       gossip: membership.members(),
     };
-    const { tags, findings, change, notices, joinsAgain } = this.#discovery.look(clock.now(), view);
+    const { tags, findings, change, notices, joinsAgain } = this.#discovery.poll(clock.now(), view);
     if (joinsAgain === true) this.#ports.joinAgain();
-    if (tags !== null || findings.length > 0 || change !== null) this.#idleLooks = 0;
+    if (tags !== null || findings.length > 0 || change !== null) this.#idlePolls = 0;
     for (const notice of notices) telemetry.notice(notice);
     for (const one of findings) host.discovered(one);
     // The member is stopping, or the tags are set again at the next call.

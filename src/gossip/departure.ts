@@ -78,9 +78,9 @@ export class Departure {
     this.#end();
   }
 
-  #enter(now: Instant, phase: Phase, patience: Micros): void {
+  #enter(now: Instant, phase: Phase, timeout: Micros): void {
     this.#phase = phase;
-    this.#deadline = after(now, patience);
+    this.#deadline = after(now, timeout);
   }
 
   #end(): void {

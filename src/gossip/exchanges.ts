@@ -67,10 +67,10 @@ export class Exchanges {
     this.#streams.maybeDial(now, announcement.address, { kind: "sync" }, streamTimeout);
   }
 
-  /** `patience` is the remaining time of the probe. */
-  ping(now: Instant, { target, ping }: StreamPing, patience: Micros): void {
+  /** `timeout` is the remaining time of the probe. */
+  ping(now: Instant, { target, ping }: StreamPing, timeout: Micros): void {
     const { address } = target.announcement;
-    this.#streams.maybeDial(now, address, { kind: "ping", ping }, patience);
+    this.#streams.maybeDial(now, address, { kind: "ping", ping }, timeout);
   }
 
   opened(now: Instant, id: StreamId, peer: Address, dialed: boolean): void {

@@ -191,8 +191,8 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
     const now = this.#now;
     const unanswered = this.#parts.prober.timePassed(now);
     if (unanswered !== null) {
-      const patience = this.#parts.awareness.scale(this.#parts.profile.probeInterval);
-      this.#exchanges.ping(now, unanswered, patience);
+      const timeout = this.#parts.awareness.scale(this.#parts.profile.probeInterval);
+      this.#exchanges.ping(now, unanswered, timeout);
     }
     this.#responder.timePassed(now);
     this.#exchanges.timePassed(now);

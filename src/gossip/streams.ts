@@ -46,21 +46,21 @@ export class Streams {
   }
 
   /** False when too many streams are open. */
-  maybeDial(now: Instant, peer: Address, purpose: Purpose, patience: Micros): boolean {
+  maybeDial(now: Instant, peer: Address, purpose: Purpose, timeout: Micros): boolean {
     if (this.#open.size >= this.#countMax) return false;
     this.#ids += 2;
     const id = this.#ids as StreamId;
-    this.#add({ id, peer, purpose, reader: new StreamReader(), deadline: after(now, patience) });
+    this.#add({ id, peer, purpose, reader: new StreamReader(), deadline: after(now, timeout) });
     this.#outbox.dial(id, peer);
     return true;
   }
 
   /** False when too many streams are open; a quarter of the limit is kept for our own. */
-  maybeAccept(now: Instant, id: StreamId, peer: Address, patience: Micros): boolean {
+  maybeAccept(now: Instant, id: StreamId, peer: Address, timeout: Micros): boolean {
     const room = Math.ceil((this.#countMax * 3) / 4);
     if (this.#open.size >= this.#countMax || this.#accepted >= room) return false;
     const purpose: Purpose = { kind: "accepted" };
-    this.#add({ id, peer, purpose, reader: new StreamReader(), deadline: after(now, patience) });
+    this.#add({ id, peer, purpose, reader: new StreamReader(), deadline: after(now, timeout) });
     return true;
   }
 

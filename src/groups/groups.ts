@@ -7,11 +7,11 @@ import type { Fault } from "../base/faults.ts";
 import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import {
-  faultOfGroupName,
   type Generation,
   type GroupCommit,
   SESSION_MS_MAX,
   SESSION_MS_MIN,
+  validateGroupName,
 } from "../entries/groups.ts";
 import { Deadlines } from "./deadlines.ts";
 import {
@@ -167,7 +167,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
       this.#answer(id, { kind: "refused", fault: NOT_LEADER });
       return;
     }
-    const what = this.#faultOf(request);
+    const what = this.#validate(request);
     if (what !== null) {
       this.#answer(id, { kind: "refused", fault: { code: "malformed", what } });
       return;
@@ -183,7 +183,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
     this.#stepGroup(group, (led) => led.handle(now, id, request));
   }
 
-  #faultOf(request: GroupRequest): string | null {
+  #validate(request: GroupRequest): string | null {
     const { kind, group, member, instance } = request;
     const names = [
       group,
@@ -195,7 +195,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
         ? [request.newMember, request.protocolType, ...request.protocols.map(({ name }) => name)]
         : []),
     ];
-    const fault = names.map(faultOfGroupName).find((each) => each !== null);
+    const fault = names.map(validateGroupName).find((each) => each !== null);
     if (fault !== undefined) return fault;
     const hasOwnId = kind === "join" || kind === "consumer-heartbeat";
     if (hasOwnId && member === "") return "a member needs an id";

@@ -151,7 +151,7 @@ export class MemberAssignedGroup implements LedGroup {
   // ---- joining ----
 
   #join(now: Instant, id: RequestId, request: ClassicJoinRequest): void {
-    const fault = this.#faultOfJoin(request);
+    const fault = this.#validateJoin(request);
     if (fault !== null) {
       this.#refuse(id, fault);
       return;
@@ -194,7 +194,7 @@ export class MemberAssignedGroup implements LedGroup {
     else if (this.#state !== "beginning") this.#rebalance(now);
   }
 
-  #faultOfJoin(request: ClassicJoinRequest): GroupFault | null {
+  #validateJoin(request: ClassicJoinRequest): GroupFault | null {
     const { member, instance, protocolType, protocols } = request;
     const others = [...this.#members.values()].filter(({ id }) => id !== member);
     if (others.length > 0 && protocolType !== this.#type) {
@@ -207,7 +207,7 @@ export class MemberAssignedGroup implements LedGroup {
       return { code: "protocol-mismatch", what };
     }
     const isKnown = member === "" || this.#members.has(member) || this.#givenIds.has(member);
-    return isKnown ? null : this.#faultOfStranger(member, instance);
+    return isKnown ? null : this.#unknownMemberFault(member, instance);
   }
 
   /** A member joins again: its topics changed, a new generation begins, or it missed its answer. */
@@ -389,7 +389,7 @@ export class MemberAssignedGroup implements LedGroup {
   // ---- assigning ----
 
   #sync(now: Instant, id: RequestId, request: ClassicSyncRequest): void {
-    const fault = this.#faultOfMember(request) ?? this.#faultOfProtocol(request);
+    const fault = this.#validateMember(request) ?? this.#validateProtocol(request);
     const member = this.#members.get(request.member);
     if (fault !== null || member === undefined) {
       this.#refuse(id, fault ?? REBALANCING);
@@ -407,7 +407,7 @@ export class MemberAssignedGroup implements LedGroup {
     } else if (this.#state === "stable" && this.#updates === 0) this.#answerSync(now, member);
   }
 
-  #faultOfProtocol({ protocolType, protocolName }: ClassicSyncRequest): GroupFault | null {
+  #validateProtocol({ protocolType, protocolName }: ClassicSyncRequest): GroupFault | null {
     const { type, name } = this.#protocol ?? {};
     if ((protocolType ?? type) === type && (protocolName ?? name) === name) return null;
     return { code: "protocol-mismatch", what: `${this.#name} uses the ${type} protocol ${name}` };
@@ -439,14 +439,14 @@ export class MemberAssignedGroup implements LedGroup {
 
   #beat(now: Instant, id: RequestId, request: ClassicHeartbeatRequest): void {
     this.touch(now, request.member);
-    const fault = this.#faultOfMember(request);
+    const fault = this.#validateMember(request);
     if (fault === null) this.#host.answer(id, { kind: "alive" });
     else this.#refuse(id, fault);
   }
 
-  #faultOfMember(request: ClassicHeartbeatRequest | ClassicSyncRequest): GroupFault | null {
+  #validateMember(request: ClassicHeartbeatRequest | ClassicSyncRequest): GroupFault | null {
     const { member, instance, generation } = request;
-    if (!this.#members.has(member)) return this.#faultOfStranger(member, instance);
+    if (!this.#members.has(member)) return this.#unknownMemberFault(member, instance);
     if (generation !== this.#number) {
       return { code: "old-generation", generation, current: this.#number };
     }
@@ -454,7 +454,7 @@ export class MemberAssignedGroup implements LedGroup {
     return isSettled ? null : REBALANCING;
   }
 
-  #faultOfStranger(member: string, instance: string | null): GroupFault {
+  #unknownMemberFault(member: string, instance: string | null): GroupFault {
     if (this.#findInstance(instance) === null) return { code: "unknown-member", member };
     return { code: "instance-replaced", instance: instance ?? "" };
   }
@@ -504,7 +504,7 @@ export class MemberAssignedGroup implements LedGroup {
       this.#members.get(member) ?? (member === "" ? this.#findInstance(instance) : null);
     const wasGiven = this.#givenIds.delete(member);
     if (found === null && !wasGiven) {
-      this.#refuse(id, this.#faultOfStranger(member, instance));
+      this.#refuse(id, this.#unknownMemberFault(member, instance));
       return;
     }
     if (found !== null) this.#lose(now, [found]);

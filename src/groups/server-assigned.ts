@@ -38,7 +38,7 @@ import type {
   Timeouts,
 } from "./group-requests.ts";
 import { type GroupHost, type LedGroup, RETRY_MS } from "./host.ts";
-import { faultOfSize, sharedList, type Terms, termsAfter } from "./subscriptions.ts";
+import { sharedList, type Terms, termsAfter, validateSize } from "./subscriptions.ts";
 
 interface Member extends Timeouts {
   readonly id: string;
@@ -174,7 +174,7 @@ export class ServerAssignedGroup implements LedGroup {
     const others = [...this.#members.values()].filter((each) => each !== former);
     const { rebalanceTimeoutMs, consumer } = wanted;
     const terms = { topics: sharedList(wanted.topics, others), rebalanceTimeoutMs, consumer };
-    const fault = faultOfSize(terms, others);
+    const fault = validateSize(terms, others);
     if (fault !== null) return fault;
     const member = known ?? this.#add(now, { ...request, ...terms, id: request.member }, null);
     if (former !== undefined && former !== member) this.#replace(former, member);
@@ -190,7 +190,13 @@ export class ServerAssignedGroup implements LedGroup {
   ): Member {
     const { id, instance, topics, consumer, sessionTimeoutMs, rebalanceTimeoutMs } = from;
     const member: Member = {
-      ...{ id, instance, topics, consumer, sessionTimeoutMs, rebalanceTimeoutMs, since },
+      id,
+      instance,
+      topics,
+      consumer,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+      since,
       expiresAt: after(now, millis(sessionTimeoutMs)),
       owned: new Map(),
       version: this.#host.firstVersion,
@@ -215,7 +221,7 @@ export class ServerAssignedGroup implements LedGroup {
   #beat(now: Instant, id: RequestId, request: HeartbeatRequest): void {
     const member = this.#members.get(request.member);
     if (member === undefined || member.consumer !== undefined) {
-      this.#refuse(id, member ? OTHER_CLIENT : this.#faultOfStranger(request));
+      this.#refuse(id, member ? OTHER_CLIENT : this.#unknownMemberFault(request));
       return;
     }
     this.touch(now, member.id);
@@ -241,7 +247,7 @@ export class ServerAssignedGroup implements LedGroup {
     const known = this.#members.get(request.member);
     const terms = termsAfter(request, known);
     const member =
-      this.#faultOfEpoch(request, known) ??
+      this.#validateEpoch(request, known) ??
       (terms === known ? known : this.#enter(now, request, terms));
     if ("code" in member) {
       this.#refuse(id, member);
@@ -256,13 +262,13 @@ export class ServerAssignedGroup implements LedGroup {
     this.#reconcile(now, member);
   }
 
-  #faultOfEpoch(request: ConsumerHeartbeatRequest, member: Member | undefined): Fault | null {
+  #validateEpoch(request: ConsumerHeartbeatRequest, member: Member | undefined): Fault | null {
     const { epoch, instance } = request;
     if (member === undefined) {
       // A replaced client would join again, so an instance is free only once its process has said so.
       const holder = this.#findInstance(instance);
       const isFree = holder === undefined || holder.consumer?.isAway === true;
-      return epoch === 0 && isFree ? null : this.#faultOfStranger(request);
+      return epoch === 0 && isFree ? null : this.#unknownMemberFault(request);
     }
     if (member.consumer === undefined) return OTHER_CLIENT;
     if (epoch === 0 || epoch === "away") return null;
@@ -319,7 +325,7 @@ export class ServerAssignedGroup implements LedGroup {
         ? this.#findInstance(request.instance)
         : this.#members.get(request.member);
     if (member === undefined) {
-      this.#refuse(id, this.#faultOfStranger(request));
+      this.#refuse(id, this.#unknownMemberFault(request));
       return;
     }
     this.#remove(member, { code: "unknown-member", member: member.id });
@@ -332,7 +338,7 @@ export class ServerAssignedGroup implements LedGroup {
     return [...this.#members.values()].find((each) => each.instance === instance);
   }
 
-  #faultOfStranger({ member, instance }: GroupRequest): GroupFault {
+  #unknownMemberFault({ member, instance }: GroupRequest): GroupFault {
     if (this.#findInstance(instance))
       return { code: "instance-replaced", instance: instance ?? "" };
     return { code: "unknown-member", member };

@@ -48,7 +48,7 @@ export function sharedList(topics: readonly string[], others: readonly Terms[]):
 }
 
 /** Why a group cannot have this member besides the others; null if it can. */
-export function faultOfSize(member: Terms, others: readonly Terms[]): Fault | null {
+export function validateSize(member: Terms, others: readonly Terms[]): Fault | null {
   if (member.topics.length > MEMBER_TOPICS_MAX) {
     const what = `a member can have at most ${MEMBER_TOPICS_MAX} topics; divide them among several groups`;
     return { code: "malformed", what };

@@ -84,7 +84,12 @@ export async function openSession(
   const targetId = to.founding || target.client.cluster || to.clusterId;
   return {
     ...options,
-    ...{ source, target, sourceId, targetId, known, canSeeOrigins },
+    source,
+    target,
+    sourceId,
+    targetId,
+    known,
+    canSeeOrigins,
     name: options.name ?? from.clusterId,
     sourceIds: [sourceId, from.clusterId],
     reverseMirrors: inSource.filter(({ name }) => name.endsWith(`/of/${targetId}`)),

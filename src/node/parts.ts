@@ -99,7 +99,7 @@ export function buildParts(
   const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
   const limits = new LimitWatch(context);
-  const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.look(now) });
+  const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.poll(now) });
   const retention = new Retention(options, replica, clocks, notice);
   const helpers = { standing, admin, diskGuard, expiry, retention };
   const built = buildRequests(context, links, helpers);
@@ -194,7 +194,7 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const { requestsWaitingMax } = options;
   const fetches: Fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects);
   const reads = new Reads(replica, output, standing.notLeader);
-  const backups = new Backups(replica, output, options.backupPatience);
+  const backups = new Backups(replica, output, options.backupTimeout);
   const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
@@ -252,8 +252,8 @@ function standingOf(
       return isStopping ? { code: "not-serving", state: "stopping" } : bootstrap.refusal;
     },
     notLeader: () => notLeader(replica, links),
-    raisingFault: (wanted) => level.faultOfRaising(wanted),
-    featureFault: (needed) => level.faultOf(needed),
+    raisingFault: (wanted) => level.validateRaising(wanted),
+    featureFault: (needed) => level.validate(needed),
     withoutTopics() {
       if (replica.state.latestFeatureLevel > 0) return [];
       const others = replica.state.membership.members.filter(({ id }) => id !== replica.self);

@@ -97,15 +97,15 @@ export interface NodeOptions
    * For this long, a node that is alone on its list of founders waits for members of a cluster that
    * lists it, before it founds one; absent: not at all.
    */
-  readonly foundingPatience?: Micros;
+  readonly bootstrapWait?: Micros;
   /** A new cluster elects its founder at once; absent: only after an election timeout. */
   readonly hasQuickStart?: boolean | undefined;
   /** Absent: GROUP_OPTIONS. */
   readonly groups?: GroupOptions;
   /** A leap of the clocks by more than a day is accepted after this time; absent: an hour. */
-  readonly clockPatience?: Micros;
+  readonly clockGracePeriod?: Micros;
   /** A backup ends after this time without a request of its client; absent: a minute. */
-  readonly backupPatience?: Micros;
+  readonly backupTimeout?: Micros;
   /**
    * The identity of a cluster that this node founded and that its operator gives up: its log is
    * kept in a folder when another cluster lists this node.

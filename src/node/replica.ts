@@ -66,8 +66,8 @@ import type { ReplicaMemory } from "./memory.ts";
 import type { NodeOptions } from "./protocol.ts";
 import { hasOtherVoters } from "./repair/repairable.ts";
 import { Checkpoints } from "./replica/checkpoints.ts";
-import { FOUNDING_TERM, foundingEntries } from "./replica/first-entry.ts";
-import { diskPatienceOf, logOptionsOf } from "./replica/options.ts";
+import { BOOTSTRAP_TERM, bootstrapEntries } from "./replica/first-entry.ts";
+import { diskTimeoutOf, logOptionsOf } from "./replica/options.ts";
 import { Pending, type Then } from "./replica/pending.ts";
 import { uncommittedBytesMaxOf } from "./replica/reserve.ts";
 import { StaleKeys } from "./replica/stale-keys.ts";
@@ -461,7 +461,7 @@ export class Replica implements Storage {
   /** When the disk has been silent for too long, reads included; NEVER once Raft knows. */
   #diskDeadline(): Instant {
     const since = this.#isDiskHung ? NEVER : this.#log.waitingSince;
-    return since === NEVER ? NEVER : after(since, diskPatienceOf(this.#options));
+    return since === NEVER ? NEVER : after(since, diskTimeoutOf(this.#options));
   }
 
   #reportDisk(isHung: boolean): void {
@@ -505,7 +505,7 @@ export class Replica implements Storage {
     assert(self !== null, "this node has its member id");
     this.#writeIdBase = this.#lastWriteId;
     // The founding term has no leader, and only the founder knows in it that it is a voter.
-    const isNew = this.#options.hasQuickStart === true && restored.hardState.term <= FOUNDING_TERM;
+    const isNew = this.#options.hasQuickStart === true && restored.hardState.term <= BOOTSTRAP_TERM;
     this.#raft = new Raft({ ...this.#raftOptions(self), isNew }, restored, this.#now);
   }
 
@@ -513,7 +513,7 @@ export class Replica implements Storage {
     return {
       ...this.#options,
       self,
-      diskPatience: diskPatienceOf(this.#options),
+      diskPatience: diskTimeoutOf(this.#options),
       uncommittedBytesMax: uncommittedBytesMaxOf(this.#options),
       startOffset: (index) => this.#state.startOffsetAt(index),
       keptFrom: (index) => this.#state.keptFromAt(index),
@@ -529,8 +529,8 @@ export class Replica implements Storage {
     this.performRaft();
     if (this.#lastWriteId > this.#persistedId) return;
     const { term, votedFor } = raft.status();
-    const hardState = { term: Math.max(term, FOUNDING_TERM) as Term, votedFor };
-    const entries = foundingEntries(membership, featureLevel);
+    const hardState = { term: Math.max(term, BOOTSTRAP_TERM) as Term, votedFor };
+    const entries = bootstrapEntries(membership, featureLevel);
     // Raft does not exist until they are durable: nothing is answered before.
     this.#raft = null;
     const writeId = ++this.#lastWriteId as WriteId;

@@ -29,7 +29,8 @@ export function readRange(
   let attempts = 0;
   const attempt = (): void => {
     store.submit({ kind: "get", name, keyId, position, length }, (result, now) => {
-      if (result.kind !== "read") then(faultOfStore(name, position, result as StoreFailure), now);
+      if (result.kind !== "read")
+        then(storeFailureToFault(name, position, result as StoreFailure), now);
       else if (result.bytes.length === length) then(result.bytes, now);
       else if (++attempts < SHORT_READS_MAX) attempt();
       else then(corruptObject(name, position + result.bytes.length, SHORT_READ), now);
@@ -42,7 +43,7 @@ export function directoryRangeOf({ directoryBytes }: StoredObject): ByteRange {
   return { position: 0, bytes: directoryBytes };
 }
 
-export function faultOfStore(name: string, position: number, failure: StoreFailure): Fault {
+export function storeFailureToFault(name: string, position: number, failure: StoreFailure): Fault {
   const { reason, what } = failure;
   if (reason === "unavailable") return { code: "store-unavailable", object: name, what };
   return corruptObject(name, position, reason === "missing" ? `it is missing (${what})` : what);

@@ -6,12 +6,12 @@ import { after, type Instant, type Micros, NEVER } from "../base/ids.ts";
 import type { Journal } from "./journal.ts";
 
 /** The default of RaftOptions.diskPatience, in multiples of electionTimeoutMax. */
-export const DISK_PATIENCE_TIMEOUTS = 4;
+export const DISK_TIMEOUT_FACTOR = 4;
 
 export class DiskHealth {
   readonly #journal: Journal;
   /** How long a write may take. */
-  readonly patience: Micros;
+  readonly timeout: Micros;
   /** Whether the host reports a hung disk. The host also sees reads that do not complete. */
   #isReportedHung = false;
   #isFull = false;
@@ -21,16 +21,16 @@ export class DiskHealth {
    */
   #fullUntil = 0 as Instant;
 
-  constructor(journal: Journal, patience: Micros) {
+  constructor(journal: Journal, timeout: Micros) {
     this.#journal = journal;
-    this.patience = patience;
+    this.timeout = timeout;
   }
 
   /** When the oldest outstanding write will have taken too long. */
   get deadline(): Instant {
     const since = this.#journal.oldestWriteAt;
     if (since === NEVER || this.#isFull) return NEVER;
-    return after(since > this.#fullUntil ? since : this.#fullUntil, this.patience);
+    return after(since > this.#fullUntil ? since : this.#fullUntil, this.timeout);
   }
 
   get isFull(): boolean {

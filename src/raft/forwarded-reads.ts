@@ -21,7 +21,7 @@ export interface WaitingRead {
 
 export class ForwardedReads {
   readonly #waitingMax: number;
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
   /** Not covered by a request yet. */
   #fresh: WaitingRead[] = [];
   /** Covered by request #sequence of #term. */
@@ -33,16 +33,16 @@ export class ForwardedReads {
   #repeatAt: Instant = NEVER;
 
   /**
-   * A request is repeated after `patience`. The first request has a random number, because a reply
+   * A request is repeated after `timeout`. The first request has a random number, because a reply
    * may arrive after a restart:
    *
    *   1. A sends request 1 and crashes. The leader's reply is delayed.
    *   2. More entries are committed. A restarts in the same term and sends request 1 again.
    *   3. The delayed reply arrives. Its index does not cover the newer entries.
    */
-  constructor(waitingMax: number, patience: Micros, prng: Prng) {
+  constructor(waitingMax: number, timeout: Micros, prng: Prng) {
     this.#waitingMax = waitingMax;
-    this.#patience = patience;
+    this.#timeout = timeout;
     this.#sequence = prng.uint32() * 0x1_0000;
   }
 
@@ -63,7 +63,7 @@ export class ForwardedReads {
   timePassed(now: Instant): WaitingRead[] {
     if (now >= this.#repeatAt) {
       this.#isDue = true;
-      this.#repeatAt = this.#asked.length > 0 ? after(now, this.#patience) : NEVER;
+      this.#repeatAt = this.#asked.length > 0 ? after(now, this.#timeout) : NEVER;
     }
     const late = [...this.#asked, ...this.#fresh].filter(({ deadline }) => now >= deadline);
     if (late.length === 0) return late;
@@ -88,7 +88,7 @@ export class ForwardedReads {
       this.#sequence += 1;
     } else if (!this.#isDue) return null;
     this.#isDue = false;
-    this.#repeatAt = after(now, this.#patience);
+    this.#repeatAt = after(now, this.#timeout);
     return this.#sequence;
   }
 

@@ -425,7 +425,7 @@ export interface RaftOptions {
   /**
    * How long a leader waits for new entries to carry a new commit index before it sends the index
    * by itself. Under load this saves a message and a reply per commit. Followers without readers
-   * are notified after UNREAD_PATIENCE times this delay (replication.ts). Default: no delay.
+   * are notified after NO_READERS_DELAY_FACTOR times this delay (replication.ts). Default: no delay.
    */
   readonly commitNoticeDelay?: Micros;
   /**

@@ -15,7 +15,7 @@ import {
 } from "../entries/entry.ts";
 import { Configuration } from "./configuration.ts";
 import { Copy, type LogEnd } from "./copy.ts";
-import { DISK_PATIENCE_TIMEOUTS, DiskHealth } from "./disk-health.ts";
+import { DISK_TIMEOUT_FACTOR, DiskHealth } from "./disk-health.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import { Journal } from "./journal.ts";
 import { Transfers } from "./leader/transfer.ts";
@@ -77,7 +77,7 @@ export class Server {
     const { readsWaitingMax, heartbeatInterval, prng } = options;
     this.reads = new ForwardedReads(readsWaitingMax, heartbeatInterval, prng.fork("raft.reads"));
     this.journal = new Journal(restored.hardState, this.log.lastIndex);
-    const { diskPatience = (DISK_PATIENCE_TIMEOUTS * electionTimeoutMax) as Micros } = options;
+    const { diskPatience = (DISK_TIMEOUT_FACTOR * electionTimeoutMax) as Micros } = options;
     assert(diskPatience >= electionTimeoutMax, "diskPatience is at least electionTimeoutMax");
     this.disk = new DiskHealth(this.journal, diskPatience);
     this.stalls = new Stalls(options.electionTimeoutMin);

@@ -1,15 +1,15 @@
 // When a leader that cannot commit steps down. Heartbeats are small, so they can pass while entries
 // do not, as with a wrong MTU. A transfer would not help, because the successor needs those entries.
 //
-// If all servers are slow, the next leader does no better. So a server's patience doubles each time
+// If all servers are slow, the next leader does no better. So a server's timeout doubles each time
 // that it steps down. A commit does not reset it, because a new leader's no-op is small, too.
 
 import { after, type Instant, type Micros, millis, NEVER } from "../base/ids.ts";
 
-/** The first patience, in multiples of electionTimeoutMin. */
-const PATIENCE_TIMEOUTS = 8;
+/** The first timeout, in multiples of electionTimeoutMin. */
+const TIMEOUT_FACTOR = 8;
 const DOUBLINGS_MAX = 10;
-/** The patience is reset after this long without a stall. */
+/** The timeout is reset after this long without a stall. */
 const QUIET = millis(600_000);
 /** An entry gets time to travel at 1 MB a second. */
 const MICROS_PER_BYTE = 1;
@@ -17,7 +17,7 @@ const MICROS_PER_BYTE = 1;
 export class Stalls {
   /** This server has stepped down for a stall, and no server has led since, as far as it knows. */
   hasResigned = false;
-  readonly #patience: number;
+  readonly #timeout: number;
   #doublings = 0;
   #quietAt = NEVER;
   /** The progress that the leader last saw, and since when. */
@@ -25,7 +25,7 @@ export class Stalls {
   #since = 0 as Instant;
 
   constructor(electionTimeoutMin: Micros) {
-    this.#patience = PATIENCE_TIMEOUTS * electionTimeoutMin;
+    this.#timeout = TIMEOUT_FACTOR * electionTimeoutMin;
   }
 
   /** Nothing waits, or the wait has a reason that another leader would have, too. */
@@ -40,9 +40,9 @@ export class Stalls {
   isStuck(now: Instant, progress: number, bytes: number): boolean {
     if (progress !== this.#progress) [this.#progress, this.#since] = [progress, now];
     if (now >= this.#quietAt) this.#doublings = 0;
-    const patience = this.#patience + bytes * MICROS_PER_BYTE;
-    if (now - this.#since >= patience) this.#quietAt = after(now, QUIET);
-    return now - this.#since >= patience * (1 << this.#doublings);
+    const timeout = this.#timeout + bytes * MICROS_PER_BYTE;
+    if (now - this.#since >= timeout) this.#quietAt = after(now, QUIET);
+    return now - this.#since >= timeout * (1 << this.#doublings);
   }
 
   resigned(): void {

@@ -14,7 +14,7 @@ import {
   type Operation,
   type ResourceType,
 } from "../entries/access.ts";
-import { DEFAULT_TOPIC, faultOfTopicName } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, validateTopicName } from "../entries/topics.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
@@ -24,7 +24,7 @@ import { statusOf } from "./fault-status.ts";
 import { hintForDenial, hintForMissingRule, hintForNoRules } from "./rights/commands.ts";
 import type { RightsLease } from "./rights/lease.ts";
 import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
-import { faultOfChoice } from "./rights/validation.ts";
+import { validateChoice } from "./rights/validation.ts";
 
 export const ACTIONS = ["produce", "consume", "describe", "admin", "grant"] as const;
 export type Action = (typeof ACTIONS)[number];
@@ -220,7 +220,7 @@ export function needOf(operation: string, object: string): Need | string {
   if (name === undefined && type !== "cluster")
     return "an object is topic/NAME, group/NAME, transaction/ID, cursor/NAME or cluster";
   const known = type === "cursor" ? ["read"] : operationsOn(type as ResourceType);
-  const fault = faultOfChoice(
+  const fault = validateChoice(
     "operation",
     operation,
     name === undefined ? [...known, "admin", "grant"] : known,
@@ -237,7 +237,7 @@ export function needOf(operation: string, object: string): Need | string {
  * Why a rule with this object and action can never allow a request; null if it can. A null `object`
  * is not checked.
  */
-export function faultOfRule(object: string | null, action: string): string | null {
+export function validateRule(object: string | null, action: string): string | null {
   if (!ACTIONS.some((known) => known === action)) {
     const small = ACTIONS.find((known) => known === action.toLowerCase());
     if (small !== undefined) return `write the action ${small} in small letters`;
@@ -262,9 +262,9 @@ export function faultOfRule(object: string | null, action: string): string | nul
 }
 
 /** Finds mistakes in rules that earlier builds accepted. These cause a warning, so that agents still start. */
-export function doubtOfRule(object: string | null, action: string): string | null {
+export function warningOfRule(object: string | null, action: string): string | null {
   if (object === null) return null;
-  const why = faultOfRule(object, action) ?? whyUnused(object, action);
+  const why = validateRule(object, action) ?? whyUnused(object, action);
   return why === null ? null : `this rule has no effect: ${why}`;
 }
 
@@ -276,7 +276,7 @@ function whyUnused(object: string, action: string): string | null {
   const name = object.slice(TOPICS.length);
   if (name === DEFAULT_TOPIC)
     return `the topic ${name} has no rules of its own; use a named topic to give a right to one topic`;
-  return faultOfTopicName(name.replaceAll("*", "x"));
+  return validateTopicName(name.replaceAll("*", "x"));
 }
 
 const DESCRIBE_IS_ENOUGH = "with rules for named topics and groups, describe on * is enough";

@@ -239,7 +239,7 @@ export class LogService implements Clients {
 
   /** For health checks, without an access check. */
   get isReady(): boolean {
-    return this.#readiness.look();
+    return this.#readiness.poll();
   }
 
   /** The id of this node's cluster; null while its log is empty. */

@@ -8,7 +8,11 @@ import { after, type Instant, type Micros, millis, type RequestId } from "../bas
 import { controlDraft } from "../entries/control.ts";
 import type { Control, Draft } from "../entries/entry.ts";
 import type { PartitionInfo, TopicPlace } from "../entries/topics.ts";
-import { faultOfChange, type ProducerChange, type ProducerEpoch } from "../entries/transactions.ts";
+import {
+  type ProducerChange,
+  type ProducerEpoch,
+  validateChange,
+} from "../entries/transactions.ts";
 import type { OffloadStatus } from "../node/offload/status.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type {
@@ -208,7 +212,7 @@ export class NodeRequests {
     change: ProducerChange,
     isImplicit = true,
   ): Promise<ProducerEpoch | Fault> {
-    const what = faultOfChange(change);
+    const what = validateChange(change);
     if (what !== null) return { code: "malformed", what };
     const draft = controlDraft({ kind: "transaction", change }, this.#clock.wall());
     const transaction = { id: change.id, isImplicit };

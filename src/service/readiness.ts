@@ -25,7 +25,7 @@ export class Readiness {
   }
 
   /** Call it regularly: each call may begin what makes a later one return true. */
-  look(): boolean {
+  poll(): boolean {
     const status = this.#ports.status();
     if (status?.state !== "serving" || status.leader === null || status.isDiskHung === true) {
       this.#hasCaughtUp = false;

@@ -209,7 +209,7 @@ export class GroupTable {
   /** Returns why a change is refused, or null. `now` is log time. */
   check(change: GroupChange, now: WallMs): Fault | null {
     const stored = this.#live(change.group, now);
-    return this.#faultOf(change, stored) ?? this.#faultOfRoom(change, stored, now);
+    return this.#validate(change, stored) ?? this.#validateRoom(change, stored, now);
   }
 
   /** Refuses a commit that would move an offset back. */
@@ -231,12 +231,12 @@ export class GroupTable {
 
   /** Checks that a commit stays within the limits on groups and offsets. It ignores membership. */
   checkRoomFor(commit: GroupCommit, now: WallMs): Fault | null {
-    return this.#faultOfRoom(commit, this.#live(commit.group, now), now);
+    return this.#validateRoom(commit, this.#live(commit.group, now), now);
   }
 
-  #faultOf(change: GroupChange, stored: Stored | null): GroupFault | null {
+  #validate(change: GroupChange, stored: Stored | null): GroupFault | null {
     const generation = stored?.group.generation ?? NO_GENERATION;
-    if (change.kind === "commit") return faultOfCommit(change, generation);
+    if (change.kind === "commit") return validateCommit(change, generation);
     if (change.kind === "generation") {
       const { number, protocol } = change.generation;
       if (number > generation.number) return null;
@@ -249,7 +249,7 @@ export class GroupTable {
     return generation.members.length > 0 ? { code: "group-in-use", group: change.group } : null;
   }
 
-  #faultOfRoom(change: GroupChange, stored: Stored | null, now: WallMs): Fault | null {
+  #validateRoom(change: GroupChange, stored: Stored | null, now: WallMs): Fault | null {
     const full = this.checkRoom(change.group, now);
     if (full !== null) return full;
     const committed = change.kind === "commit" ? change.offsets : [];
@@ -363,7 +363,7 @@ export class GroupTable {
   }
 }
 
-function faultOfCommit({ group, by, offsets }: GroupCommit, last: Generation): GroupFault | null {
+function validateCommit({ group, by, offsets }: GroupCommit, last: Generation): GroupFault | null {
   if (by === null) return last.members.length === 0 ? null : { code: "group-in-use", group };
   const member = last.members.find(({ id }) => id === by.member);
   if (member === undefined) return { code: "unknown-member", member: by.member };

@@ -4,7 +4,7 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { EntryHead } from "../entries/entry.ts";
-import { faultOfTopicName } from "../entries/topics.ts";
+import { validateTopicName } from "../entries/topics.ts";
 import type { Place } from "./topic-state.ts";
 
 /**
@@ -38,7 +38,7 @@ export function checkStateMachine(machine: StateMachine): void {
     throw new Error(`the state machine has no method ${method}`);
   }
   const { topics = [] } = machine;
-  const isName = (name: unknown) => typeof name === "string" && faultOfTopicName(name) === null;
+  const isName = (name: unknown) => typeof name === "string" && validateTopicName(name) === null;
   if (!Array.isArray(topics) || !topics.every(isName)) {
     throw new Error("the topics of a state machine must be a list of topic names");
   }

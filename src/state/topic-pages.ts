@@ -13,10 +13,10 @@ import {
   type WallMs,
 } from "../base/ids.ts";
 import {
-  faultOfStoredSettings,
   optionalNamesIn,
   TOPIC_SETTINGS,
   type TopicSettings,
+  validateStoredSettings,
 } from "../entries/topics.ts";
 import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import type { Steps } from "./steps.ts";
@@ -259,7 +259,7 @@ function settingsIn(bytes: Uint8Array): TopicSettings | null {
   if (text === null) return null;
   try {
     const settings = { ...TOPIC_SETTINGS, ...JSON.parse(text) } as TopicSettings;
-    return faultOfStoredSettings(settings) === null ? settings : null;
+    return validateStoredSettings(settings) === null ? settings : null;
   } catch {
     return null;
   }

@@ -21,7 +21,7 @@ import {
   partitionOf,
   recordCount,
 } from "../entries/entry.ts";
-import { faultOfOffload, offloadOf } from "../entries/offload-settings.ts";
+import { offloadOf, validateOffload } from "../entries/offload-settings.ts";
 import {
   ALL_PARTITIONS_MAX,
   type LocalRetention,
@@ -396,7 +396,7 @@ export class TopicState {
   ): TopicRefusal | null {
     const id = known?.createdIndex ?? NO_INDEX;
     const settings = { ...known?.settings, ...change.settings } as TopicSettings;
-    let what = faultOfOffload(settings, this.offload.topic(id, LATEST) !== null);
+    let what = validateOffload(settings, this.offload.topic(id, LATEST) !== null);
     const isCompacted = (known?.settings.cleanup ?? "delete") !== "delete";
     if (settings.offload === true && (isCompacted || this.offload.wasCompacted(id, LATEST)))
       what ??=

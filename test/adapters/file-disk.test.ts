@@ -96,10 +96,10 @@ describe("a file disk", () => {
       if (failure !== null) throw failure;
     });
     for (let time = 0; time < 3; time++) files.failed(read, failure);
-    await files.look();
+    await files.poll();
     expect(files.trouble).toBe("s cannot be read: EACCES: denied");
     failure = null;
-    await files.look();
+    await files.poll();
     expect(files.trouble).toBeNull();
     expect(reported).toEqual(["file-unreadable s", "file-readable s"]);
   });

@@ -33,19 +33,19 @@ async function watchOf(
   };
   const watch = new FileWatch(files, changed, NEVER_BY_ITSELF);
   watches.push(watch);
-  const look = watch.look.bind(watch);
-  watch.look = () => {
+  const poll = watch.poll.bind(watch);
+  watch.poll = () => {
     looks++;
-    return look();
+    return poll();
   };
-  await watch.look();
-  await watch.look();
+  await watch.poll();
+  await watch.poll();
   expect(reported).toEqual([2]);
   return { watch, reported };
 }
 
 async function looks(watch: FileWatch, count: number): Promise<void> {
-  for (let i = 0; i < count; i++) await watch.look();
+  for (let i = 0; i < count; i++) await watch.poll();
 }
 
 describe("a watched file", () => {
@@ -68,10 +68,10 @@ describe("a watched file", () => {
     const { watch, reported } = await watchOf([file]);
     for (let length = 1; length <= 3; length++) {
       writeFileSync(file, "x".repeat(length));
-      await watch.look();
+      await watch.poll();
     }
     expect(reported).toEqual([2]);
-    await watch.look();
+    await watch.poll();
     expect(reported).toEqual([2, 6]);
   });
 
@@ -128,16 +128,16 @@ describe("a watched file", () => {
     };
     const watch = new FileWatch([file], changed, NEVER_BY_ITSELF);
     watches.push(watch);
-    await watch.look();
-    const telling = watch.look();
+    await watch.poll();
+    const telling = watch.poll();
     await expect.poll(() => calls).toBe(1);
     writeFileSync(file, "changed meanwhile");
     await looks(watch, 3);
     expect(calls).toBe(1);
     finish();
     await telling;
-    await watch.look();
-    const again = watch.look();
+    await watch.poll();
+    const again = watch.poll();
     await expect.poll(() => calls).toBe(2);
     finish();
     await again;

@@ -8,15 +8,15 @@ import {
   DEFAULT_POLICY,
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
-import { doubtOfRule, faultOfRule } from "../../src/service/access.ts";
+import { validateRule, warningOfRule } from "../../src/service/access.ts";
 import { naming } from "../naming.ts";
 
 const open = (text: string, model = DEFAULT_MODEL): Promise<CasbinAuthorizer> =>
   openCasbinAuthorizer(
     { file: "model.conf", text: model },
     { file: "policy.csv", text },
-    faultOfRule,
-    doubtOfRule,
+    validateRule,
+    warningOfRule,
   );
 
 const RULES = "# rules\np, role:w, *, produce\np, ann, cursor/*, consume\ng, bob, role:w\n";

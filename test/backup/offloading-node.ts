@@ -24,8 +24,13 @@ import type { LoneNode } from "../node/lone-node.ts";
 import { ArchivedNode } from "./archived-node.ts";
 
 const RELIABLE = {
-  ...{ meanMicros: 2000, timeoutMs: 1000, lateMsMax: 1 },
-  ...{ refusedPerMille: 0, lostAnswerPerMille: 0, latePerMille: 0, shortReadPerMille: 0 },
+  meanMicros: 2000,
+  timeoutMs: 1000,
+  lateMsMax: 1,
+  refusedPerMille: 0,
+  lostAnswerPerMille: 0,
+  latePerMille: 0,
+  shortReadPerMille: 0,
 };
 
 export class ObjectWorld {

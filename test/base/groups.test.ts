@@ -6,10 +6,10 @@ import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import {
   decodeGroupChange,
   encodeGroupChange,
-  faultOfGroupName,
-  faultOfOffsets,
   type GroupChange,
   type GroupOffset,
+  validateGroupName,
+  validateOffsets,
 } from "../../src/entries/groups.ts";
 
 const name = fc.string({ minLength: 1, maxLength: 4, unit: "grapheme" });
@@ -76,19 +76,19 @@ describe("limits", () => {
   });
 
   test("names have 1 to 255 bytes", () => {
-    expect(faultOfGroupName("billing")).toBeNull();
-    expect(faultOfGroupName("x".repeat(255))).toBeNull();
-    expect(faultOfGroupName("")).toMatch(/not 0/);
-    expect(faultOfGroupName("ü".repeat(128))).toMatch(/not 256/);
+    expect(validateGroupName("billing")).toBeNull();
+    expect(validateGroupName("x".repeat(255))).toBeNull();
+    expect(validateGroupName("")).toMatch(/not 0/);
+    expect(validateGroupName("ü".repeat(128))).toMatch(/not 256/);
   });
 
   test("a commit has up to 10,000 offsets, and metadata of 4096 bytes each and 1 MiB together", () => {
-    expect(faultOfOffsets([at("x".repeat(4096))])).toBeNull();
-    expect(faultOfOffsets([at("x".repeat(4097))])).toMatch(/at most 4096/);
-    expect(faultOfOffsets(Array(256).fill(at("x".repeat(4096))))).toBeNull();
-    expect(faultOfOffsets(Array(257).fill(at("x".repeat(4096))))).toMatch(/at most 1048576/);
-    expect(faultOfOffsets(Array(10_000).fill(at("")))).toBeNull();
-    expect(faultOfOffsets(Array(10_001).fill(at("")))).toMatch(/at most 10000/);
-    expect(faultOfOffsets([{ ...at(""), offset: -1 as Offset }])).toMatch(/whole number/);
+    expect(validateOffsets([at("x".repeat(4096))])).toBeNull();
+    expect(validateOffsets([at("x".repeat(4097))])).toMatch(/at most 4096/);
+    expect(validateOffsets(Array(256).fill(at("x".repeat(4096))))).toBeNull();
+    expect(validateOffsets(Array(257).fill(at("x".repeat(4096))))).toMatch(/at most 1048576/);
+    expect(validateOffsets(Array(10_000).fill(at("")))).toBeNull();
+    expect(validateOffsets(Array(10_001).fill(at("")))).toMatch(/at most 10000/);
+    expect(validateOffsets([{ ...at(""), offset: -1 as Offset }])).toMatch(/whole number/);
   });
 });

@@ -9,18 +9,18 @@ import {
   withStandards,
 } from "../../src/entries/cluster-settings.ts";
 import {
-  faultOfOffload,
   offloadOf,
+  validateOffload,
   withImpliedOffload,
 } from "../../src/entries/offload-settings.ts";
 import {
   decodeTopicChange,
   encodeTopicChange,
-  faultOfTopicSettings,
   NEW_TOPIC_SETTINGS,
   type TopicChange,
   type TopicSettings,
   UNLIMITED,
+  validateTopicSettings,
   withUnlimited,
 } from "../../src/entries/topics.ts";
 
@@ -42,19 +42,21 @@ it("takes a topic's own settings before the cluster's", () => {
 it("leaves topics that cannot offload out of the cluster's default", () => {
   for (const own of [{ cleanup: "compact,delete" }, { retentionBytes: 5 }] as const) {
     expect(offloadOf(topic(own), ON)).toBeNull();
-    expect(faultOfOffload(topic(own), false)).toBeNull();
-    expect(faultOfOffload(topic({ ...own, offload: true }), false)).toMatch(/that offloads cannot/);
-    expect(faultOfOffload(topic({ ...own, offload: false }), true)).toMatch(/offloaded records/);
+    expect(validateOffload(topic(own), false)).toBeNull();
+    expect(validateOffload(topic({ ...own, offload: true }), false)).toMatch(
+      /that offloads cannot/,
+    );
+    expect(validateOffload(topic({ ...own, offload: false }), true)).toMatch(/offloaded records/);
   }
 });
 
 it("refuses a local retention above the retention, and values of the wrong type", () => {
   const fault = (localRetentionMs: number) =>
-    faultOfOffload(topic({ offload: true, retentionMs: 10, localRetentionMs }), true);
+    validateOffload(topic({ offload: true, retentionMs: 10, localRetentionMs }), true);
   expect([10, UNLIMITED].map(fault)).toEqual([null, null]);
   expect(fault(11)).toMatch(/longer than the retention/);
-  expect(faultOfTopicSettings({ localRetentionBytes: 0 })).toMatch(/^localRetentionBytes/);
-  expect(faultOfTopicSettings({ offload: "yes" as never })).toBe("offload: true or false");
+  expect(validateTopicSettings({ localRetentionBytes: 0 })).toMatch(/^localRetentionBytes/);
+  expect(validateTopicSettings({ offload: "yes" as never })).toBe("offload: true or false");
 });
 
 it("does not apply the cluster's retention by size to offloaded records", () => {

@@ -6,9 +6,9 @@ import { decodeControl, encodeControl } from "../../src/entries/control.ts";
 import type { Control } from "../../src/entries/entry.ts";
 import {
   decodeTopicChange,
-  faultOfTopicName,
-  faultOfTopicSettings,
   TOPIC_SETTINGS,
+  validateTopicName,
+  validateTopicSettings,
 } from "../../src/entries/topics.ts";
 
 const CONTROLS = [
@@ -41,18 +41,18 @@ it("reports a body that is cut short or too long", () => {
 
 it("accepts the names that Kafka accepts", () => {
   for (const name of ["a", "Orders_2.eu-west", "x".repeat(249), "..."]) {
-    expect(faultOfTopicName(name)).toBeNull();
+    expect(validateTopicName(name)).toBeNull();
   }
   for (const name of ["", ".", "..", "x".repeat(250), "a b", "ä", "a/b", "a\n"]) {
-    expect(faultOfTopicName(name)).not.toBeNull();
+    expect(validateTopicName(name)).not.toBeNull();
   }
 });
 
 it("names the setting that is wrong", () => {
-  expect(faultOfTopicSettings({ ...TOPIC_SETTINGS, retentionMs: 1 })).toBeNull();
-  expect(faultOfTopicSettings({ retentionMs: 0 })).toContain("retentionMs");
-  expect(faultOfTopicSettings({ tombstoneMs: null as never })).toContain("tombstoneMs");
-  expect(faultOfTopicSettings({ cleanup: "none" as never })).toContain("cleanup");
+  expect(validateTopicSettings({ ...TOPIC_SETTINGS, retentionMs: 1 })).toBeNull();
+  expect(validateTopicSettings({ retentionMs: 0 })).toContain("retentionMs");
+  expect(validateTopicSettings({ tombstoneMs: null as never })).toContain("tombstoneMs");
+  expect(validateTopicSettings({ cleanup: "none" as never })).toContain("cleanup");
 });
 
 it.each([

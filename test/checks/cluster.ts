@@ -1,7 +1,7 @@
 // A cluster without running nodes, for the tests of the safety checkers: statuses, entries and
 // disks in a few words. The disks have exactly what a test puts on them.
 
-import { Promises } from "../../sim/checks/raft/promises.ts";
+import { DurabilityChecker } from "../../sim/checks/raft/durability-checker.ts";
 import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
 import { voteOf } from "../../sim/checks/raft/vote.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
@@ -92,7 +92,7 @@ const NO_VOTE: HardState = { term: 0 as Term, votedFor: null };
 export class PaperCluster {
   readonly findings: Finding[] = [];
   readonly safety: Safety;
-  readonly promises: Promises;
+  readonly promises: DurabilityChecker;
   readonly #logs = new Map<NodeId, Map<number, Term>>();
   readonly #hardStates = new Map<NodeId, HardState>();
 
@@ -104,7 +104,7 @@ export class PaperCluster {
     };
     const report = (finding: Finding) => void this.findings.push(finding);
     this.safety = new Safety(durability, report);
-    this.promises = new Promises(this.safety, durability, report);
+    this.promises = new DurabilityChecker(this.safety, durability, report);
   }
 
   /** Puts entries on disks for certain. */

@@ -28,7 +28,7 @@ function keyed(...records: readonly (readonly [key: number, ...value: number[]])
 
 test("key-stays-deleted and compaction-keeps can fail", () => {
   const all = keyed([1, 7], [1], [2, 7], [3, 7]);
-  const faultOf = (endOffset: number, ...offsets: number[]) => {
+  const validate = (endOffset: number, ...offsets: number[]) => {
     let now = 0 as Instant;
     const checker = new CompactedTopics(
       { lastIndex: 3, heads: [] } as unknown as CommittedLog,
@@ -47,11 +47,11 @@ test("key-stays-deleted and compaction-keeps can fail", () => {
     const fetched = { node: N1, ...range, last: 3, tombstoneMs: 1000, compactAfterMs: 0 };
     const entries = offsets.map((offset) => all[offset]?.entry as Entry);
     const partition = { id: 1, batches } as unknown as PartitionModel;
-    return checker.faultOf(partition, fetched, entries)?.property ?? null;
+    return checker.validate(partition, fetched, entries)?.property ?? null;
   };
-  expect(faultOf(1, 0)).toBeNull();
-  expect(faultOf(3, 0, 2)).toBe("key-stays-deleted");
-  expect(faultOf(4, 3)).toBe("compaction-keeps");
+  expect(validate(1, 0)).toBeNull();
+  expect(validate(3, 0, 2)).toBe("key-stays-deleted");
+  expect(validate(4, 3)).toBe("compaction-keeps");
 });
 
 mustFail(() => new ReportedProgress(), {

@@ -13,7 +13,11 @@ import type { NodeHost } from "../../src/node/ports.ts";
 import { entry } from "./cluster.ts";
 
 export const PLAN: Plan = planOf({
-  ...{ format: 1, seed: "1", nodes: 3, healAtMs: 1000, mishaps: [] },
+  format: 1,
+  seed: "1",
+  nodes: 3,
+  healAtMs: 1000,
+  mishaps: [],
   options: {
     segmentBytesMax: 3072,
     scrubBytesPerSecond: 16_000,

@@ -95,15 +95,15 @@ test.each([
 
 test("a member must honour the log's rights in the end, and a spare node need not", async () => {
   const plan = planOf({
-    ...{
-      format: 1,
-      seed: "rights",
-      nodes: 4,
-      founders: 3,
-      operations: PLAN.operations,
-      mishaps: [],
-    },
-    ...{ healAtMs: 1500, settleMs: 3000, options: { featureLevelMax: ACCESS_LEVEL } },
+    format: 1,
+    seed: "rights",
+    nodes: 4,
+    founders: 3,
+    operations: PLAN.operations,
+    mishaps: [],
+    healAtMs: 1500,
+    settleMs: 3000,
+    options: { featureLevelMax: ACCESS_LEVEL },
     programs: [{ kind: "rights", atMs: 600, times: 3, everyMs: 400 }],
   });
   expect((await runPlanAsync(plan)).verdict).toBe("pass");
@@ -119,7 +119,12 @@ test("a member must honour the log's rights in the end, and a spare node need no
 });
 
 const WORKERS = planOf({
-  ...{ format: 1, seed: "workers", nodes: 1, operations: [], mishaps: [], healAtMs: 1500 },
+  format: 1,
+  seed: "workers",
+  nodes: 1,
+  operations: [],
+  mishaps: [],
+  healAtMs: 1500,
   options: { featureLevelMax: FEATURE_LEVEL_DEFAULT },
   programs: [{ kind: "workers", atMs: 600, ways: ["throws", "commits"], retries: 0 }],
 });

@@ -15,7 +15,11 @@ import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;
 const plan = planOf({
-  ...{ format: 1, seed: "limits", nodes: 5, operations: [], healAtMs: 9000 },
+  format: 1,
+  seed: "limits",
+  nodes: 5,
+  operations: [],
+  healAtMs: 9000,
   mishaps: [
     { kind: "wall-step", node: 1, atMs: 100, byMs: -600_000 },
     { kind: "wall-step", node: 2, atMs: 100, byMs: 600_000 },

@@ -17,7 +17,12 @@ import { entry } from "./cluster.ts";
 import { FinishedRun } from "./finished-run.ts";
 
 const PLAN = planOf({
-  ...{ format: 1, seed: "1", nodes: 3, hasTrials: true, healAtMs: 2000, mishaps: [] },
+  format: 1,
+  seed: "1",
+  nodes: 3,
+  hasTrials: true,
+  healAtMs: 2000,
+  mishaps: [],
   options: { segmentBytesMax: 3072 },
   operations: [{ kind: "append", client: 0, atMs: 500, times: 9, everyMs: 50, bytes: 1000 }],
 });

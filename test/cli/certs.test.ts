@@ -354,7 +354,10 @@ describe("wrong files", () => {
     const encrypted = (type: "pkcs8" | "sec1") =>
       saved(files.key, (text) =>
         createPrivateKey(text).export({
-          ...{ type, format: "pem", cipher: "aes-128-cbc", passphrase: "secret" },
+          type,
+          format: "pem",
+          cipher: "aes-128-cbc",
+          passphrase: "secret",
         }),
       );
     for (const type of ["pkcs8", "sec1"] as const) {

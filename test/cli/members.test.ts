@@ -51,17 +51,31 @@ describe("a row", () => {
     const gossip = [gossiped("looker", "left", { dc: "here" })];
     const [row] = rowsOf([seen("n1", { role: "leader", gossip })]);
     expect(row).toEqual({
-      ...{ id: "looker", address: "looker:7946", role: "", standing: "", lag: null },
+      id: "looker",
+      address: "looker:7946",
+      role: "",
+      standing: "",
+      lag: null,
       replication: "",
-      ...{ gossip: "left", tags: { stage: "member", dc: "here" }, answers: false, ms: null },
+      gossip: "left",
+      tags: { stage: "member", dc: "here" },
+      answers: false,
+      ms: null,
     });
   });
 });
 
 const row: MemberRow = {
-  ...{ id: "n1", address: "10.0.0.1:8400", role: "leader", standing: "voter", lag: 0 },
+  id: "n1",
+  address: "10.0.0.1:8400",
+  role: "leader",
+  standing: "voter",
+  lag: 0,
   replication: "",
-  ...{ gossip: "alive", tags: {}, answers: true, ms: 3 },
+  gossip: "alive",
+  tags: {},
+  answers: true,
+  ms: 3,
 };
 
 describe("the table", () => {

@@ -54,7 +54,11 @@ function start(options: Partial<MirrorOptions>, clusters = { source, target }, t
   const ended = new Mirror(
     (side) => connect({ addresses: [clusters[side].server.address], timeoutMs }),
     {
-      ...{ topics: ["default"], name: null, begin: null, follow: false, skipGaps: false },
+      topics: ["default"],
+      name: null,
+      begin: null,
+      follow: false,
+      skipGaps: false,
       pollMs: 50,
       silenceMs: 60_000,
       signal: stop.signal,

@@ -89,8 +89,15 @@ function backupOf(baseIndex: number, more: Partial<BackupManifest> = {}): Made {
   const { index, term, endOffset } = pointAt(entries, 40);
   const place = { lastIndex: index, lastTerm: term, endOffset, startOffset: 0, baseIndex };
   const manifest: BackupManifest = {
-    ...{ version: 1, cairn: "0", time: "2026-01-01T00:00:00.000Z", ...OWNER, nodeName: "n1" },
-    ...{ address: "10.0.0.1:8400", term: 7, hasMachine: false, ...place },
+    version: 1,
+    cairn: "0",
+    time: "2026-01-01T00:00:00.000Z",
+    ...OWNER,
+    nodeName: "n1",
+    address: "10.0.0.1:8400",
+    term: 7,
+    hasMachine: false,
+    ...place,
     files: [...check.files],
     ...more,
   };

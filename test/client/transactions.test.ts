@@ -268,9 +268,16 @@ test("a mirror that dies right after an append repeats nothing", async () => {
   for (const value of "123") await commit(a, value).then(() => abort(a));
   const mirror = () =>
     new Mirror((side) => connect({ addresses: side === "source" ? addresses : target.addresses }), {
-      ...{ topics: [a], name: null, begin: null, follow: false, skipGaps: false },
-      ...{ pollMs: 50, silenceMs: 60_000, signal: new AbortController().signal },
-      ...{ advanced: () => undefined, notice: () => undefined },
+      topics: [a],
+      name: null,
+      begin: null,
+      follow: false,
+      skipGaps: false,
+      pollMs: 50,
+      silenceMs: 60_000,
+      signal: new AbortController().signal,
+      advanced: () => undefined,
+      notice: () => undefined,
     }).run();
   const { set } = Positions.prototype;
   const dying = vi.spyOn(Positions.prototype, "set").mockImplementation(function (

@@ -26,7 +26,10 @@ test("metrics count retries and letters apart from lag, until the letters are se
       "jobs",
       (record) => (record.text() === "end" ? stop.abort() : Promise.reject(record.text())),
       {
-        ...{ retries: 0, retryDelaysMs: [3_600_000], deadLetter: "dead", signal: stop.signal },
+        retries: 0,
+        retryDelaysMs: [3_600_000],
+        deadLetter: "dead",
+        signal: stop.signal,
         isRetryable: (error) => error === "later",
         onError() {},
       },

@@ -60,7 +60,16 @@ export async function offloadingCluster(
   await until(async () => (await client.status()).featureLevel >= 3);
   const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, connectionTimeout: 30_000 });
   return {
-    ...{ local, client, credentials, profile, kafka, brokers, restOf, start, leader, deaths },
+    local,
+    client,
+    credentials,
+    profile,
+    kafka,
+    brokers,
+    restOf,
+    start,
+    leader,
+    deaths,
     logOf: (name: string) => readFileSync(path.join(folder, `${name}.log`), "utf8"),
     metrics: async (name: string) => (await fetch(`http://${metricsOf(name)}/metrics`)).text(),
     /** The output of a command that must succeed. */

@@ -397,8 +397,11 @@ test("a restored cluster imports newer objects and adopts the borrowed ones, and
   await cluster.run("backup --to backup");
   await cluster.client.createTopic("later", { partitions: 2, settings: { localRetentionMs: 1 } });
   const messages = range(0, 4).map((nth) => ({
-    ...{ partition: nth % 2, key: `k${nth}`, value: nth === 0 ? null : "v".repeat(400_000) },
-    ...{ headers: { trace: `t${nth}` }, timestamp: String(1_700_000_000_000 + nth) },
+    partition: nth % 2,
+    key: `k${nth}`,
+    value: nth === 0 ? null : "v".repeat(400_000),
+    headers: { trace: `t${nth}` },
+    timestamp: String(1_700_000_000_000 + nth),
   }));
   const producer = cluster.kafka.producer();
   await producer.connect();

@@ -16,7 +16,10 @@ const cwd = useFolder();
 useProgram();
 const deaths: string[] = [];
 const cluster = await LocalCluster.create({
-  ...{ folder: cwd, mainFile, clusterId: "transactions", electionTimeoutMs: 1000 },
+  folder: cwd,
+  mainFile,
+  clusterId: "transactions",
+  electionTimeoutMs: 1000,
   died: (_, line) => deaths.push(line),
 });
 const profile = path.join(cwd, ".cairn", "profile.yaml");

@@ -9,12 +9,12 @@ import {
   announcementOf,
   type Belief,
   believe,
-  type Claim,
   claimOf,
   compareStandings,
   INCARNATION_FIRST_MAX,
   INCARNATION_JUMP_MAX,
   isCredible,
+  type MemberUpdate,
   mergeBeliefs,
   type Standing,
 } from "../../src/gossip/swim/claims.ts";
@@ -53,7 +53,7 @@ const announcements = fc
     ...alive(incarnation, meta),
     address: { ...address, port },
   }));
-const claims: fc.Arbitrary<Claim> = fc.oneof(
+const claims: fc.Arbitrary<MemberUpdate> = fc.oneof(
   announcements,
   fc.record({
     kind: fc.constant("suspect" as const),
@@ -148,7 +148,7 @@ test("in one incarnation the worse state wins, and a later incarnation replaces 
 });
 
 test("a suspect's new tags are accepted even after the suspicion", () => {
-  const suspect: Claim = {
+  const suspect: MemberUpdate = {
     kind: "suspect",
     node: subject,
     incarnation: 2 as Incarnation,

@@ -7,7 +7,7 @@ import { Prng } from "../../src/base/prng.ts";
 
 const SEEDS = Number(process.env["CAIRN_GOSSIP_SEEDS"] ?? 12);
 
-type Mishap = (fleet: Fleet, node: FleetNode, prng: Prng) => void;
+type InjectedFault = (fleet: Fleet, node: FleetNode, prng: Prng) => void;
 
 function returnWith(fleet: Fleet, node: FleetNode, prng: Prng): void {
   fleet.restart(node);
@@ -15,7 +15,7 @@ function returnWith(fleet: Fleet, node: FleetNode, prng: Prng): void {
   fleet.join(node, ...prng.shuffled(fleet.up.filter((other) => other !== node)).slice(0, 3));
 }
 
-const MISHAPS: readonly Mishap[] = [
+const FAULTS: readonly InjectedFault[] = [
   (fleet, node) => fleet.kill(node),
   (fleet, node, prng) => returnWith(fleet, node, prng),
   (fleet, node, prng) => fleet.pause(node, prng.between(0, seconds(8)) as Micros),
@@ -57,7 +57,7 @@ function troubled(seed: string): Fleet {
   fleet.startAll(prng.between(3, 9));
   fleet.run(seconds(5));
   for (let count = 0; count < 24; count++) {
-    prng.pick(MISHAPS)(fleet, prng.pick(fleet.nodes), prng);
+    prng.pick(FAULTS)(fleet, prng.pick(fleet.nodes), prng);
     fleet.run(prng.between(0, seconds(8)) as Micros);
   }
   fleet.isOpen = () => true;
@@ -103,10 +103,10 @@ for (let at = 1; at <= SEEDS; at++) {
   test(`after the faults of seed ${at}, every member has the correct list of members`, () => {
     const fleet = troubled(`swarm/${at}`);
     const isSettled = () => fleet.isWhole() && showsGone(fleet) && showsTags(fleet);
-    const patience = seconds(400);
+    const timeout = seconds(400);
     const began = fleet.now;
     // Checked only now and then, because a check costs more than a step.
-    while (fleet.now - began < patience && !isSettled()) {
+    while (fleet.now - began < timeout && !isSettled()) {
       fleet.run(seconds(1));
       if ((fleet.now - began) % seconds(30) === 0) joinAgain(fleet);
     }

@@ -224,8 +224,13 @@ test("a group that is empty again is so in the log, and any kind of member can j
   expect(leader.table.inUse()).toEqual([]);
   expect(leader.table.generationOf("g")).toBe(2);
   leader.ask({
-    ...{ kind: "join", group: "g", member: "m", instance: null, topics: ["a"] },
-    ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 0 },
+    kind: "join",
+    group: "g",
+    member: "m",
+    instance: null,
+    topics: ["a"],
+    sessionTimeoutMs: 10_000,
+    rebalanceTimeoutMs: 0,
   });
   leader.pass(100);
   expect(leader.table.inUse()[0]?.generation).toMatchObject({ number: 3, protocol: null });

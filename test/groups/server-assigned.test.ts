@@ -37,7 +37,10 @@ class Client {
     this.asked = this.#leader.ask({
       kind: "heartbeat",
       ...this.#from,
-      ...{ generation, version, released: released as PartitionId[], waitMs },
+      generation,
+      version,
+      released: released as PartitionId[],
+      waitMs,
     });
     return this.said;
   }

@@ -75,20 +75,33 @@ const term = (value: number) => value as Term;
 const RAFT: readonly RaftMessage[] = [
   ...[true, false].map((preVote) => ({
     kind: "vote-request" as const,
-    ...{ term: term(7), lastIndex: index(5), lastTerm: term(6), preVote, transfer: !preVote },
+    term: term(7),
+    lastIndex: index(5),
+    lastTerm: term(6),
+    preVote,
+    transfer: !preVote,
   })),
   { kind: "vote-reply", term: term(7), granted: true, preVote: false },
   {
     kind: "append-request",
-    ...{ term: term(7), prevIndex: index(0), prevTerm: term(0), entries: [entryBytes()] },
-    ...{ commitIndex: index(0), round: 3 },
+    term: term(7),
+    prevIndex: index(0),
+    prevTerm: term(0),
+    entries: [entryBytes()],
+    commitIndex: index(0),
+    round: 3,
   },
 ];
 
 function peerFrames(): Uint8Array[] {
   const hello = {
-    ...{ protocolMin: 2, protocolMax: 2, instanceId: "00".repeat(16), address: "10.0.0.1:8400" },
-    ...{ lane: "control" as const, awaits: true, givesEntries: true },
+    protocolMin: 2,
+    protocolMax: 2,
+    instanceId: "00".repeat(16),
+    address: "10.0.0.1:8400",
+    lane: "control" as const,
+    awaits: true,
+    givesEntries: true,
   };
   const name = { at: { ...LOG_START, index: index(9), term: term(2) }, length: 500, crc: 7 };
   const part = { kind: "snapshot-part" as const, term: term(7), round: 1, name, position: 0 };
@@ -98,7 +111,11 @@ function peerFrames(): Uint8Array[] {
     encodeSnapshot(route, { ...part, bytes: freeze(new Uint8Array(40)) }),
     encodeSnapshot(route, { kind: "snapshot-reply", index: index(9), crc: 7, position: 40 }),
     encodeDigest(route, {
-      ...{ kind: "digest", firstIndex: index(5), lastIndex: index(9), digest: 7, asks: true },
+      kind: "digest",
+      firstIndex: index(5),
+      lastIndex: index(9),
+      digest: 7,
+      asks: true,
     }),
     encodeFrame(route, { kind: "frame-request", index: index(9), term: term(2) }),
     ...(["later", "trimmed", entryBytes().frame] as const).map((frame) =>

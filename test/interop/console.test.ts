@@ -42,7 +42,8 @@ describe.skipIf(isExcused)("the console", () => {
     });
     await page.goto(server.url + place);
     return {
-      ...{ page, user },
+      page,
+      user,
       async click(role: "button" | "link", name: string) {
         await page.getByRole(role, { name, exact: true }).click();
         const width = await page.evaluate("document.documentElement.scrollWidth");

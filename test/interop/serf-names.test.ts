@@ -25,7 +25,9 @@ describe.skipIf(isExcused)("a name that two bear, among stock Serf agents", () =
   };
   const open = async (nodeName: string, contact: string): Promise<Membership> => {
     const member = await createMembership({
-      ...{ nodeName, bindAddr: "127.0.0.1:0", startJoinAddrs: [contact] },
+      nodeName,
+      bindAddr: "127.0.0.1:0",
+      startJoinAddrs: [contact],
       onNotice: (notice) => notices.push(notice),
     });
     ours.push(member);

@@ -44,7 +44,7 @@ function spawnMember(nodeName: string, contact: string): ChildProcess {
  * the rest is for a busy machine.
  */
 const SPREAD_MS_MAX = 60_000;
-const PATIENT = { timeout: 6 * SPREAD_MS_MAX };
+const LONG_TIMEOUT = { timeout: 6 * SPREAD_MS_MAX };
 
 /** Tries up to four times. Gossip may lose a query, or deliver an event without coalescing it. */
 async function expectSoon(ask: () => Promise<unknown>, wanted: unknown): Promise<void> {
@@ -174,7 +174,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     for (const member of ours.values()) expect(member.status().healthScore).toBe(0);
   });
 
-  test("announce their new tags, and receive those of agents", PATIENT, async () => {
+  test("announce their new tags, and receive those of agents", LONG_TIMEOUT, async () => {
     await our("one").setTags({ kind: "ours", zone: "z1" });
     await until(async () => (await agentAt(1).member("one"))?.tags["zone"] === "z1", SPREAD_MS_MAX);
     await agentAt(2).command("tags", "-set", "zone=z9");
@@ -198,7 +198,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     return all(word).sort();
   };
 
-  test("receive agents' events, and agents ours", PATIENT, async () => {
+  test("receive agents' events, and agents ours", LONG_TIMEOUT, async () => {
     await agentAt(0).command("event", "-coalesce=false", "news", "from alpha");
     await our("two").userEvent("news", "from two", { coalesce: false });
     for (const payload of ["from alpha", "from two"]) {
@@ -215,7 +215,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
   test.each([
     ["an agent", "beta", (payload: string) => agentAt(1).command("event", "burst", payload)],
     ["a member of ours", "one", (payload: string) => our("one").userEvent("burst", payload)],
-  ])("receive only the last event of a burst from %s", PATIENT, async (_, sender, send) => {
+  ])("receive only the last event of a burst from %s", LONG_TIMEOUT, async (_, sender, send) => {
     let tries = 0;
     const burst = async () => {
       const word = `${sender}-${++tries}`;
@@ -295,7 +295,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     for (const member of ours.values()) expect(member.status().dropped).toEqual({});
   });
 
-  test("leave, and see agents leave, in good order", PATIENT, async () => {
+  test("leave, and see agents leave, in good order", LONG_TIMEOUT, async () => {
     await our("three").leave();
     await our("three").stop();
     ours.delete("three");
@@ -309,7 +309,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     expect(complaints.filter((line) => !line.includes("Serf shutdown detected"))).toEqual([]);
   });
 
-  test("that say nothing more are failed to agents, and agents to us", PATIENT, async () => {
+  test("that say nothing more are failed to agents, and agents to us", LONG_TIMEOUT, async () => {
     twoWas = our("two").localAddr;
     await our("two").stop();
     ours.delete("two");
@@ -326,7 +326,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     expect(fails).toEqual(["one: fail two", "one: fail killed", "one: fail gamma"]);
   });
 
-  test("come back, whether they had failed or left", PATIENT, async () => {
+  test("come back, whether they had failed or left", LONG_TIMEOUT, async () => {
     // Agents give a failed member's name to nobody at another address, a left one's to anybody.
     await openOurs("two", agentAt(0).address, twoWas);
     await openOurs("three", agentAt(0).address);
@@ -336,7 +336,7 @@ describe.skipIf(isExcused)("members among stock Serf agents", () => {
     }
   });
 
-  test("force-leave a failed agent, and an agent does one of ours", PATIENT, async () => {
+  test("force-leave a failed agent, and an agent does one of ours", LONG_TIMEOUT, async () => {
     await our("one").forceLeave("gamma");
     await until(async () => (await agentAt(0).member("gamma"))?.status === "left", SPREAD_MS_MAX);
     await our("three").stop();

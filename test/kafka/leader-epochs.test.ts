@@ -22,8 +22,12 @@ async function restored(name: string) {
   const [address, broker] = [await addressOf(), await addressOf()];
   const { into } = await restore(BUCKET, path.join(folder, name), { address });
   const settings = {
-    ...{ "node-name": "a", "data-dir": into, "election-timeout-ms": 100, peers: { a: address } },
-    ...{ "kafka-addr": broker, "kafka-plaintext": true },
+    "node-name": "a",
+    "data-dir": into,
+    "election-timeout-ms": 100,
+    peers: { a: address },
+    "kafka-addr": broker,
+    "kafka-plaintext": true,
   };
   const config = loadAgentConfig(settings, {}, { originOf: () => "test", securesLinks: true });
   const node = await startNode(config, { notice: () => undefined }, () => false);

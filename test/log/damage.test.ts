@@ -140,7 +140,7 @@ const TRUTHS: readonly (readonly [string, Truth])[] = [
 
 // ---- what is done to it ----
 
-interface Mishap {
+interface InjectedFault {
   readonly kind: "flip" | "cut" | "zero" | "double" | "copy" | "swap" | "exchange" | "fill";
   readonly file: number;
   readonly other: number;
@@ -150,7 +150,7 @@ interface Mishap {
   readonly value: number;
 }
 
-const mishaps: fc.Arbitrary<Mishap> = fc.record({
+const mishaps: fc.Arbitrary<InjectedFault> = fc.record({
   kind: fc.constantFrom("flip", "cut", "zero", "double", "copy", "swap", "exchange", "fill"),
   file: fc.nat(1000),
   other: fc.nat(1000),
@@ -166,30 +166,30 @@ interface Spoiled {
   readonly touched: ReadonlyMap<string, readonly [number, number]>;
 }
 
-function spoil(image: DiskImage, mishap: Mishap): Spoiled {
+function spoil(image: DiskImage, fault: InjectedFault): Spoiled {
   const files = [...image.keys()].sort();
-  const file = files[mishap.file % files.length] as string;
+  const file = files[fault.file % files.length] as string;
   const bytes = image.get(file) as Uint8Array;
-  if (mishap.kind === "exchange") {
-    const other = files[mishap.other % files.length] as string;
+  if (fault.kind === "exchange") {
+    const other = files[fault.other % files.length] as string;
     const changed = new Map(image).set(file, image.get(other) as Uint8Array).set(other, bytes);
     const all: readonly [number, number] = [0, Number.MAX_SAFE_INTEGER];
     return { image: changed, touched: new Map([file, other].map((each) => [each, all])) };
   }
-  const at = mishap.at % bytes.length;
-  const end = Math.min(bytes.length, at + mishap.length);
-  const [changed, touched] = change(bytes, mishap, at, end);
+  const at = fault.at % bytes.length;
+  const end = Math.min(bytes.length, at + fault.length);
+  const [changed, touched] = change(bytes, fault, at, end);
   return { image: new Map(image).set(file, changed), touched: new Map([[file, touched]]) };
 }
 
 function change(
   before: Uint8Array,
-  { kind, value, ...mishap }: Mishap,
+  { kind, value, ...fault }: InjectedFault,
   at: number,
   end: number,
 ): [Uint8Array, readonly [number, number]] {
   const bytes = before.slice();
-  const to = mishap.to % bytes.length;
+  const to = fault.to % bytes.length;
   const length = end - at;
   switch (kind) {
     case "flip":
@@ -224,7 +224,7 @@ function isWeightless(file: string): boolean {
 
 // ---- what must hold ----
 
-/** Up to which entry the log must be there, whatever a mishap did to the end of the last store. */
+/** Up to which entry the log must be there, whatever a fault did to the end of the last store. */
 function provenBy({ image, provenIndex }: Truth, { touched }: Spoiled): number {
   const stores = [...image.keys()].filter((file) => baseOfStore(file) !== null).sort();
   const last = stores.at(-1) as string;
@@ -307,8 +307,8 @@ describe.each(TRUTHS)("a directory that was %s", (_, truth) => {
 
   test("with a wrong byte anywhere opens with what was acknowledged, or is refused, unchanged", () => {
     fc.assert(
-      fc.property(mishaps, (mishap) => {
-        const spoiled = spoil(truth.image, mishap);
+      fc.property(mishaps, (fault) => {
+        const spoiled = spoil(truth.image, fault);
         const driver = reopened(spoiled.image, SMALL);
         const { refused } = driver;
         if (refused === null) {
@@ -353,8 +353,8 @@ describe.each(TRUTHS.slice(0, 3))("a directory that was %s and may recover", (_,
     // Without the catalogue more is found on opening, and not by whoever reads it first.
     const image = new Map([...truth.image].filter(([file]) => file !== CATALOGUE_FILE));
     fc.assert(
-      fc.property(mishaps, (mishap) => {
-        const spoiled = spoil(image, mishap);
+      fc.property(mishaps, (fault) => {
+        const spoiled = spoil(image, fault);
         const strict = reopened(spoiled.image, SMALL);
         const driver = reopened(spoiled.image, RECOVERING);
         const { opened, refused } = driver;
@@ -522,9 +522,9 @@ describe.each(TRUTHS.slice(0, 3))("an open log in a directory that was %s", (_, 
 
   test("whose files become corrupt meanwhile serves no wrong record, whichever way it is read", () => {
     fc.assert(
-      fc.property(mishaps, reads, (mishap, asked) => {
+      fc.property(mishaps, reads, (fault, asked) => {
         const driver = reopened(truth.image, SMALL);
-        const { image, touched } = spoil(driver.disk.killImage(), mishap);
+        const { image, touched } = spoil(driver.disk.killImage(), fault);
         driver.disk.rot(image);
         for (const [from, bytesMax] of asked) {
           checkRead(truth, driver.read(from, bytesMax), from, [...touched.keys()]);

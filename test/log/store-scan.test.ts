@@ -61,13 +61,13 @@ const BUILT = build(GROUPS);
 const PREALLOCATED = build(GROUPS, 4000);
 
 /** A store's bytes changed in one place; `touched` is where any byte may differ from before. */
-interface Mishap {
+interface InjectedFault {
   readonly bytes: Uint8Array;
   readonly touched: readonly [number, number];
   readonly kind: string;
 }
 
-function spoil(store: Uint8Array, kind: string, a: number, b: number): Mishap {
+function spoil(store: Uint8Array, kind: string, a: number, b: number): InjectedFault {
   const at = a % store.length;
   const length = 1 + (b % 300);
   const end = Math.min(store.length, at + length);
@@ -110,7 +110,7 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /** What still proves how much was durable: markers that nothing touched, and the hard state. */
-function provenIndex(built: Built, { touched }: Mishap): number {
+function provenIndex(built: Built, { touched }: InjectedFault): number {
   const whole = built.markers.filter(
     ({ position }) => position + FRAME_HEADER_BYTES <= touched[0] || position >= touched[1],
   );
@@ -124,8 +124,8 @@ describe.each([
   test("with a wrong byte anywhere never serves a wrong record, nor forgets a proven one", () => {
     fc.assert(
       fc.property(mishaps, ([kind, a, b]) => {
-        const mishap = spoil(built.store, kind, a, b);
-        const driver = openSpoiled(built, mishap.bytes);
+        const fault = spoil(built.store, kind, a, b);
+        const driver = openSpoiled(built, fault.bytes);
         if (driver.opened === null) {
           expect(driver.refused?.kind).toBe("damaged");
           return;
@@ -134,7 +134,7 @@ describe.each([
         for (const [n, entry] of entries.entries()) {
           expect(isSame(entry.frame, (built.entries[n] as Entry).frame)).toBe(true);
         }
-        expect(entries.length).toBeGreaterThanOrEqual(provenIndex(built, mishap));
+        expect(entries.length).toBeGreaterThanOrEqual(provenIndex(built, fault));
       }),
       { numRuns: cases(250) },
     );
@@ -147,8 +147,8 @@ describe.each([
       fc.property(mishaps, ([kind, a, b]) => {
         if (kind === "double" || kind === "overwrite") return;
         const place = start + (a % (built.end - start));
-        const mishap = spoil(built.store, kind, place, b);
-        const driver = openSpoiled(built, mishap.bytes);
+        const fault = spoil(built.store, kind, place, b);
+        const driver = openSpoiled(built, fault.bytes);
         expect(driver.refused).toBeNull();
         expect(driver.allEntries().length).toBeGreaterThanOrEqual(last?.index ?? 0);
       }),

@@ -4,11 +4,11 @@ import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/base/ids.ts";
 import { memberId } from "../../src/entries/cluster-members.ts";
 import { decodeFrame } from "../../src/log/format/frame.ts";
-import { founderOf, foundingMembership } from "../../src/node/membership/bootstrap.ts";
+import { bootstrapMembership, founderOf } from "../../src/node/membership/bootstrap.ts";
 import type { Greeting } from "../../src/node/peers/links.ts";
 import type { NodeHost } from "../../src/node/ports.ts";
 import type { BackupFinding } from "../../src/node/protocol.ts";
-import { FOUNDING_TERM, foundingEntries } from "../../src/node/replica/first-entry.ts";
+import { BOOTSTRAP_TERM, bootstrapEntries } from "../../src/node/replica/first-entry.ts";
 import { runAlone } from "./lone-node.ts";
 
 const instance = (digit: string) => digit.repeat(32);
@@ -25,14 +25,14 @@ describe("the lowest of a list", () => {
   const founders = list("c", "a", "b");
 
   test("founds once all others have said on their links that they wait for it", () => {
-    const membership = foundingMembership(a, founders, [greeting(c), greeting(b)]);
+    const membership = bootstrapMembership(a, founders, [greeting(c), greeting(b)]);
     expect(membership?.voters).toEqual([a, b, c]);
     expect(membership?.members).toContainEqual({ id: b, address: "b:1" });
   });
 
   test("counts a member once that is listed with two addresses", () => {
     const twice = [...founders, { id: "b" as NodeId, address: "b:2" }];
-    expect(foundingMembership(a, twice, [greeting(c), greeting(b)])?.voters).toEqual([a, b, c]);
+    expect(bootstrapMembership(a, twice, [greeting(c), greeting(b)])?.voters).toEqual([a, b, c]);
   });
 
   const short: [string, Greeting[]][] = [
@@ -49,34 +49,34 @@ describe("the lowest of a list", () => {
     ],
   ];
   test.each(short)("waits while %s", (_, greetings) => {
-    expect(foundingMembership(a, founders, greetings)).toBeNull();
+    expect(bootstrapMembership(a, founders, greetings)).toBeNull();
   });
 
   test("founds a cluster of its own if it is alone on the list", () => {
-    expect(foundingMembership(a, list("a"), [])?.voters).toEqual([a]);
+    expect(bootstrapMembership(a, list("a"), [])?.voters).toEqual([a]);
   });
 });
 
 test("only the lowest name founds, whichever nodes wait", () => {
-  expect(foundingMembership(b, list("a", "b"), [greeting(a)])).toBeNull();
+  expect(bootstrapMembership(b, list("a", "b"), [greeting(a)])).toBeNull();
 });
 
 test("a joiner has an empty list and founds nothing", () => {
   expect(founderOf([])).toBeNull();
-  expect(foundingMembership(a, [], [greeting(b)])).toBeNull();
+  expect(bootstrapMembership(a, [], [greeting(b)])).toBeNull();
 });
 
 test("the founding entry is the first, of the first term, and has the membership", () => {
-  const membership = foundingMembership(a, list("a", "b"), [greeting(b)]);
+  const membership = bootstrapMembership(a, list("a", "b"), [greeting(b)]);
   if (membership === null) throw new Error("not founded");
-  const [entry, ...others] = foundingEntries(membership, 0);
+  const [entry, ...others] = bootstrapEntries(membership, 0);
   expect(others).toEqual([]);
   if (entry === undefined) throw new Error("no entry");
-  expect(entry).toMatchObject({ index: 1, term: FOUNDING_TERM, prevTerm: 0, offset: 0 });
+  expect(entry).toMatchObject({ index: 1, term: BOOTSTRAP_TERM, prevTerm: 0, offset: 0 });
   const decoded = decodeFrame(entry.frame, 0, { bodyBytesMax: 1000 });
   if (decoded.kind !== "entry") throw new Error(decoded.kind);
   expect(decoded.entry.control).toEqual({ kind: "membership", membership });
-  expect(foundingEntries(membership, 4)[0]?.frame).toEqual(entry.frame);
+  expect(bootstrapEntries(membership, 4)[0]?.frame).toEqual(entry.frame);
 });
 
 describe("a node alone that knows of backups", () => {

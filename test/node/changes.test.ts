@@ -126,7 +126,7 @@ test("A change whose patience ends between two attempts is not due until the nex
   changes.advance(now, 1, view);
   while (changes.deadline !== NEVER) {
     expect(changes.deadline).toBeGreaterThan(now);
-    // Alarms ring late, so the attempts drift away from the end of the patience.
+    // Alarms ring late, so the attempts drift away from the end of the timeout.
     now = (changes.deadline + millis(1)) as Instant;
     changes.advance(now, 1, view);
   }

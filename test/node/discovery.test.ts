@@ -100,8 +100,8 @@ const nothing = { tags: null, findings: [], change: null, notices: [] };
 
 test("a leader whose members are where the log says does nothing", () => {
   const discovery = made();
-  expect(discovery.look(at(0), view())).toEqual(nothing);
-  expect(discovery.look(at(300), view())).toEqual(nothing);
+  expect(discovery.poll(at(0), view())).toEqual(nothing);
+  expect(discovery.poll(at(300), view())).toEqual(nothing);
 });
 
 test.each(["failed", "left", "leaving"] as const)(
@@ -116,7 +116,7 @@ test.each(["failed", "left", "leaving"] as const)(
       const gossip = [seen("a" as NodeId), seen("b" as NodeId), seen("c" as NodeId, { status })];
       const discovery = made();
       for (const ms of [0, 10_000, 3_600_000]) {
-        expect(discovery.look(at(ms), view({ members, gossip })).change).toBeNull();
+        expect(discovery.poll(at(ms), view({ members, gossip })).change).toBeNull();
       }
     }
   },
@@ -126,12 +126,12 @@ test("a follower dials members where gossip sees them, and the leader commits th
   const gossip = [seen("a" as NodeId), seen("b" as NodeId), seen("c" as NodeId, {}, "c:9")];
   const hints = { kind: "addresses", members: [{ id: "c", address: "c:9" }] };
   const discovery = made();
-  const follows = discovery.look(at(0), view({ role: "follower", gossip }));
+  const follows = discovery.poll(at(0), view({ role: "follower", gossip }));
   expect(follows).toEqual({ ...nothing, findings: [hints] });
-  expect(discovery.look(at(250), view({ role: "follower", gossip }))).toEqual(nothing);
+  expect(discovery.poll(at(250), view({ role: "follower", gossip }))).toEqual(nothing);
   // Its link is up there by now, and still the log has the old address.
   const members = names.map((name) => ({ ...info(name), address: name === "c" ? "c:9" : "x" }));
-  const { change } = discovery.look(at(500), view({ gossip, members }));
+  const { change } = discovery.poll(at(500), view({ gossip, members }));
   expect(change).toEqual({
     kind: "add",
     name: "c",
@@ -139,13 +139,13 @@ test("a follower dials members where gossip sees them, and the leader commits th
     asVoter: true,
     byDiscovery: true,
   });
-  expect(discovery.look(at(750), view()).findings).toEqual([{ kind: "addresses", members: [] }]);
+  expect(discovery.poll(at(750), view()).findings).toEqual([{ kind: "addresses", members: [] }]);
 });
 
 test("a leader makes one change at a time, and waits after one that was refused", () => {
   const gossip = [...names, "d" as NodeId, "e" as NodeId].map((name) => seen(name));
   const discovery = made();
-  const changeAt = (ms: number) => discovery.look(at(ms), view({ gossip })).change?.name ?? null;
+  const changeAt = (ms: number) => discovery.poll(at(ms), view({ gossip })).change?.name ?? null;
   expect(changeAt(0)).toBe("d");
   expect(changeAt(250)).toBeNull();
   const refused = discovery.changed(at(300), { code: "change-refused", what: "nobody answers" });
@@ -161,14 +161,14 @@ test("a leader makes one change at a time, and waits after one that was refused"
 test("a node announces its tags when they change, and again if that failed", () => {
   const empty = view({ role: "none", members: [], gossip: [], lastIndex: 0 });
   const discovery = made(empty);
-  expect(discovery.look(at(0), empty).tags).toBeNull();
+  expect(discovery.poll(at(0), empty).tags).toBeNull();
   const tags = { rpc_addr: "a:8400", cluster: CLUSTER, stage: "member", instance: INSTANCE };
-  expect(discovery.look(at(250), view()).tags).toEqual(tags);
-  expect(discovery.look(at(500), view()).tags).toBeNull();
+  expect(discovery.poll(at(250), view()).tags).toEqual(tags);
+  expect(discovery.poll(at(500), view()).tags).toBeNull();
   discovery.tagsNotSet();
-  expect(discovery.look(at(750), view()).tags).toEqual(tags);
+  expect(discovery.poll(at(750), view()).tags).toEqual(tags);
   const chosen = new Discovery({ ...options, tags: { zone: "z1" } }, {});
-  expect(chosen.look(at(0), view()).tags).toEqual({ zone: "z1", ...tags });
+  expect(chosen.poll(at(0), view()).tags).toEqual({ zone: "z1", ...tags });
 });
 
 test("a node founds with the expected ones a second after it met another member, once", () => {
@@ -180,7 +180,7 @@ test("a node founds with the expected ones a second after it met another member,
   const empty = view({ role: "none", members: [], gossip, lastIndex: 0 });
   const discovery = new Discovery({ ...options, expect: 3 }, {});
   const foundersAt = (ms: number) => {
-    return discovery.look(at(ms), empty).findings.flatMap((findings) => {
+    return discovery.poll(at(ms), empty).findings.flatMap((findings) => {
       return "members" in findings ? findings.members.map(({ id }) => id) : [];
     });
   };
@@ -196,7 +196,7 @@ test("a leader removes members that have failed for longer than the configured t
   const members = four.map((name) => info(name, name !== "d"));
   const grace = { ...options, cleanupGrace: millis(10_000) };
   const discovery = new Discovery(grace, ownTags(grace, view()));
-  const changeAt = (ms: number) => discovery.look(at(ms), view({ gossip, members })).change;
+  const changeAt = (ms: number) => discovery.poll(at(ms), view({ gossip, members })).change;
   expect(changeAt(0)).toBeNull();
   expect(changeAt(9_999)).toBeNull();
   expect(changeAt(10_000)).toEqual({ kind: "remove", name: "d", byDiscovery: true });
@@ -212,7 +212,7 @@ test("a member that returns while it is being removed for its absence is admitte
   for (const role of ["leader", "follower"]) {
     const discovery = new Discovery(grace, ownTags(grace, view()));
     const look = (ms: number, reported: Reported) =>
-      discovery.look(at(ms), view({ role, ...reported }));
+      discovery.poll(at(ms), view({ role, ...reported }));
     const members = four.map((name) => info(name, name !== "d"));
     look(0, { gossip: away, members });
     look(10_000, { gossip: away, members });
@@ -234,7 +234,7 @@ test("a member that a leader removed as failed is added by a later one that saw 
   const gossip = four.map((name) => seen(name, {}, undefined, { start: 7 }));
   const discovery = made();
   const look = (ms: number, reported: Reported) => {
-    return discovery.look(at(ms), view({ leftToOperator: [], gossip, ...reported })).change;
+    return discovery.poll(at(ms), view({ leftToOperator: [], gossip, ...reported })).change;
   };
   look(0, { role: "follower", members: four.map((name) => info(name)) });
   look(250, { role: "follower" });
@@ -255,7 +255,7 @@ test("a member that an operator removed is added again once it is restarted, and
   // The leader itself was started after the removal.
   const discovery = made();
   const look = (ms: number, seen: Seen[]) => {
-    return discovery.look(at(ms), view({ leftToOperator, gossip: seen })).change;
+    return discovery.poll(at(ms), view({ leftToOperator, gossip: seen })).change;
   };
   expect(look(0, gossip(7))).toBeNull();
   // Others believed for a moment that it had failed.
@@ -270,7 +270,7 @@ test("a new node that has met only other new nodes asks its contacts again", () 
   const alone = { role: "follower", lastIndex: 0, members: [] };
   const discovery = new Discovery(options, {});
   const asks = (ms: number, gossip: Seen[]) =>
-    discovery.look(at(ms), view({ ...alone, gossip })).joinsAgain === true;
+    discovery.poll(at(ms), view({ ...alone, gossip })).joinsAgain === true;
   const answers = [0, 9000, 10_000, 11_000, 20_000].map((ms) => asks(ms, [empty]));
   expect(answers).toEqual([false, false, true, false, true]);
   expect(asks(40_000, [empty, seen("c" as NodeId)])).toBe(false);

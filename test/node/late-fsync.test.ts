@@ -10,7 +10,10 @@ import { indexOfCheckpoint } from "../../src/log/format/file-names.ts";
 
 test("A leader begins the checkpoint for a trim after its late fsync, without a heartbeat", () => {
   const plan = planOf({
-    ...{ format: 1, seed: "late-fsync", nodes: 3, healAtMs: 3000 },
+    format: 1,
+    seed: "late-fsync",
+    nodes: 3,
+    healAtMs: 3000,
     options: { segmentBytesMax: 3072, heartbeatIntervalMs: 140 },
     operations: [
       { kind: "append", client: 0, atMs: 500, times: 9, everyMs: 20, bytes: 1000 },

@@ -18,7 +18,7 @@ const pointAt = (index: number, endOffset: number) =>
   ({ ...LOG_START, index, endOffset }) as LogPoint;
 const START = pointAt(10, 20);
 const ROUTE = new RouteBytes({ clusterId: "0".repeat(32), from: "b" as NodeId, to: "a" as NodeId });
-const PATIENCE = millis(100);
+const TIMEOUT = millis(100);
 
 /** A member of a cluster that `A` leads. Nothing is trimmed; a topic needs entry `keptFrom`. */
 function memberOf({
@@ -58,9 +58,9 @@ function memberOf({
       if (decoded.kind === "refill") sent.push(decoded.message);
     },
   };
-  const lost = new LostTrims(here as never, links as never, { notice: () => undefined }, PATIENCE);
+  const lost = new LostTrims(here as never, links as never, { notice: () => undefined }, TIMEOUT);
   const wait = () => {
-    for (const now of [0, PATIENCE]) lost.advance(now as Instant);
+    for (const now of [0, TIMEOUT]) lost.advance(now as Instant);
   };
   const proposed = () => log.proposals.map(({ draft }) => draft.control);
   return { lost, log, sent, wait, proposed };

@@ -8,7 +8,10 @@ import { runPlan } from "../../sim/run.ts";
 
 test("A follower does not stand for election after a pause", () => {
   const plan = planOf({
-    ...{ format: 1, seed: "paused", nodes: 3, healAtMs: 2000 },
+    format: 1,
+    seed: "paused",
+    nodes: 3,
+    healAtMs: 2000,
     operations: [{ kind: "append", client: 0, atMs: 500 }],
     mishaps: [{ kind: "pause", node: 1, atMs: 1000, forMs: 500 }],
   });

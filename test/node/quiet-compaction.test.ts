@@ -13,9 +13,9 @@ import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;
 const PLACE = { topic: { name: "prices", partition: 0 } };
-const PATIENCE_MS = 1000;
-/** A day, if the patience were a minute. */
-const DAY_MS = 1440 * PATIENCE_MS;
+const TIMEOUT_MS = 1000;
+/** A day, if the timeout were a minute. */
+const DAY_MS = 1440 * TIMEOUT_MS;
 
 let node: ReturnType<typeof runAlone>;
 
@@ -55,7 +55,7 @@ beforeEach(() => {
       featureLevelMax: 2,
       segmentBytesMax: 4096,
       reserveEntriesBytes: 4096,
-      cleanAfter: millis(PATIENCE_MS),
+      cleanAfter: millis(TIMEOUT_MS),
     },
   });
   const settings = { ...TOPIC_SETTINGS, cleanup: "compact", tombstoneMs: 100 } as const;
@@ -91,26 +91,26 @@ function settle(settings: object): void {
   const change = { kind: "configure", name: "prices", partitions: null, settings } as const;
   append(controlDraft({ kind: "topic", change }, NOW));
   for (let key = 0; key < 100; key++) put(`key-${key}`, "secret");
-  node.wait(30 * PATIENCE_MS);
+  node.wait(30 * TIMEOUT_MS);
 }
 
 test.each([5, 19, 20, 60])(
   "a deleted value is erased within a deadline of %i minutes",
   (rounds) => {
-    settle({ "kafka.max.compaction.lag.ms": `${rounds * PATIENCE_MS}` });
+    settle({ "kafka.max.compaction.lag.ms": `${rounds * TIMEOUT_MS}` });
     // Each deletion but the first comes just after a pass.
     for (const key of ["key-7", "key-8", "key-9"]) {
       put(key, "");
       let waitedMs = 0;
       for (
         ;
-        records().includes(`${key}:secret`) && waitedMs <= rounds * PATIENCE_MS;
+        records().includes(`${key}:secret`) && waitedMs <= rounds * TIMEOUT_MS;
         waitedMs += 250
       )
         node.wait(250);
-      expect(waitedMs).toBeLessThanOrEqual(rounds * PATIENCE_MS);
+      expect(waitedMs).toBeLessThanOrEqual(rounds * TIMEOUT_MS);
     }
-    node.wait(3 * rounds * PATIENCE_MS);
+    node.wait(3 * rounds * TIMEOUT_MS);
     expectIdle();
   },
 );
@@ -121,7 +121,7 @@ test.each([
 ])("with a dirty ratio of %s, five changes of 100 keys wait: %s", (ratio, waits) => {
   settle({ "kafka.min.cleanable.dirty.ratio": ratio });
   for (let key = 0; key < 5; key++) put(`key-${key}`, "new");
-  node.wait(30 * PATIENCE_MS);
+  node.wait(30 * TIMEOUT_MS);
   expect(records().includes("key-1:secret")).toBe(waits);
 });
 
@@ -134,21 +134,21 @@ function passesDuring(work: () => void): number {
 }
 
 test("records that are too young are not read again until they are old enough", () => {
-  settle({ compactAfterMs: 200 * PATIENCE_MS });
+  settle({ compactAfterMs: 200 * TIMEOUT_MS });
   put("key-1", "new");
-  node.wait(30 * PATIENCE_MS);
-  expect(passesDuring(() => node.wait(100 * PATIENCE_MS))).toBe(0);
+  node.wait(30 * TIMEOUT_MS);
+  expect(passesDuring(() => node.wait(100 * TIMEOUT_MS))).toBe(0);
   expect(records()).toContain("key-1:secret");
   node.wait(2 * DAY_MS);
   expect(records()).not.toContain("key-1:secret");
 });
 
 test("a steady load with a lag is compacted by its ratio, not in every round", () => {
-  settle({ compactAfterMs: 200 * PATIENCE_MS });
+  settle({ compactAfterMs: 200 * TIMEOUT_MS });
   const load = (rounds: number) => {
     for (let round = 0; round < rounds; round++) {
       put(`key-${round % 100}`, "new");
-      node.wait(PATIENCE_MS);
+      node.wait(TIMEOUT_MS);
     }
   };
   load(400);

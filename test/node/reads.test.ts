@@ -32,8 +32,13 @@ const answers = () => output.take()?.answers ?? [];
 
 /** The one partition that this member has. */
 const PARTITION = {
-  ...{ id: 1 as PartitionId, startOffset: 0 as Offset, endOffset: 3 as Offset },
-  ...{ keptFrom: index(1), commitIndex: index(10), isCompacted: false, isGapless: true },
+  id: 1 as PartitionId,
+  startOffset: 0 as Offset,
+  endOffset: 3 as Offset,
+  keptFrom: index(1),
+  commitIndex: index(10),
+  isCompacted: false,
+  isGapless: true,
 };
 
 function asked(within?: number, topic?: TopicPlace): Reads {

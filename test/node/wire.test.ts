@@ -272,13 +272,24 @@ test.each(
   ),
 )("a hello carries %j, and the first address where older releases read it", (broker) => {
   const clusterInfo = {
-    ...{ clusterId: route.route.clusterId, isClusterIdGiven: false, hasLog: false },
-    ...{ claim: "none" as const, founding: null, members: [], ...broker },
+    clusterId: route.route.clusterId,
+    isClusterIdGiven: false,
+    hasLog: false,
+    claim: "none" as const,
+    founding: null,
+    members: [],
+    ...broker,
     reach: { commitIndex: 0 as LogIndex, lastIndex: 0 as LogIndex, lastTerm: 0 as Term },
   };
   const hello = {
-    ...{ protocolMin: 2, protocolMax: 2, instanceId: "00".repeat(16), address: "n1:8400" },
-    ...{ lane: "control" as const, awaits: false, givesEntries: true, clusterInfo },
+    protocolMin: 2,
+    protocolMax: 2,
+    instanceId: "00".repeat(16),
+    address: "n1:8400",
+    lane: "control" as const,
+    awaits: false,
+    givesEntries: true,
+    clusterInfo,
   };
   const frame = freeze(concat(encodeHello(route, hello)));
   expect(decodeMessage(frame, 0)).toEqual({ kind: "hello", route: route.route, hello });

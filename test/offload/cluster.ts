@@ -36,8 +36,13 @@ import { SETTINGS } from "../node/node-options.ts";
 
 const DISK = { operationMeanMicros: 40, syncMeanMicros: 500, slowPerMille: 0, capacityBytes: 0 };
 const STORE = {
-  ...{ meanMicros: 5000, timeoutMs: 300, lateMsMax: 0 },
-  ...{ refusedPerMille: 0, lostAnswerPerMille: 0, latePerMille: 0, shortReadPerMille: 0 },
+  meanMicros: 5000,
+  timeoutMs: 300,
+  lateMsMax: 0,
+  refusedPerMille: 0,
+  lostAnswerPerMille: 0,
+  latePerMille: 0,
+  shortReadPerMille: 0,
 };
 const SMALL: Partial<NodeOptions> = {
   featureLevelMax: AGEING_LEVEL,
@@ -115,8 +120,13 @@ export class Cluster {
     member.host = createNode(
       { ...SETTINGS, ...SMALL, ...identity, members, ...this.#options, ...member.options },
       {
-        ...{ clock, prng, disk: member.disk, packing: SIM_PACKING },
-        ...{ recorder: null, crashPoints: null, machine: member.machine ?? null },
+        clock,
+        prng,
+        disk: member.disk,
+        packing: SIM_PACKING,
+        recorder: null,
+        crashPoints: null,
+        machine: member.machine ?? null,
         store: this.#storeOf(member, life),
         network: this.#networkOf(member, life),
         clients: { answer: (answer) => this.#answers.set(answer.requestId, answer) },

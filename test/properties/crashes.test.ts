@@ -3,9 +3,9 @@
 
 import fc from "fast-check";
 import { describe } from "vitest";
-import { beginsAtMs, checkProperty, type MishapDraft, place, planWith } from "./plan-property.ts";
+import { beginsAtMs, checkProperty, type FaultDraft, place, planWith } from "./plan-property.ts";
 
-function crash(nodes: number): fc.Arbitrary<MishapDraft> {
+function crash(nodes: number): fc.Arbitrary<FaultDraft> {
   const node = fc.oneof(place(nodes), fc.constant("leader" as const));
   const down = { node, atMs: beginsAtMs, downMs: fc.integer({ min: 1, max: 1200 }) };
   const effect = fc.record({

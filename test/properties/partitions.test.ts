@@ -4,9 +4,9 @@
 import fc from "fast-check";
 import { describe } from "vitest";
 import type { Target } from "../../sim/plan/plan.ts";
-import { beginsAtMs, checkProperty, type MishapDraft, planWith, side } from "./plan-property.ts";
+import { beginsAtMs, checkProperty, type FaultDraft, planWith, side } from "./plan-property.ts";
 
-function cut(nodes: number): fc.Arbitrary<MishapDraft> {
+function cut(nodes: number): fc.Arbitrary<FaultDraft> {
   const span = { atMs: beginsAtMs, forMs: fc.integer({ min: 50, max: 1500 }) };
   const someOrLeader = fc.oneof(side(nodes), fc.constant<Target[]>(["leader"]));
   return fc.oneof(

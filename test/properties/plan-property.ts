@@ -11,7 +11,7 @@ import { runPlan } from "../../sim/run.ts";
 import { cases } from "../effort.ts";
 
 export type OperationDraft = PlanDraft["operations"][number];
-export type MishapDraft = PlanDraft["mishaps"][number];
+export type FaultDraft = PlanDraft["mishaps"][number];
 
 /** Mishaps begin while work goes on, and end with the healing at the latest. */
 const HEAL_AT_MS = 4000;
@@ -27,14 +27,14 @@ export function side(nodes: number): fc.Arbitrary<number[]> {
   return fc.subarray(places, { minLength: 1, maxLength: nodes - 1 });
 }
 
-/** Plans of a few seconds for 3 or 5 nodes, in which `mishap` happens a few times. */
-export function planWith(mishap: (nodes: number) => fc.Arbitrary<MishapDraft>): fc.Arbitrary<Plan> {
+/** Plans of a few seconds for 3 or 5 nodes, in which `fault` happens a few times. */
+export function planWith(fault: (nodes: number) => fc.Arbitrary<FaultDraft>): fc.Arbitrary<Plan> {
   return fc.constantFrom(3, 5).chain((nodes) =>
     fc
       .record({
         seed: fc.integer({ min: 1, max: 1_000_000 }).map(String),
         operations: fc.array(operation(nodes), { minLength: 1, maxLength: 4 }),
-        mishaps: fc.array(mishap(nodes), { minLength: 0, maxLength: 5 }),
+        mishaps: fc.array(fault(nodes), { minLength: 0, maxLength: 5 }),
         network: fc.record({
           dropPerMille: fc.constantFrom(0, 0, 20, 100),
           duplicatePerMille: fc.constantFrom(0, 0, 30, 150),

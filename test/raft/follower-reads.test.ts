@@ -19,11 +19,11 @@ import {
   term,
 } from "./subject.ts";
 
-const read = (server: Subject, readId: number, patience: Micros | null = ms(1000)) =>
+const read = (server: Subject, readId: number, timeout: Micros | null = ms(1000)) =>
   server.step({
     kind: "read-requested",
     readId,
-    ...(patience === null ? {} : { deadline: (server.now + patience) as Instant }),
+    ...(timeout === null ? {} : { deadline: (server.now + timeout) as Instant }),
   });
 /** A follower of b in term 1. */
 const follower = (situation: Situation = {}) =>

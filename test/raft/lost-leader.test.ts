@@ -14,14 +14,14 @@ function follower(lostLeaderDivisor?: number): Subject {
 
 const lose = (server: Subject, peer: string) =>
   server.step({ kind: "peer-unreachable", peer: id(peer) });
-const patience = (server: Subject) => server.raft.deadline - server.now;
+const timeout = (server: Subject) => server.raft.deadline - server.now;
 
 describe("a lost connection", () => {
   test("to the leader shortens the election timeout", () => {
     const server = follower(4);
-    const whole = patience(server);
+    const whole = timeout(server);
     lose(server, "b");
-    expect(patience(server)).toBe(Math.ceil(whole / 4));
+    expect(timeout(server)).toBe(Math.ceil(whole / 4));
     server.untilDeadline();
     expect(server.raft.role).toBe("pre-candidate");
   });
@@ -29,24 +29,24 @@ describe("a lost connection", () => {
   test("to the leader never lengthens the remaining timeout", () => {
     const server = follower(1);
     server.elapse(ms(10));
-    const left = patience(server);
+    const left = timeout(server);
     lose(server, "b");
-    expect(patience(server)).toBe(left);
+    expect(timeout(server)).toBe(left);
   });
 
   test("to another peer, or without the option, has no effect", () => {
     const [minding, unminding] = [follower(4), follower()];
-    const before = [patience(minding), patience(unminding)];
+    const before = [timeout(minding), timeout(unminding)];
     lose(minding, "c");
     lose(unminding, "b");
-    expect([patience(minding), patience(unminding)]).toEqual(before);
+    expect([timeout(minding), timeout(unminding)]).toEqual(before);
   });
 
   test("has no effect after the next message of the leader", () => {
     const server = follower(4);
-    const whole = patience(server);
+    const whole = timeout(server);
     lose(server, "b").receive("b", appendRequest(1, [], 0));
-    expect(patience(server)).toBe(whole);
+    expect(timeout(server)).toBe(whole);
   });
 
   test("to the leader lets a candidate have a pre-vote", () => {
@@ -80,6 +80,6 @@ test.each([true, false])(
   "a server expects no leader at its start only if it is new: %s",
   (isNew) => {
     const server = new Subject("a", { options: { isNew } });
-    expect(patience(server) === 0).toBe(isNew);
+    expect(timeout(server) === 0).toBe(isNew);
   },
 );

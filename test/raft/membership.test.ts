@@ -8,8 +8,8 @@ import { Raft } from "../../src/raft/raft.ts";
 import {
   appendRequest,
   at,
+  bootstrapEntry,
   entriesAfter,
-  foundingEntry,
   id,
   logOf,
   memberOf,
@@ -270,7 +270,7 @@ describe("a new server", () => {
   });
 
   test("can found a cluster by the first entry of its log", () => {
-    const entries = [foundingEntry(simple(["a"]))];
+    const entries = [bootstrapEntry(simple(["a"]))];
     const server = new Subject("a", { voters: [], entries, term: 1 });
     expect(server.status).toMatchObject({
       membership: simple(["a"]),

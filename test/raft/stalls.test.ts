@@ -5,7 +5,7 @@ import { after } from "../../src/base/ids.ts";
 import { at, id, ms, type Situation, Subject, term } from "./subject.ts";
 
 /** Eight minimum election timeouts, and the heartbeats at which the stall is first and last seen. */
-const PATIENCE_MS = 8 * 150 + 100;
+const TIMEOUT_MS = 8 * 150 + 100;
 
 const leading = (situation: Situation = {}) =>
   new Subject("a", situation).lead("b", "c").ack("b", 1).ack("c", 1);
@@ -29,7 +29,7 @@ function leadAgain(server: Subject): Subject {
 
 test("steps down after eight election timeouts, and answers what waits", () => {
   const server = leading().propose(7);
-  expect(ledMs(server)).toBe(PATIENCE_MS);
+  expect(ledMs(server)).toBe(TIMEOUT_MS);
   expect(server.verdicts).toEqual([{ kind: "unknown", proposalId: 7 }]);
 });
 
@@ -43,7 +43,7 @@ test.each(["beat", "read-requested"] as const)(
       server.step({ kind, readId }).ack("b", 1).ack("c", 1);
       if (server.raft.deadline <= server.now) server.step({ kind: "deadline" });
     }
-    expect(readId * 50).toBe(PATIENCE_MS);
+    expect(readId * 50).toBe(TIMEOUT_MS);
   },
 );
 
@@ -57,11 +57,11 @@ test("stands last, and doubles its patience until ten quiet minutes have passed"
   expect(spans.map((span) => Math.round(span / 1200))).toEqual([1, 2, 4]);
   leadAgain(server).ack("b", server.raft.lastIndex);
   expect(ledMs(server, undefined, 600_000)).toBe(Infinity);
-  expect(ledMs(server.propose(8))).toBe(PATIENCE_MS);
+  expect(ledMs(server.propose(8))).toBe(TIMEOUT_MS);
 });
 
 test("gives a large entry a second for each megabyte", () => {
-  expect(ledMs(leading().propose(7, 3_000_000))).toBe(PATIENCE_MS + 3000);
+  expect(ledMs(leading().propose(7, 3_000_000))).toBe(TIMEOUT_MS + 3000);
 });
 
 test("stays while a voter catches up with old entries", () => {
@@ -71,7 +71,7 @@ test("stays while a voter catches up with old entries", () => {
 
 test.each([
   ["b", Infinity],
-  ["learner", PATIENCE_MS],
+  ["learner", TIMEOUT_MS],
 ])("with a snapshot that advances to %s leads for %d ms", (peer, expected) => {
   const server = leading({ learners: ["learner"] }).propose(7);
   const advance = () => server.step({ kind: "snapshot-advanced", peer: id(peer) });

@@ -35,9 +35,9 @@ import { Raft } from "../../src/raft/raft.ts";
 
 export {
   at,
+  bootstrapEntry,
   draftOf,
   entriesAfter,
-  foundingEntry,
   id,
   logOf,
   memberOf,

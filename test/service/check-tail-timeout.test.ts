@@ -9,8 +9,8 @@ import { LogService } from "../../src/service/log-service.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 
-/** Asks for the end of the log with so much patience; `pass` moves the clock. */
-function ask(patience: Micros | null) {
+/** Asks for the end of the log with so much timeout; `pass` moves the clock. */
+function ask(timeout: Micros | null) {
   let now = 0;
   const clock = { now: () => now as Instant, wall: () => 0 as WallMs };
   const authorizer = { allows: () => true };
@@ -20,7 +20,7 @@ function ask(patience: Micros | null) {
   const node = new MemoryNode(new MemoryCluster(), "n1", service);
   node.mishaps.push("lose-request");
   service.attach(node);
-  const answer = service.checkTail(new Caller("root", undefined, patience));
+  const answer = service.checkTail(new Caller("root", undefined, timeout));
   const pass = (to: number) => {
     now = to;
     service.expire();
@@ -33,8 +33,8 @@ test.each([
   ["later than the service would", millis(30_000), millis(30_000)],
   ["when the service does, who says nothing", null, millis(10_000)],
   ["after ten minutes, who would wait for days", millis(1e9), millis(600_000)],
-])("a call fails at its deadline: %s", async (_, patience, within) => {
-  const { service, answer, pass, asked } = ask(patience);
+])("a call fails at its deadline: %s", async (_, timeout, within) => {
+  const { service, answer, pass, asked } = ask(timeout);
   expect(asked).toMatchObject({ kind: "check-tail", within });
   pass(within - 1);
   expect(service.inFlight).toBe(1);

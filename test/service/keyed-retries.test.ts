@@ -14,9 +14,14 @@ test("a retry finds its original, and another batch with its sequence is new", a
   const append = (value: string) =>
     run(
       service.append(root, {
-        ...{ topic: { name: "t", partition: null }, records: [{ key, value: Buffer.from(value) }] },
-        ...{ producerId: 7, epoch: 0, sequence: 0 },
-        ...{ gzip: null, expectedEndOffset: null, fencingToken: null },
+        topic: { name: "t", partition: null },
+        records: [{ key, value: Buffer.from(value) }],
+        producerId: 7,
+        epoch: 0,
+        sequence: 0,
+        gzip: null,
+        expectedEndOffset: null,
+        fencingToken: null,
       }),
     );
   await run(service.topics.create(root, { name: "t", partitions: 2, settings: {} }));

@@ -11,7 +11,7 @@ import type { NodeStatus } from "../../src/ports/client-requests.ts";
 import { ACCESS, Access, DESCRIBE, GRANT, type Need, needOf } from "../../src/service/access.ts";
 import { Caller } from "../../src/service/caller.ts";
 import { RightsLease } from "../../src/service/rights/lease.ts";
-import { faultOfCredential, faultOfNewRule } from "../../src/service/rights/validation.ts";
+import { validateCredential, validateNewRule } from "../../src/service/rights/validation.ts";
 import { RULES_MAX } from "../../src/state/access.ts";
 import { State } from "../../src/state/state.ts";
 import { overTls, rule } from "./rules.ts";
@@ -223,7 +223,7 @@ test("a lagging member refuses no new user, and a removal ends the login", async
 
 test("names that the policy could mean, and rules that could never match, are refused", async () => {
   const { access } = await memberWith();
-  expect(faultOfCredential(ANN, access)).toBeNull();
+  expect(validateCredential(ANN, access)).toBeNull();
   const names = ["root", "anonymous", "ANONYMOUS", "role:reader", "staff", "*", ""].map((user) => ({
     user,
   }));
@@ -234,15 +234,15 @@ test("names that the policy could mean, and rules that could never match, are re
     { storedKey: "00" },
     { salt: "" },
   ])
-    expect(faultOfCredential({ ...ANN, ...wrong }, access), JSON.stringify(wrong)).not.toBeNull();
+    expect(validateCredential({ ...ANN, ...wrong }, access), JSON.stringify(wrong)).not.toBeNull();
   const valid = rule("deny ann read topic/a");
-  expect(faultOfNewRule(valid, access)).toBeNull();
+  expect(validateNewRule(valid, access)).toBeNull();
   const principals = ["ann", "User:", "User:CN=ann,O=x", "User:a*", "User:staff", "User: ann"].map(
     (principal) => ({ principal }),
   );
   const hosts = ["localhost", "10.0.0.0/8", "10.0.0", "1::2::3"].map((host) => ({ host }));
   for (const wrong of [...principals, ...hosts, { name: "" }])
-    expect(faultOfNewRule({ ...valid, ...wrong }, access), JSON.stringify(wrong)).not.toBeNull();
+    expect(validateNewRule({ ...valid, ...wrong }, access), JSON.stringify(wrong)).not.toBeNull();
 });
 
 test("a checkpoint keeps a full table, which takes repetitions and removals but no new rule", async () => {

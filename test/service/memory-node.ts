@@ -176,7 +176,7 @@ export class MemoryCluster {
 }
 
 /** What befalls one request instead of its plain answer. */
-export type Mishap =
+export type InjectedFault =
   /** It happens, and nobody hears of it. */
   | "lose-answer"
   /** It does not happen, and nobody hears of it. */
@@ -194,7 +194,7 @@ export class MemoryNode implements NodeHost {
   /** All that was offered, in order. */
   readonly offered: ClientRequest[] = [];
   /** For the next appends and checks of the tail, one each. */
-  readonly mishaps: (Mishap | null)[] = [];
+  readonly mishaps: (InjectedFault | null)[] = [];
   /** Entries of the backup that were read. */
   #backedUp = 0;
   /** False: the mailbox is full. */
@@ -449,10 +449,10 @@ export class MemoryNode implements NodeHost {
   }
 
   #perhaps(requestId: RequestId, perform: () => Answer): void {
-    const mishap = this.mishaps.shift() ?? null;
-    if (mishap === "lose-request") return;
-    if (mishap !== null && typeof mishap === "object" && "instead" in mishap) {
-      this.#refuse(requestId, mishap.instead);
+    const fault = this.mishaps.shift() ?? null;
+    if (fault === "lose-request") return;
+    if (fault !== null && typeof fault === "object" && "instead" in fault) {
+      this.#refuse(requestId, fault.instead);
       return;
     }
     const { leader, members } = this.#cluster;
@@ -462,9 +462,9 @@ export class MemoryNode implements NodeHost {
       return;
     }
     const answer = perform();
-    if (mishap === "lose-answer") return;
-    if (mishap === null) this.#clients.answer(answer);
-    else this.#refuse(requestId, mishap.after);
+    if (fault === "lose-answer") return;
+    if (fault === null) this.#clients.answer(answer);
+    else this.#refuse(requestId, fault.after);
   }
 
   #refuse(requestId: RequestId, fault: Fault): void {

@@ -23,18 +23,18 @@ async function end(hasCaughtUp: boolean): Promise<void> {
 }
 
 test("a node is ready once it has caught up", async () => {
-  expect([readiness.look(), readiness.look()]).toEqual([false, false]);
+  expect([readiness.poll(), readiness.poll()]).toEqual([false, false]);
   expect(attempts).toHaveLength(1);
   await end(true);
-  expect([readiness.look(), attempts.length]).toEqual([true, 0]);
+  expect([readiness.poll(), attempts.length]).toEqual([true, 0]);
 });
 
 test("a node that did not catch up in time tries again", async () => {
-  readiness.look();
+  readiness.poll();
   await end(false);
-  expect([readiness.look(), attempts.length]).toEqual([false, 1]);
+  expect([readiness.poll(), attempts.length]).toEqual([false, 1]);
   await end(true);
-  expect(readiness.look()).toBe(true);
+  expect(readiness.poll()).toBe(true);
 });
 
 test.each([
@@ -42,10 +42,10 @@ test.each([
   ["stops", { state: "stopping", leader }],
   ["does not exist yet", null],
 ] as const)("a node that %s is not ready, and has to catch up again", async (_what, later) => {
-  readiness.look();
+  readiness.poll();
   await end(true);
   status = later;
-  expect([readiness.look(), attempts.length]).toEqual([false, 0]);
+  expect([readiness.poll(), attempts.length]).toEqual([false, 0]);
   status = { state: "serving", leader };
-  expect([readiness.look(), attempts.length]).toEqual([false, 1]);
+  expect([readiness.poll(), attempts.length]).toEqual([false, 1]);
 });

@@ -11,8 +11,12 @@ test("a deposed leader refuses no record for its size, even at an old feature le
     run(
       service.append(new Caller("root"), {
         records: [{ value: Buffer.alloc(2000) }],
-        ...{ producerId: 0, epoch: 0, sequence: 0 },
-        ...{ gzip: null, expectedEndOffset: null, fencingToken: null },
+        producerId: 0,
+        epoch: 0,
+        sequence: 0,
+        gzip: null,
+        expectedEndOffset: null,
+        fencingToken: null,
       }),
     );
   expect(await append()).toMatchObject({ fault: { code: "record-too-large" } });

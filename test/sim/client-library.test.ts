@@ -11,7 +11,7 @@ import { Channel } from "../../src/client/connection/channel.ts";
 import { decodeReadRequest } from "../../src/proto/cairn-read.ts";
 import { cases, someOf } from "../effort.ts";
 
-type Mishaps = PlanDraft["mishaps"];
+type InjectedFaults = PlanDraft["mishaps"];
 
 interface Programs {
   readonly client: Environment["connect"];
@@ -83,15 +83,15 @@ async function produceAlone({ client, isRough }: Programs, name: string) {
   for (let next = 0; isRough(); next++) {
     const value = `${name} ${next}`;
     let offset: Outcome["offset"];
-    let isInDoubt = false;
+    let isOutcomeUnknown = false;
     do {
       const signal = random() < 0.1 ? abortedAfter(30 * random()) : NEVER;
       const call = own.appendAs({ id: 1, epoch: 0, sequence }, [{ value }], { signal });
       const outcome = await outcomeOf(call, timeoutMs, signal);
       if (outcome instanceof CairnError) {
         // A later attempt that was refused says nothing about an earlier one.
-        isInDoubt ||= outcome.isOutcomeUnknown;
-        offset = isInDoubt ? undefined : null;
+        isOutcomeUnknown ||= outcome.isOutcomeUnknown;
+        offset = isOutcomeUnknown ? undefined : null;
       } else offset = outcome.offset;
       await sleep(60 * random());
     } while (offset === undefined && isRough());
@@ -204,7 +204,7 @@ const SEEDS = Array.from({ length: cases(2) }, (_, at) => String(at + 1));
 
 const LASTING = { atMs: 1500, forMs: 6000 };
 /** The leader fails, and the others can go on without it. */
-const FAULTS: Mishaps = [
+const FAULTS: InjectedFaults = [
   // It still answers clients, and knows no other leader.
   { kind: "one-way", from: [0, 1, 2], to: ["leader"], ...LASTING },
   { kind: "partition", side: ["leader"], ...LASTING },
@@ -229,7 +229,7 @@ test.each(someOf(FAULTS, 1))("no call fails while a majority works: %j", async (
 
 test.each(SEEDS)("cursors, conditions and positions hold through faults, seed %s", async (seed) => {
   const network = { clientDropPerMille: 20, clientLatePerMille: 10 };
-  const mishaps: Mishaps = [
+  const mishaps: InjectedFaults = [
     { kind: "crash", node: "leader", how: "power", atMs: 1200, downMs: 500 },
     { kind: "partition", side: ["leader"], atMs: 2600, forMs: 800 },
   ];

@@ -9,7 +9,7 @@ import {
   findFalselyDead,
 } from "../../sim/checks/clusters/discovery-watch.ts";
 import type { Computer, Observer, Stage, Violation } from "../../sim/observe/observer.ts";
-import { BadPlan, type PlanDraft, type PlannedMishap, planOf } from "../../sim/plan/plan.ts";
+import { BadPlan, type PlanDraft, type PlannedFault, planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
@@ -148,7 +148,7 @@ describe("nodes that expect each other", () => {
   test("accept requests from the start, also if they meet only after healing", () => {
     const drawn = planOf(planned({ seed: "late" }));
     // One of them hears nobody until all is healed.
-    const alone: PlannedMishap = { kind: "partition", side: [0], atMs: 0, forMs: drawn.healAtMs };
+    const alone: PlannedFault = { kind: "partition", side: [0], atMs: 0, forMs: drawn.healAtMs };
     const plan = { ...drawn, mishaps: [alone] };
     const founded: number[] = [];
     let stage: Stage | null = null;

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { main } from "../../sim/main.ts";
-import { describeDivergence, diffRuns, withoutMishap } from "../../sim/observe/diff.ts";
+import { describeDivergence, diffRuns, withoutFault } from "../../sim/observe/diff.ts";
 import { describeInspection, inspectRun } from "../../sim/observe/inspect.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
@@ -93,7 +93,7 @@ describe("a run that is stopped", () => {
 
 describe("two runs", () => {
   test("differ from the first event that one of them does not have", async () => {
-    const { plan, left } = withoutMishap(PLAN, "crash");
+    const { plan, left } = withoutFault(PLAN, "crash");
     expect(left).toMatchObject({ kind: "crash" });
     const texts = describeDivergence(await diffRuns(PLAN, plan));
     expect(texts[0]).toMatch(/first \d+ events/);
@@ -109,16 +109,16 @@ describe("two runs", () => {
       ...PLAN,
       mishaps: [{ kind: "wall-step", node: 0, atMs: 3999, byMs: 0 }],
     });
-    const { plan } = withoutMishap(idle, "1");
+    const { plan } = withoutFault(idle, "1");
     expect(describeDivergence(await diffRuns(idle, plan))[0]).toMatch(/same, \d+ events/);
   });
 
   test("a fault is named by its number, its kind, or its position among its kind", () => {
-    expect(withoutMishap(PLAN, "2").left).toEqual(PLAN.mishaps[1]);
-    expect(withoutMishap(PLAN, "partition").left).toEqual(PLAN.mishaps[0]);
-    expect(withoutMishap(PLAN, "pause.2").left).toEqual(PLAN.mishaps[2]);
-    expect(() => withoutMishap(PLAN, "pause")).toThrow("more than one of the plan's mishaps");
-    expect(() => withoutMishap(PLAN, "wipe")).toThrow(
+    expect(withoutFault(PLAN, "2").left).toEqual(PLAN.mishaps[1]);
+    expect(withoutFault(PLAN, "partition").left).toEqual(PLAN.mishaps[0]);
+    expect(withoutFault(PLAN, "pause.2").left).toEqual(PLAN.mishaps[2]);
+    expect(() => withoutFault(PLAN, "pause")).toThrow("more than one of the plan's mishaps");
+    expect(() => withoutFault(PLAN, "wipe")).toThrow(
       "none of the plan's mishaps:\n    1  partition.1",
     );
   });

@@ -105,7 +105,11 @@ async function errorsOfDeposed({ fault, before, meanwhile, ask }: Story): Promis
   };
   const host = new ProgramHost(new Map([["the program", program]]));
   const plan = planOf({
-    ...{ format: 1, seed: "1", nodes: 3, operations: [], healAtMs: 9000 },
+    format: 1,
+    seed: "1",
+    nodes: 3,
+    operations: [],
+    healAtMs: 9000,
     options: { featureLevelMax: FEATURE_LEVEL_MAX },
     mishaps: [{ ...fault, atMs: 2000, forMs: 2500 }],
   });

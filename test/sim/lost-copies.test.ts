@@ -9,7 +9,7 @@ import { runPlan } from "../../sim/run.ts";
 import type { LostWrite } from "../../sim/world/lost-writes.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
-type MishapDraft = PlanDraft["mishaps"][number];
+type FaultDraft = PlanDraft["mishaps"][number];
 
 const append = {
   kind: "append",
@@ -21,7 +21,7 @@ const append = {
 } as const;
 
 /** Small segments, and nothing kept in memory: what is read is what the disk has. */
-function planWith(nodes: number, mishaps: MishapDraft[], healAtMs = 4000) {
+function planWith(nodes: number, mishaps: FaultDraft[], healAtMs = 4000) {
   return planOf({
     format: 1,
     seed: `a lost copy ${JSON.stringify(mishaps)}`,
@@ -105,9 +105,9 @@ test.each([
   [{ kind: "older-image", node: 0, ageMs: 700, atMs: 1500, downMs: 100 }, /^n[01] 700$/],
 ] as const)(
   "a node with another disk stays down, and the others continue: %o",
-  (mishap, replaced) => {
+  (fault, replaced) => {
     const losses = new LostEntries();
-    const report = runPlan(planWith(3, [mishap, { ...mishap, node: 1 }]), [losses]);
+    const report = runPlan(planWith(3, [fault, { ...fault, node: 1 }]), [losses]);
     expect(report.violation).toBeNull();
     expect(losses.replaced).toEqual([expect.stringMatching(replaced)]);
     expect(losses.disks.length).toBe(1);

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 
-type Mishap = NonNullable<PlanDraft["mishaps"]>[number];
+type InjectedFault = NonNullable<PlanDraft["mishaps"]>[number];
 
 const DAY_MS = 24 * 3_600_000;
 const APPENDS = [0, 1].map((client) => {
@@ -73,27 +73,30 @@ test.each([
     " although one peer's parts are lost",
     [{ ...DROP, message: "transfer", from: [0], forMs: 9000 }],
   ],
-] as [string, Mishap[]][])("a start that the peers have archived is downloaded%s", (_, more) => {
-  const topic = { client: 5, topic: 0, partition: 0 };
-  const operations: PlanDraft["operations"] = [
-    { kind: "create-topic", client: 5, atMs: 600, topic: 0 },
-    { kind: "topic-append", ...topic, atMs: 700, times: 60, everyMs: 50, bytes: 600 },
-  ];
-  const mishaps: Mishap[] = [
-    { ...loss, file: "first-store", atMs: 2000 },
-    { ...DROP, message: "refill", forMs: 2500 },
-  ];
-  const { notices } = run([...mishaps, ...more], { featureLevelMax: 2 }, 3, operations);
-  expect(notices.filter((what) => /lacks|refilled|received/.test(what)).sort()).toEqual([
-    "n1 archive-received",
-    "n1 log-lacks-start",
-    "n1 log-refilled",
-  ]);
-});
+] as [string, InjectedFault[]][])(
+  "a start that the peers have archived is downloaded%s",
+  (_, more) => {
+    const topic = { client: 5, topic: 0, partition: 0 };
+    const operations: PlanDraft["operations"] = [
+      { kind: "create-topic", client: 5, atMs: 600, topic: 0 },
+      { kind: "topic-append", ...topic, atMs: 700, times: 60, everyMs: 50, bytes: 600 },
+    ];
+    const mishaps: InjectedFault[] = [
+      { ...loss, file: "first-store", atMs: 2000 },
+      { ...DROP, message: "refill", forMs: 2500 },
+    ];
+    const { notices } = run([...mishaps, ...more], { featureLevelMax: 2 }, 3, operations);
+    expect(notices.filter((what) => /lacks|refilled|received/.test(what)).sort()).toEqual([
+      "n1 archive-received",
+      "n1 log-lacks-start",
+      "n1 log-refilled",
+    ]);
+  },
+);
 
 test("a node reports lost entries at each start until it has got them back", () => {
-  const cut = { kind: "partition", side: [1], atMs: 2900, forMs: 1500 } satisfies Mishap;
-  const crashes = [3600, 5500].map((atMs): Mishap => {
+  const cut = { kind: "partition", side: [1], atMs: 2900, forMs: 1500 } satisfies InjectedFault;
+  const crashes = [3600, 5500].map((atMs): InjectedFault => {
     return { kind: "crash", node: 1, how: "process", atMs, downMs: 100 };
   });
   // Without a checkpoint the log cannot begin after the lost store, so it is cut there.
@@ -112,7 +115,7 @@ test("a node that was removed meanwhile does not get back what the others have t
     { kind: "remove-member", client: 8, atMs: 3200, node: 1 },
     { kind: "trim", client: 9, atMs: 3800, times: 5, everyMs: 200, keep: 5 },
   ];
-  const cut = { kind: "partition", side: [1], atMs: 1500, forMs: 4500 } satisfies Mishap;
+  const cut = { kind: "partition", side: [1], atMs: 1500, forMs: 4500 } satisfies InjectedFault;
   const { notices } = run([cut, { ...loss, file: "first-store" }], {}, 4, operations);
   expect(notices).toContain("n1 log-lacks-start");
   expect(notices).not.toContain("n1 log-refilled");

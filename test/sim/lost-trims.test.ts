@@ -10,7 +10,7 @@ import { runPlan } from "../../sim/run.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
 type Operations = PlanDraft["operations"];
-type Mishaps = PlanDraft["mishaps"];
+type InjectedFaults = PlanDraft["mishaps"];
 
 const ONCE = { atMs: 3100, repeats: false };
 const OFTEN = { atMs: 1000, times: 40, everyMs: 20, bytes: 400 };
@@ -29,7 +29,7 @@ const OF_TOPIC: Operations = [
 ];
 
 const full = (node: number) => ({ kind: "disk-filled", node, roomBytes: 0, atMs: 2000 }) as const;
-const UNDELIVERED: Mishaps = [
+const UNDELIVERED: InjectedFaults = [
   { kind: "rule", message: "append-request", verdict: "drop", atMs: 3000, forMs: 800 },
   { kind: "crash", node: 0, how: "process", atMs: 3800, downMs: 3000 },
 ];
@@ -37,7 +37,7 @@ const UNDELIVERED: Mishaps = [
 /** How many nodes have completed a trim for themselves, and how many for another member. */
 function run(
   operations: Operations,
-  mishaps: Mishaps,
+  mishaps: InjectedFaults,
   seed = "lost trims",
 ): { own: number; other: number } {
   const repeated = { own: 0, other: 0 };
@@ -60,7 +60,10 @@ function run(
 }
 
 /** The trim may miss the full nodes. If one has removed records for it, the checkers demand the rest. */
-function repeatedIn(operations: Operations, mishaps: Mishaps): Promise<ReturnType<typeof run>> {
+function repeatedIn(
+  operations: Operations,
+  mishaps: InjectedFaults,
+): Promise<ReturnType<typeof run>> {
   return trySeeds("lost trims", (seed) => {
     const repeated = run(operations, mishaps, seed);
     situation(() => expect(repeated.own + repeated.other).toBeGreaterThan(0));

@@ -110,7 +110,7 @@ describe("a cluster that lost a disk", () => {
 
   test("may stay down, with a proof, if losses are unbounded and no quorum is left", () => {
     const [rot, crash] = damaged.mishaps;
-    const again = [rot, crash].map((mishap) => ({ ...mishap, node: 1 }) as typeof rot);
+    const again = [rot, crash].map((fault) => ({ ...fault, node: 1 }) as typeof rot);
     const mishaps = [...damaged.mishaps, ...again] as typeof damaged.mishaps;
     const report = runPlan({ ...damaged, bounded: false, mishaps });
     expect([report.verdict, report.isExcused]).toEqual(["pass", true]);
@@ -141,7 +141,12 @@ describe("a plan", () => {
 
 test("an idle leader whose links drop entries has to go once a client appends", () => {
   const plan = planOf({
-    ...{ format: 1, seed: "idle", nodes: 3, healAtMs: 2000, settleMs: 20_000, recoversIdle: true },
+    format: 1,
+    seed: "idle",
+    nodes: 3,
+    healAtMs: 2000,
+    settleMs: 20_000,
+    recoversIdle: true,
     operations: [
       { kind: "transfer", client: 0, atMs: 600, to: 0 },
       { kind: "append", client: 0, atMs: 1500 },

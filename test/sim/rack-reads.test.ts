@@ -77,7 +77,12 @@ async function run(draft: Partial<PlanDraft>, work: (cluster: Cluster) => Promis
   };
   const host = new ProgramHost(new Map([["test", program]]));
   const plan = planOf({
-    ...{ format: 1, seed: "1", nodes: 3, healAtMs: 200_000, hasKafka: true, racks: RACKS },
+    format: 1,
+    seed: "1",
+    nodes: 3,
+    healAtMs: 200_000,
+    hasKafka: true,
+    racks: RACKS,
     operations: [{ kind: "transfer", client: 0, atMs: 2000, to: LEADER }],
     options: { featureLevelMax: 3 },
     mishaps: [],
@@ -139,7 +144,9 @@ test("the rack `any` spreads partitions over the followers, always in the same w
 test("a learner serves its rack", () =>
   run(
     {
-      ...{ nodes: 4, founders: 3, racks: [...RACKS, "south"] },
+      nodes: 4,
+      founders: 3,
+      racks: [...RACKS, "south"],
       operations: [
         { kind: "transfer", client: 0, atMs: 2000, to: LEADER },
         { kind: "add-member", client: 0, atMs: 2500, node: 3, asVoter: false },

@@ -170,7 +170,11 @@ test("no age is held against nodes if half of their clocks may be wrong (2000594
 
 test("a record expires although the log was empty before it, and nothing follows it", () => {
   const plan = planOf({
-    ...{ format: 1, seed: "empty", nodes: 3, options: { retentionMs: 500 }, mishaps: [] },
+    format: 1,
+    seed: "empty",
+    nodes: 3,
+    options: { retentionMs: 500 },
+    mishaps: [],
     operations: [{ kind: "append", client: 0, atMs: 800, times: 2, everyMs: 3500 }],
     healAtMs: 8000,
   });
@@ -187,7 +191,10 @@ test.each([7_200_000, -7_200_000])(
   "the only voter may trim by a clock that is off by %i ms",
   (byMs) => {
     const plan = planOf({
-      ...{ format: 1, seed: "only voter", nodes: 3, options: { retentionMs: 3000 } },
+      format: 1,
+      seed: "only voter",
+      nodes: 3,
+      options: { retentionMs: 3000 },
       operations: [
         { kind: "append", client: 0, atMs: 800, times: 2, everyMs: 2600 },
         { kind: "set-members", client: 1, atMs: 1000, voters: [2], learners: [0, 1] },

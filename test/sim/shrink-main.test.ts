@@ -129,7 +129,7 @@ function stops(why: string): Violation {
   } as unknown as Violation;
 }
 
-const PATIENT = { runsMax: 10_000, isOver: () => false };
+const LONG_TIMEOUT = { runsMax: 10_000, isOver: () => false };
 
 describe("a failure that is shrunk", () => {
   test("stays the same failure: another one that stops a node does not count", async () => {
@@ -137,7 +137,7 @@ describe("a failure that is shrunk", () => {
       const why = mishaps.length > 0 ? `n1 stopped: entry ${mishaps.length} is gone` : `${seed}!`;
       return { turns: 10, violation: stops(why) };
     });
-    const shrunk = await shrinkFailure(planOf(busy), run, PATIENT);
+    const shrunk = await shrinkFailure(planOf(busy), run, LONG_TIMEOUT);
     expect(shrunk?.plan.mishaps.length).toBe(1);
     expect(shrunk?.report.violation?.facts[0]).toBe("n1 stopped: entry 1 is gone");
     expect(shrunk?.plan.why).toContain("n1 stopped: entry 1 is gone");
@@ -147,7 +147,7 @@ describe("a failure that is shrunk", () => {
     const run = pretend(({ mishaps }) =>
       mishaps.length === 2 ? { turns: 10, violation: stops("gone") } : "never",
     );
-    const shrunk = await shrinkFailure(planOf(busy), run, PATIENT);
+    const shrunk = await shrinkFailure(planOf(busy), run, LONG_TIMEOUT);
     expect(shrunk?.plan.mishaps.length).toBe(2);
     expect(shrunk?.cutOff).toBeGreaterThanOrEqual(3);
     expect(shrunk?.isMinimal).toBe(true);
@@ -155,7 +155,7 @@ describe("a failure that is shrunk", () => {
 
   test("keeps an append, so that the plan proves something once the bug is fixed", async () => {
     const run = pretend(() => ({ turns: 10, violation: stops("gone") }));
-    const shrunk = await shrinkFailure(planOf(busy), run, PATIENT);
+    const shrunk = await shrinkFailure(planOf(busy), run, LONG_TIMEOUT);
     expect(shrunk?.plan.operations).toMatchObject([{ kind: "append", times: 1, records: 1 }]);
   });
 
@@ -166,13 +166,17 @@ describe("a failure that is shrunk", () => {
       facts: [why, "at truncate (file:///somewhere/server.js:62:9)"],
     };
     const run = pretend(() => ({ turns: 10, violation: thrown }));
-    const shrunk = await shrinkFailure(planOf(busy), run, PATIENT);
+    const shrunk = await shrinkFailure(planOf(busy), run, LONG_TIMEOUT);
     expect(shrunk?.plan.why).toEqual(["crash: keeps-running", why, "Shrunk from seed busy."]);
   });
 
   test("keeps the comments of its plan", async () => {
     const run = pretend(() => ({ turns: 10, violation: stops("gone") }));
-    const shrunk = await shrinkFailure(planOf({ ...busy, why: ["An old story."] }), run, PATIENT);
+    const shrunk = await shrinkFailure(
+      planOf({ ...busy, why: ["An old story."] }),
+      run,
+      LONG_TIMEOUT,
+    );
     expect(shrunk?.plan.why[0]).toBe("crash: keeps-running");
     expect(shrunk?.plan.why.at(-1)).toBe("An old story.");
   });

@@ -320,8 +320,8 @@ describe("a plan in its shortest form", () => {
 });
 
 describe("a failure that depends on rare timing", () => {
-  const mishap = { kind: "crash", node: 0, how: "power", downMs: 100 } as const;
-  const rows = Array.from({ length: 12 }, (_, at) => ({ ...mishap, atMs: 1000 + at }));
+  const fault = { kind: "crash", node: 0, how: "power", downMs: 100 } as const;
+  const rows = Array.from({ length: 12 }, (_, at) => ({ ...fault, atMs: 1000 + at }));
   const plan = planOf({
     format: 1,
     seed: "rare",

@@ -177,7 +177,10 @@ test(
           ),
         ),
       {
-        ...{ batchTimeoutMs: 1000, retries: 1, deadLetter: "dead", signal: stop.signal },
+        batchTimeoutMs: 1000,
+        retries: 1,
+        deadLetter: "dead",
+        signal: stop.signal,
         onError: (_, { offset }) => failures.push(`${offset}`),
       },
     );

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import type { Computer, Observer } from "../../sim/observe/observer.ts";
-import { type PlanDraft, type PlannedMishap, planOf } from "../../sim/plan/plan.ts";
+import { type PlanDraft, type PlannedFault, planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
 import type { DiskOperation } from "../../src/base/disk.ts";
@@ -147,7 +147,7 @@ describe("a plan", () => {
   test("passes without any one of its faults and operations", () => {
     const plan = drawPlan("13");
     const some = <T>(items: readonly T[]) => fc.subarray([...items]);
-    const parts = fc.record({ mishaps: some<PlannedMishap>(plan.mishaps), bits: fc.nat() });
+    const parts = fc.record({ mishaps: some<PlannedFault>(plan.mishaps), bits: fc.nat() });
     fc.assert(
       fc.property(parts, ({ mishaps, bits }) => {
         const operations = plan.operations.filter((_, at) => ((bits >> (at % 24)) & 1) === 1);

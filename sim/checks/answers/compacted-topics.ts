@@ -144,7 +144,7 @@ export class CompactedTopics {
   }
 
   /** What is wrong with the records of an answer from offset `from` on; null if nothing is. */
-  faultOf(
+  validate(
     partition: PartitionModel,
     fetched: Fetched,
     entries: readonly Entry[],
@@ -211,7 +211,7 @@ export class CompactedTopics {
    * What is wrong with the records of a partition in a backup that ends with the entry `last`; null
    * if it has the keys of that moment. Records before `from` do not count.
    */
-  faultOfBackup(
+  validateBackup(
     partition: PartitionModel,
     {
       from,

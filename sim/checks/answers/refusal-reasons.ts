@@ -14,7 +14,7 @@ import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
-import { BACKUP_PATIENCE_MS } from "../outcomes/bounded-disk.ts";
+import { BACKUP_TIMEOUT_MS } from "../outcomes/bounded-disk.ts";
 import { isNearlyFull } from "../outcomes/room-to-work.ts";
 
 /** A time limit may pass sooner by this factor, because the clock of a node may be fast. */
@@ -193,7 +193,7 @@ export class RefusalReasons extends Checker {
     const reason = facts["reason"] as BackupEnd;
     const isForTime = reason === "silent" || reason === "late";
     const isForRepair = reason === "entry-repaired" || reason === "archive-repair";
-    if (isForTime && silentMs < this.#backupPatienceMs * FAST_CLOCK)
+    if (isForTime && silentMs < this.#backupTimeoutMs * FAST_CLOCK)
       this.#report(node, first, `it has answered its client ${silentMs} ms ago`);
     if (isForRepair && !this.#mayBeIncomplete(node))
       this.#report(node, first, "its log is complete");
@@ -209,8 +209,8 @@ export class RefusalReasons extends Checker {
     return Math.round((now - (backupAnsweredAt ?? now)) / 1000);
   }
 
-  get #backupPatienceMs(): number {
-    return this.stage.plan.options.backupPatienceMs ?? BACKUP_PATIENCE_MS;
+  get #backupTimeoutMs(): number {
+    return this.stage.plan.options.backupPatienceMs ?? BACKUP_TIMEOUT_MS;
   }
 
   #mayBeIncomplete(node: Computer): boolean {
@@ -223,7 +223,7 @@ export class RefusalReasons extends Checker {
     return isNearlyFull(this.stage.plan, this.#freeBytesMin, request.draft.bytes.length);
   }
 
-  #contradictMending({ request, offeredAt }: Open, life: Life, node: Computer): string | null {
+  #contradictRecovering({ request, offeredAt }: Open, life: Life, node: Computer): string | null {
     // A node that is behind may lack records of topics.
     if (request.kind === "fetch" && request.topic !== undefined) return null;
     // The frames of a snapshot become readable a moment after its state.
@@ -257,7 +257,7 @@ export class RefusalReasons extends Checker {
       }
       case "not-serving":
         if (fault.state === "founded-twice") return null;
-        if (fault.state === "mending") return this.#contradictMending(open, life, node);
+        if (fault.state === "mending") return this.#contradictRecovering(open, life, node);
         return !open.wasOpening && host?.status().state === "serving" ? "it serves" : null;
       case "deadline-exceeded": {
         const waited = this.stage.now - open.offeredAt;

@@ -109,7 +109,7 @@ export class TopicAnswers {
         for (const partition of partitions) {
           const { startOffset: from, endOffset } = boundsAt(partition, last);
           const range = { from, endOffset, last, tombstoneMs: settings.tombstoneMs };
-          const found = this.#compacted.faultOfBackup(partition, range, entries);
+          const found = this.#compacted.validateBackup(partition, range, entries);
           if (found !== null) return { ...found, node };
         }
       }
@@ -260,7 +260,7 @@ export class TopicAnswers {
       const isOver = this.#model.topicAt(topic.name, last)?.settings.cleanup === "delete";
       const ages = { tombstoneMs, compactAfterMs: isOver ? 0 : compactAfterMs };
       const fetched = { node, ...range, last, ...ages, until };
-      const found = this.#compacted.faultOf(partition, fetched, entries);
+      const found = this.#compacted.validate(partition, fetched, entries);
       if (found !== null) this.#found(found.property, node, ...found.facts);
       return;
     }

@@ -173,7 +173,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
     // The crash may have completed the write of the first entries that the node received.
     this.#state(node).disk.reload();
     this.#state(node).lastReceived = null;
-    this.#look(node);
+    this.#poll(node);
   }
 
   operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
@@ -181,11 +181,11 @@ export class FoundingTracker extends Checker implements FoundingLookup {
     const { disk } = this.#state(node);
     if (result.kind === "failed") disk.failed();
     else disk.completed(operation);
-    if (operation.kind === "unlink" || operation.kind === "rename") this.#look(node);
+    if (operation.kind === "unlink" || operation.kind === "rename") this.#poll(node);
   }
 
   /** Without a log the node belongs to no founding: it lost its first entry, or gave up its log. */
-  #look(node: Computer): void {
+  #poll(node: Computer): void {
     const state = this.#state(node);
     if (state.disk.hasLog) this.#withoutFiles.delete(node);
     else if (!this.#withoutFiles.has(node)) state.founding = null;

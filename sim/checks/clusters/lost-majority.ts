@@ -8,13 +8,13 @@ import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { AUDITOR_BASE } from "../../clients/workload.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { Plan, PlannedMishap } from "../../plan/plan.ts";
+import type { Plan, PlannedFault } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 import { ackedOffset, appendsOf, describeCall } from "../history/client-log.ts";
 import type { Property } from "../violation.ts";
 
-/** Other mishaps by which records may be lost. */
-const OTHER_LOSSES: ReadonlySet<PlannedMishap["kind"]> = new Set([
+/** Other faults by which records may be lost. */
+const OTHER_LOSSES: ReadonlySet<PlannedFault["kind"]> = new Set([
   "bit-rot",
   "copied-disk",
   "disk-error",

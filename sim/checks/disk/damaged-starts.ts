@@ -8,7 +8,7 @@ import type { Stopped } from "../../../src/node/protocol.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
 import type { LostStore } from "../../cluster/named-files.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { PlannedMishap } from "../../plan/plan.ts";
+import type { PlannedFault } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 
 /** Events with which a node reports an incomplete log, or refuses to start on it. */
@@ -42,10 +42,10 @@ export class DamagedStarts extends Checker {
     }
   }
 
-  mishapBegan(mishap: PlannedMishap): void {
-    if (mishap.kind === "bit-rot") this.#isRepairable &&= REPAIRABLE.includes(mishap.file);
-    else if (mishap.kind === "disk-error") this.#isRepairable &&= mishap.error === "full";
-    else if (["lose-file", "lost-write", "copied-disk"].includes(mishap.kind))
+  mishapBegan(fault: PlannedFault): void {
+    if (fault.kind === "bit-rot") this.#isRepairable &&= REPAIRABLE.includes(fault.file);
+    else if (fault.kind === "disk-error") this.#isRepairable &&= fault.error === "full";
+    else if (["lose-file", "lost-write", "copied-disk"].includes(fault.kind))
       this.#isRepairable = false;
   }
 

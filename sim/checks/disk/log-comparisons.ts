@@ -98,7 +98,7 @@ export class LogComparisons extends Checker {
     if (isOutvoted && this.#forged?.node === node) this.#forged.hasStopped = true;
   }
 
-  /** The mishap ends, and takes the node away if it still runs. */
+  /** The fault ends, and takes the node away if it still runs. */
   diskLost(node: Computer): void {
     const forged = this.#forged;
     if (forged?.node !== node || forged.claim === null || node.raft === null) return;

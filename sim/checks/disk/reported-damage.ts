@@ -53,8 +53,8 @@ export class ReportedDamage extends Checker {
 
   override attach(stage: Stage): void {
     super.attach(stage);
-    this.#mayMisread = stage.plan.mishaps.some((mishap) => {
-      return mishap.kind === "disk-error" && mishap.error === "misread";
+    this.#mayMisread = stage.plan.mishaps.some((fault) => {
+      return fault.kind === "disk-error" && fault.error === "misread";
     });
   }
 

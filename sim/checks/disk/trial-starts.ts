@@ -135,7 +135,10 @@ export function optionsOf({ options }: Plan, member: NodeId, prng: Prng): LogOpt
   // Shorter than many entries.
   const chunks = prng.chance(1, 8) ? { scanChunkBytes: 1024 } : {};
   return {
-    ...{ segmentBytesMax, indexEntriesMax, preallocateBytes, cacheBytesMax: 0 },
+    segmentBytesMax,
+    indexEntriesMax,
+    preallocateBytes,
+    cacheBytesMax: 0,
     identity: { clusterId: NO_ID, nodeName: member, instanceId: NO_ID },
     isClusterIdDerived: true,
     reserveBytes: reserveBytesOf(options),

@@ -59,7 +59,7 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
     const { facts } = call;
     if (facts?.kind !== "backup" || facts.files.length === 0 || facts.damage !== null) continue;
     for (const untilMs of timesOf(facts, context.committed)) {
-      const what = faultOfRestore(facts, untilMs, complete, context);
+      const what = validateRestore(facts, untilMs, complete, context);
       if (what !== null)
         return {
           property: "restore-to-a-time",
@@ -98,7 +98,7 @@ function timeoutsIn(all: readonly EntryHead[]): Map<number, number> {
 }
 
 /** What is wrong with a restore of `backup`; null if nothing. `others` are the complete backups. */
-function faultOfRestore(
+function validateRestore(
   backup: BackupFacts,
   untilMs: number,
   others: readonly BackupFacts[],

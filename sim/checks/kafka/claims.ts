@@ -19,7 +19,7 @@ export interface Subject {
 }
 
 /** A part of a response with its error code. For each code it can have, it says when that is true. */
-export interface Claim extends Subject, Partial<Record<ErrorName, Condition>> {
+export interface Expectation extends Subject, Partial<Record<ErrorName, Condition>> {
   readonly code: number;
   /** A success may be as old as the log of the node that answers. */
   readonly isLocal?: true;
@@ -31,16 +31,16 @@ export interface Circumstances {
   readonly isLeader: boolean;
 }
 
-type ClaimsOf<Of extends Api> = (
+type ExpectationsOf<Of extends Api> = (
   request: RequestOf<Of>,
   response: DecodedOf<Of["response"]>,
   circumstances: Circumstances,
-) => readonly Claim[];
+) => readonly Expectation[];
 
-export type Rule = readonly [Api, ClaimsOf<Api>];
+export type Rule = readonly [Api, ExpectationsOf<Api>];
 
-export function rule<Of extends Api>(api: Of, claimsOf: ClaimsOf<Of>): Rule {
-  return [api, claimsOf as ClaimsOf<Api>];
+export function rule<Of extends Api>(api: Of, claimsOf: ExpectationsOf<Of>): Rule {
+  return [api, claimsOf as ExpectationsOf<Api>];
 }
 
 export const ALWAYS: Condition = () => true;
@@ -85,7 +85,7 @@ export const RETRIES: ReadonlySet<number> = new Set([
  * The leader knows of joins and timeouts before its log has them. answers/classic-groups.ts and the
  * simulated members check these codes, and visitors.ts the limit of groups.
  */
-export const OF_MEMBERS: Partial<Claim> = {
+export const OF_MEMBERS: Partial<Expectation> = {
   unknownMemberId: ALWAYS,
   illegalGeneration: ALWAYS,
   rebalanceInProgress: ALWAYS,

@@ -15,7 +15,7 @@ import {
   OffsetFetch,
   SyncGroup,
 } from "../../../src/kafka/protocol/group-apis.ts";
-import { ALWAYS, type Claim, haveSame, OF_MEMBERS, type Rule, rule } from "./claims.ts";
+import { ALWAYS, type Expectation, haveSame, OF_MEMBERS, type Rule, rule } from "./claims.ts";
 import type { LogView } from "./log-view.ts";
 import { leaderIs } from "./topic-claims.ts";
 
@@ -45,7 +45,7 @@ export function mayCommitAs(
 }
 
 /** A member must not go on in a generation when the log has a later one. */
-function inGeneration(code: number, group: string, generation: number): Claim {
+function inGeneration(code: number, group: string, generation: number): Expectation {
   const none = (at: LogView) => (at.group(group)?.generation.number ?? 0) <= generation;
   return { ...OF_MEMBERS, code, group, none };
 }
@@ -91,7 +91,11 @@ export const GROUP_RULES: readonly Rule[] = [
     ({ groupId: group, topics: sent, memberId, generationIdOrMemberEpoch }, { topics }) =>
       topics.flatMap(({ name: topic, partitions }, nth) =>
         partitions.map(({ errorCode: code, partitionIndex: partition }, place) => ({
-          ...{ ...OF_MEMBERS, code, group, topic, partition },
+          ...OF_MEMBERS,
+          code,
+          group,
+          topic,
+          partition,
           // A commit that meets the deletion of its topic counts as the earlier of the two.
           none: (at) =>
             (at.offset(group, topic, partition) === sent[nth]?.partitions[place]?.committedOffset &&
@@ -124,8 +128,11 @@ export const GROUP_RULES: readonly Rule[] = [
     { code: errorCode, group, none: (at) => at.group(group) !== null },
     ...topics.flatMap(({ name: topic, partitions }) =>
       partitions.map(
-        ({ errorCode: code, partitionIndex: partition }): Claim => ({
-          ...{ code, group, topic, partition },
+        ({ errorCode: code, partitionIndex: partition }): Expectation => ({
+          code,
+          group,
+          topic,
+          partition,
           none: (at) =>
             at.offset(group, topic, partition) === -1 &&
             at.hasBeen((then) => !isRead(then, group, topic)),
@@ -137,7 +144,8 @@ export const GROUP_RULES: readonly Rule[] = [
 
   rule(DeleteGroups, (_, { results }) =>
     results.map(({ errorCode: code, groupId: group }) => ({
-      ...{ code, group },
+      code,
+      group,
       none: (at) =>
         at.group(group) === null && at.before.group(group)?.generation.members.length === 0,
     })),
@@ -155,7 +163,8 @@ export const GROUP_RULES: readonly Rule[] = [
   // The leader knows of joins and timeouts before its log has them, so the members are not compared.
   rule(DescribeGroups, (_, { groups }) =>
     groups.map(({ errorCode: code, groupId: group, groupState }) => ({
-      ...{ code, group },
+      code,
+      group,
       none: (at) =>
         !(groupState in IS_STORED) || (at.group(group) !== null) === IS_STORED[groupState],
     })),

@@ -7,7 +7,7 @@ import type { Api } from "../../../src/kafka/protocol/schema.ts";
 import type { Computer, KafkaRequest } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
-import { type Claim, type ErrorName, MEANINGS, RETRIES, type Rule } from "./claims.ts";
+import { type ErrorName, type Expectation, MEANINGS, RETRIES, type Rule } from "./claims.ts";
 import { GROUP_RULES } from "./group-claims.ts";
 import { LogView } from "./log-view.ts";
 import { TOPIC_RULES } from "./topic-claims.ts";
@@ -66,7 +66,7 @@ export class KafkaResponses extends Checker {
     }
   }
 
-  #holds(claim: Claim, from: number, to: number): boolean {
+  #holds(claim: Expectation, from: number, to: number): boolean {
     const name = NAMES.get(claim.code) ?? "unknownServerError";
     const isTrue = claim[name] ?? MEANINGS[name];
     for (let index = to; index >= from; index--)

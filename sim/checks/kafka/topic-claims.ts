@@ -22,7 +22,7 @@ import {
   DescribeConfigs,
   IncrementalAlterConfigs,
 } from "../../../src/kafka/protocol/topic-apis.ts";
-import { ALWAYS, type Claim, haveSame, type Rule, rule } from "./claims.ts";
+import { ALWAYS, type Expectation, haveSame, type Rule, rule } from "./claims.ts";
 import type { LogView } from "./log-view.ts";
 
 const [LATEST, EARLIEST] = [-1, -2];
@@ -37,11 +37,11 @@ function hasConfigs(at: LogView, topic: string, configs: Configs = []): boolean 
   return !!given && configs.every(({ name, value }) => (given[`kafka.${name}`] ?? null) === value);
 }
 
-export function leaderIs(brokerId: number, epoch = -1): Claim {
+export function leaderIs(brokerId: number, epoch = -1): Expectation {
   return { code: 0, none: (at) => brokerId < 0 || at.isLeader(brokerId, epoch) };
 }
 
-function described({ errorCode: code, name, topicId, partitions }: Described): Claim[] {
+function described({ errorCode: code, name, topicId, partitions }: Described): Expectation[] {
   const isSame = (at: LogView) =>
     at.topic(name)?.partitions.length === partitions.length &&
     (topicId === NO_UUID || at.topicWithId(topicId)?.name === name);
@@ -51,7 +51,8 @@ function described({ errorCode: code, name, topicId, partitions }: Described): C
 
 const altered = rule(AlterConfigs, ({ resources }, { responses }) =>
   responses.map(({ errorCode: code, resourceName: topic }, nth) => ({
-    ...{ code, topic },
+    code,
+    topic,
     none: (at) => hasConfigs(at, topic, resources[nth]?.configs),
   })),
 );
@@ -70,7 +71,8 @@ export const TOPIC_RULES: readonly Rule[] = [
 
   rule(CreateTopics, (request, { topics }) =>
     topics.map(({ errorCode: code, name: topic }, nth) => ({
-      ...{ code, topic },
+      code,
+      topic,
       none: (at) =>
         at.before.topic(topic) === null &&
         at.topic(topic)?.partitions.length === request.topics[nth]?.numPartitions &&
@@ -114,7 +116,11 @@ export const TOPIC_RULES: readonly Rule[] = [
         const records = topicData[nth]?.partitionData[place]?.records as Uint8Array;
         const { producerId, epoch } = readKafkaHead(records.subarray(KAFKA_PREFIX_BYTES));
         return {
-          ...{ code, topic, partition, id, by: { producerId, producerEpoch: epoch } },
+          code,
+          topic,
+          partition,
+          id,
+          by: { producerId, producerEpoch: epoch },
           none: (at) => at.bounds(topic, partition).end > baseOffset,
           invalidTxnState: (at) =>
             !at.holder(id)?.partitions.includes(at.partition(topic, partition)?.id ?? -1),
@@ -134,7 +140,10 @@ export const TOPIC_RULES: readonly Rule[] = [
         // In a session an earlier request may have named the offset. Then the consumer checks it.
         const offset = asked?.fetchOffset ?? -1;
         return {
-          ...{ code, topic: name, partition, isLocal: true },
+          code,
+          topic: name,
+          partition,
+          isLocal: true,
           none: (at) =>
             // Only clients that name a rack are sure to follow a redirect, and some drop its records.
             told.preferredReadReplica >= 0
@@ -183,7 +192,9 @@ export const TOPIC_RULES: readonly Rule[] = [
       partitions.map(({ errorCode: code, partitionIndex: partition, lowWatermark }, place) => {
         const before = request.topics[nth]?.partitions[place]?.offset ?? 0;
         return {
-          ...{ code, topic, partition },
+          code,
+          topic,
+          partition,
           none: (at) =>
             at.bounds(topic, partition).start === lowWatermark && lowWatermark >= before,
           offsetOutOfRange: (at) => before > at.bounds(topic, partition).end,

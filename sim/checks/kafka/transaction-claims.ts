@@ -13,7 +13,7 @@ import {
 } from "../../../src/kafka/protocol/transaction-apis.ts";
 import {
   ALWAYS,
-  type Claim,
+  type Expectation,
   haveSame,
   isHolder,
   OF_MEMBERS,
@@ -58,16 +58,18 @@ export const TRANSACTION_RULES: readonly Rule[] = [
         ? response.resultsByTopicV3AndBelow
         : response.resultsByTransaction[0]?.topicResults;
     return (results ?? []).flatMap(({ name: topic, resultsByPartition }) =>
-      resultsByPartition.map(({ partitionErrorCode: code, partitionIndex: partition }): Claim => {
-        const subject = { id: by.transactionalId, by, topic, partition };
-        const none = (at: LogView) => hasPartition(at, subject);
-        return {
-          code,
-          ...subject,
-          none: (at) => none(at) || at.deletes(topic),
-          transactionAbortable: (at) => !none(at),
-        };
-      }),
+      resultsByPartition.map(
+        ({ partitionErrorCode: code, partitionIndex: partition }): Expectation => {
+          const subject = { id: by.transactionalId, by, topic, partition };
+          const none = (at: LogView) => hasPartition(at, subject);
+          return {
+            code,
+            ...subject,
+            none: (at) => none(at) || at.deletes(topic),
+            transactionAbortable: (at) => !none(at),
+          };
+        },
+      ),
     );
   }),
   rule(AddOffsetsToTxn, (by, { errorCode: code }) => {
@@ -79,7 +81,9 @@ export const TRANSACTION_RULES: readonly Rule[] = [
       partitions.map(({ errorCode: code, partitionIndex: partition }) => {
         const subject = { id: by.transactionalId, by, group: by.groupId, topic, partition };
         return {
-          ...{ ...OF_MEMBERS, code, ...subject },
+          ...OF_MEMBERS,
+          code,
+          ...subject,
           none: (at) =>
             (isOpen(at, subject) &&
               at.isPending(by.groupId, topic, partition) &&
@@ -102,7 +106,9 @@ export const TRANSACTION_RULES: readonly Rule[] = [
       at.holder(id)?.epoch === by.producerEpoch + Number(version >= 5);
     return [
       {
-        ...{ code, id, by },
+        code,
+        id,
+        by,
         none: (at) => isDone(at) || (!by.committed && isIdle(at)),
         // This code is fatal, so a commit whose epoch an abort has ended must be fenced instead.
         invalidTxnState: (at) =>
@@ -114,7 +120,7 @@ export const TRANSACTION_RULES: readonly Rule[] = [
   rule(WriteTxnMarkers, ({ markers: sent }, { markers }) =>
     markers.flatMap(({ producerId, topics }, nth) =>
       topics.flatMap(({ name: topic, partitions }) =>
-        partitions.map(({ errorCode: code, partitionIndex: partition }): Claim => {
+        partitions.map(({ errorCode: code, partitionIndex: partition }): Expectation => {
           const by = { producerId, producerEpoch: sent[nth]?.producerEpoch ?? 0 };
           const subjectAt = (at: LogView) => {
             const id = at.holders.find((each) => each.producerId === producerId)?.id ?? null;
@@ -139,7 +145,8 @@ export const TRANSACTION_RULES: readonly Rule[] = [
   ),
   rule(DescribeTransactions, (_, { transactionStates }) =>
     transactionStates.map(({ errorCode: code, transactionalId: id, transactionState, ...by }) => ({
-      ...{ code, id },
+      code,
+      id,
       none: (at) =>
         isHolder(at, { id, by }) && STATES[at.holder(id)?.phase ?? "empty"] === transactionState,
     })),

@@ -34,7 +34,7 @@ const SEGMENTS_OF_SLACK = 3;
 /** Small archive files are joined. */
 const FILES_A_SEGMENT = 3;
 /** The manual promises that a backup ends if its client reads nothing for a minute. */
-export const BACKUP_PATIENCE_MS = 60_000;
+export const BACKUP_TIMEOUT_MS = 60_000;
 /** After a larger step of a clock, log time may stand still and retention by age may pause. */
 const CLOCK_STEP_MS_MAX = 60_000;
 
@@ -79,7 +79,7 @@ export class BoundedDisk extends Outcome {
   outstanding(): Finding | null {
     const { topics, members } = this.truth;
     const { options } = this.stage.plan;
-    const silentSinceMs = this.stage.now / 1000 - (options.backupPatienceMs ?? BACKUP_PATIENCE_MS);
+    const silentSinceMs = this.stage.now / 1000 - (options.backupPatienceMs ?? BACKUP_TIMEOUT_MS);
     const free = members.filter(
       (node) => (this.#backups.get(node)?.atMs ?? -Infinity) < silentSinceMs,
     );

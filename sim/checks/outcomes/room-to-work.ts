@@ -8,7 +8,7 @@ import { spanOf } from "../../../src/entries/entry.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
-import type { Plan, PlannedMishap } from "../../plan/plan.ts";
+import type { Plan, PlannedFault } from "../../plan/plan.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 
@@ -27,7 +27,7 @@ export function isNearlyFull({ options }: Plan, freeBytes: number, batchBytes = 
   return freeBytes < filesBytes + 2 * (workBytes + batchBytes) + options.reserveEntriesBytes;
 }
 
-function isFilling(fault: PlannedMishap): boolean {
+function isFilling(fault: PlannedFault): boolean {
   return fault.kind === "disk-filled" || (fault.kind === "disk-error" && fault.error === "full");
 }
 

@@ -12,7 +12,7 @@ import type { DiskWatch } from "../disk/disk-watch.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 
 /** PERF: a value that exceeds its limit does so for a while. No limit is a multiple of this. */
-const TURNS_A_LOOK = 13;
+const TURNS_PER_CHECK = 13;
 const BOUNDED_MAIL = MAIL_CLASSES.filter(isBoundedMail);
 
 export class Limits extends Checker {
@@ -35,7 +35,7 @@ export class Limits extends Checker {
     const { host, raft } = node;
     if (host === null) return;
     if (raft?.role === "leader") this.#checkRoom(node, host, raft);
-    if (++this.#turns % TURNS_A_LOOK > 0) return;
+    if (++this.#turns % TURNS_PER_CHECK > 0) return;
     const check = (what: string, count: number, countMax: number): void => {
       if (count > countMax)
         this.fail(

@@ -132,23 +132,23 @@ export class StoredObjects extends Checker {
         `entry ${index} lists ${name}`,
         `its key is "${object.keyId}"`,
       );
-    const wrong = this.#faultOf(object, written);
+    const wrong = this.#validate(object, written);
     if (wrong !== null) this.fail("object-true", null, `entry ${index} lists ${name}`, wrong);
   }
 
-  #faultOf(object: ListedObject, written: Written | undefined): string | null {
+  #validate(object: ListedObject, written: Written | undefined): string | null {
     if (written === undefined || written.isDeleted) return "the store does not have it";
     if (!written.isReadByOther && !this.#wasAlone) return "no second voter has read it intact";
     const frames = framesIn(written.bytes, object);
     if (typeof frames === "string") return frames;
     for (const span of object.spans) {
-      const wrong = this.#faultOfSpan(span, frames, object.index);
+      const wrong = this.#validateSpan(span, frames, object.index);
       if (wrong !== null) return wrong;
     }
     return null;
   }
 
-  #faultOfSpan(span: Span, frames: Map<number, StoredFrame>, listedAt: number): string | null {
+  #validateSpan(span: Span, frames: Map<number, StoredFrame>, listedAt: number): string | null {
     const partition = this.#truth.topics.partition(span.id as PartitionId) as PartitionModel;
     const batches = partition.batches.filter(
       ({ offset, end }) => end > span.offset && offset < span.end,

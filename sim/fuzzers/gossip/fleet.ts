@@ -218,9 +218,9 @@ export class Fleet {
     this.now = end;
   }
 
-  /** Runs until the condition holds; false if it did not within `patience`. */
-  runUntil(isTrue: () => boolean, patience: Micros): boolean {
-    const end = (this.now + patience) as Instant;
+  /** Runs until the condition holds; false if it did not within `timeout`. */
+  runUntil(isTrue: () => boolean, timeout: Micros): boolean {
+    const end = (this.now + timeout) as Instant;
     if (isTrue()) return true;
     while (this.#runOne(end)) if (isTrue()) return true;
     return false;

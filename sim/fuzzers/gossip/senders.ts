@@ -65,8 +65,12 @@ export class Senders {
       kind: "query",
       requestId: asked,
       question: {
-        ...{ name: "who", payload: freeze(new Uint8Array(0)), filters },
-        ...{ timeout: null, requestAck: true, relayFactor },
+        name: "who",
+        payload: freeze(new Uint8Array(0)),
+        filters,
+        timeout: null,
+        requestAck: true,
+        relayFactor,
       },
     }));
     this.#asked.set(requestId, { asker, life: asker.life, meant, ...none });

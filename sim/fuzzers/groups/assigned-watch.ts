@@ -96,16 +96,18 @@ export class AssignedWatch implements GroupWatch {
   #add(now: number, from: Timeouts & Pick<Member, "id" | "instance" | "topics">): Member {
     const { id, instance, topics, sessionTimeoutMs, rebalanceTimeoutMs } = from;
     const member = {
-      ...{
-        id,
-        instance,
-        topics,
-        sessionTimeoutMs,
-        rebalanceTimeoutMs,
-        since: null,
-        partitions: [],
-      },
-      ...{ heardAt: now, unaskedAt: now, askedAt: null, told: null, beat: null },
+      id,
+      instance,
+      topics,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+      since: null,
+      partitions: [],
+      heardAt: now,
+      unaskedAt: now,
+      askedAt: null,
+      told: null,
+      beat: null,
     };
     this.#members.set(id, member);
     return member;

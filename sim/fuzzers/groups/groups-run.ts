@@ -194,11 +194,9 @@ export class GroupsRun {
       joinOf(group, "stranger", "consumer"),
     ];
     const wrong = this.#prng.pick<object>([
-      ...[
-        { sessionTimeoutMs: least - 1 },
-        { sessionTimeoutMs: most + 1 },
-        { rebalanceTimeoutMs: -1 },
-      ],
+      { sessionTimeoutMs: least - 1 },
+      { sessionTimeoutMs: most + 1 },
+      { rebalanceTimeoutMs: -1 },
       ...([
         { member: "" },
         { group: "" },

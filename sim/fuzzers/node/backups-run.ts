@@ -7,7 +7,7 @@ import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
 import { OutputDraft } from "../../../src/node/output.ts";
-import { BACKUP_PATIENCE, type BackupSource, Backups } from "../../../src/node/requests/backups.ts";
+import { BACKUP_TIMEOUT, type BackupSource, Backups } from "../../../src/node/requests/backups.ts";
 import type { Answer, BackupBase, BackupPart } from "../../../src/ports/client-requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
@@ -100,7 +100,7 @@ export class BackupsRun {
     else if (what < 17) log.commit(Math.max(log.state.committed.index, log.entries.length - 1));
     else if (what < 22) this.#trim();
     else if (what < 30) this.#begin();
-    else if (what < 34) this.#wait((BACKUP_PATIENCE / 1000) * prng.pick([0.25, 0.5, 0.75]));
+    else if (what < 34) this.#wait((BACKUP_TIMEOUT / 1000) * prng.pick([0.25, 0.5, 0.75]));
     else if (what < 37) this.#cancel((this.#lastId - prng.below(6)) as RequestId);
     else if (what < 38) this.#act(true, () => this.#backups.giveUp("disk-full"));
     else if (what < 41) {
@@ -185,7 +185,7 @@ export class BackupsRun {
   #wait(ms: number): void {
     const log = this.#log;
     log.now += ms;
-    const isOver = (log.now - (this.#copy?.activeAt ?? log.now)) * 1000 >= BACKUP_PATIENCE;
+    const isOver = (log.now - (this.#copy?.activeAt ?? log.now)) * 1000 >= BACKUP_TIMEOUT;
     demand(this.#backups.deadline <= log.instant === isOver, "a backup waits for a minute");
     this.#act(isOver, () => this.#backups.alarm(log.instant));
   }

@@ -219,8 +219,8 @@ export class ClocksRun {
     } else {
       const error = this.#errorOf(SELF) === 0 ? LEAP : 0;
       for (const id of NODES) this.#errors.set(id, error);
-      const doubtedUntil = this.#hasHeardAll ? this.#now + HOUR : 0;
-      if (error > 0) this.#rightUntil = Math.min(this.#rightUntil, doubtedUntil);
+      const suspectUntil = this.#hasHeardAll ? this.#now + HOUR : 0;
+      if (error > 0) this.#rightUntil = Math.min(this.#rightUntil, suspectUntil);
     }
     this.#report(SELF);
   }

@@ -22,9 +22,9 @@ import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS, SoloLog } from "../solo-log.ts";
 
 const NAMES = ["x", "y"];
-const PATIENCE_MS = 100;
+const TIMEOUT_MS = 100;
 /** After this time one new record is enough for a pass. */
-const LONGEST_WAIT_MS = 1440 * PATIENCE_MS;
+const LONGEST_WAIT_MS = 1440 * TIMEOUT_MS;
 const RECORDS_MIN = 8;
 const KEYS = 6;
 /** In some runs: room for a few keys. */
@@ -86,7 +86,7 @@ export class CompactionRun {
     const sizes = { compactRecordsMin: RECORDS_MIN, blockRecords: prng.pick([1, 4, 1024]) };
     const room = this.#hasRoom ? {} : { keysBytesMax: KEYS_BYTES_MAX };
     const log = Object.assign(this.#log, { read });
-    this.#compacting = new Compacting(log, () => undefined, null, millis(PATIENCE_MS), {
+    this.#compacting = new Compacting(log, () => undefined, null, millis(TIMEOUT_MS), {
       ...sizes,
       ...room,
     });

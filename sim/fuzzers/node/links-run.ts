@@ -156,8 +156,15 @@ export class LinksRun {
     const who = { self: name, instanceId, start, address, contacts: [] };
     const first = { ...who, ...REDIAL, ...LIMITS, ...answers, claim: () => "none" as const };
     const process: Process = {
-      ...{ name, member: memberId(name, instanceId), start, address },
-      ...{ founding: former?.founding ?? null, lastIndex: 1, members: [], awaited: [], hints: [] },
+      name,
+      member: memberId(name, instanceId),
+      start,
+      address,
+      founding: former?.founding ?? null,
+      lastIndex: 1,
+      members: [],
+      awaited: [],
+      hints: [],
       isCertified: this.#prng.chance(9, 10),
       links: new Links(first, this.#now),
     };

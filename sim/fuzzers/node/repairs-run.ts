@@ -24,7 +24,7 @@ import { MEMBERS } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 import { LossyWire, type Packet } from "./lossy-wire.ts";
 
-const PATIENCE = 800 as Micros;
+const TIMEOUT = 800 as Micros;
 const MEMBERSHIP = membershipOf(MEMBERS.map((id) => ({ id, address: "" })));
 /** The log of all members. Each entry has one record. */
 const ENTRIES: Entry[] = [];
@@ -68,10 +68,10 @@ class Member {
     this.self = self;
     const links = wire.linksOf(self, (packet) => this.#sent(packet));
     const ways = { ...links, dropped: () => undefined };
-    this.repair = new EntryRepair(this, ways, { notice: () => undefined }, PATIENCE);
+    this.repair = new EntryRepair(this, ways, { notice: () => undefined }, TIMEOUT);
     // These members have no archive.
     const downloads = { isFetchingStart: false, fetchStart: () => undefined };
-    this.refilling = new StartRepair(this, links, downloads, PATIENCE);
+    this.refilling = new StartRepair(this, links, downloads, TIMEOUT);
   }
 
   get start(): LogPoint {
@@ -197,7 +197,7 @@ export class RepairsRun {
     else if (what < 19) this.#trim(member, this.#trimmed + prng.below(3));
     else if (what < 22) member.raft.leader = prng.pick([null, ...MEMBERS]);
     else if (what < 26) this.#wire.away = prng.pick([null, null, null, ...MEMBERS]);
-    else if (what < 40) this.#now = (this.#now + prng.pick([100, PATIENCE])) as Instant;
+    else if (what < 40) this.#now = (this.#now + prng.pick([100, TIMEOUT])) as Instant;
     else if (what < 65) member.tasks.splice(prng.below(4) >> 1, 2).map((task) => task());
     else for (let left = 3; left > 0; left--) this.#deliver(this.#wire.draw(prng, 30));
     for (const each of this.#members) each.advance(this.#now);
@@ -223,7 +223,7 @@ export class RepairsRun {
       }
       if (this.#wire.packets.length > 0 || !members.some(({ lacksAny }) => lacksAny)) continue;
       const due = members.flatMap(({ repair, refilling }) => [repair.deadline, refilling.deadline]);
-      demand(Math.min(...due) <= this.#now + PATIENCE, "a member with lost entries asks again");
+      demand(Math.min(...due) <= this.#now + TIMEOUT, "a member with lost entries asks again");
       this.#now = Math.min(...due) as Instant;
     }
   }

@@ -121,15 +121,15 @@ export class RetentionRun {
     [this.#wasLeading, this.#changedIndex] = [isLeading, topicsChangedIndex];
     const isDue = now >= this.#dueAt && this.#search === null && !hasProposals;
     const isElected = raft.role === "leader";
-    const hasLooked = this.#retention.advance(
+    const hasPolled = this.#retention.advance(
       instant,
       isElected,
       time,
       (ms) => ms >= this.#trustedMs,
     );
-    demandSame("whether the leader looks at the limits", hasLooked, isDue);
+    demandSame("whether the leader looks at the limits", hasPolled, isDue);
     demandSame("awaitsEntries", this.#retention.awaitsEntries, isElected && !isLeading);
-    if (hasLooked) {
+    if (hasPolled) {
       demandSame("the limits of a search", this.#search?.partitions ?? [], this.#limits());
       this.#dueAt = now + this.#pauseMs();
     }

@@ -92,7 +92,7 @@ export class SnapshotsRun {
     else if (what < 10) this.#commit(this.#here.commitIndex + 1);
     else if (what < 16) this.#troublePercent = prng.pick([0, 3, 20, 60]);
     else if (what < 22) this.#tellOfLeader(prng.pick(MEMBERS));
-    else if (what < 30) this.#mend();
+    else if (what < 30) this.#heal();
     else if (what < 55) this.#wait(prng.pick([300, ASK_AFTER, ASK_AFTER, 5 * ASK_AFTER]));
     else if (what < 57) this.#overtake();
     else if (what < 70) this.#askForSnapshot(prng.chance(1, 10));
@@ -116,7 +116,7 @@ export class SnapshotsRun {
   /** In calm, what is under way completes. The next snapshot needs no timeout and no repetition. */
   end(): void {
     this.#troublePercent = 0;
-    this.#mend();
+    this.#heal();
     this.#host.settle();
     for (const id of MEMBERS) this.#tellOfLeader(id);
     const { id } = this.#leader;
@@ -159,7 +159,7 @@ export class SnapshotsRun {
     });
   }
 
-  #mend(): void {
+  #heal(): void {
     this.#wire.away = null;
     this.#host.disk.free();
   }

@@ -19,7 +19,7 @@ import { describeEvent, describeMembership, describeOutput, describeStatus } fro
 import { HostLog } from "./host-log.ts";
 import { MessageOracle } from "./message-oracle.ts";
 import { type AskedTransfer, Oracle } from "./oracle.ts";
-import { draftOf, foundingEntry, id, logOf, memberOf, ms, optionsOf } from "./samples.ts";
+import { bootstrapEntry, draftOf, id, logOf, memberOf, ms, optionsOf } from "./samples.ts";
 
 /** A message, or a checkpoint in one piece. */
 interface Mail {
@@ -221,14 +221,14 @@ export class Cluster {
     this.#askedTransfers.set(transferId, { from, to: successor, term });
   }
 
-  /** With a deadline if `isPatient`. */
-  read(node: ClusterNode, isPatient = false): void {
+  /** With a deadline if `hasDeadline`. */
+  read(node: ClusterNode, hasDeadline = false): void {
     if (!node.isUp) return;
     const readId = ++this.#ids;
     this.#reads.set(readId, { node: node.name, atLeast: this.committed.length });
     const deadline = (this.now + ms(1000)) as Instant;
     const event = { kind: "read-requested", readId } as const;
-    this.step(node, isPatient ? { ...event, deadline } : event);
+    this.step(node, hasDeadline ? { ...event, deadline } : event);
   }
 
   /** Until healed, no message passes between `names` and the others. */
@@ -455,7 +455,7 @@ export class Cluster {
 
   #add(name: MemberId, log: HostLog, founding: Membership | null = null): void {
     const hardState = { term: (founding === null ? 0 : 1) as Term, votedFor: null };
-    if (founding !== null) log.entries.push(foundingEntry(founding));
+    if (founding !== null) log.entries.push(bootstrapEntry(founding));
     const disk = { hardState, log, checkpoint: 0, pending: [] };
     this.nodes.push(new ClusterNode(name, this.#start(name, disk, 1), disk));
   }

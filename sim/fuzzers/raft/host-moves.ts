@@ -18,7 +18,7 @@ export function hostMove(cluster: Cluster, choice: number): void {
   const leader = cluster.leader() ?? node;
   if (kind === 0) cluster.fill(node, true);
   else if (kind === 1) cluster.step(node, { kind: "log-holed", isHoled: true });
-  else if (kind <= 4) endHostTroubles(cluster);
+  else if (kind <= 4) endHostFaults(cluster);
   else if (kind === 5) cluster.step(node, { kind: "log-unread", isUnread: detail % 2 === 0 });
   else if (kind === 6) storeHardState(cluster, node);
   else if (kind === 7) for (let left = detail % 8; left > 0; left--) cluster.propose(leader, 200);
@@ -34,7 +34,7 @@ export function hostMove(cluster: Cluster, choice: number): void {
 }
 
 /** All disks have room again, and no entry is corrupt. */
-export function endHostTroubles(cluster: Cluster): void {
+export function endHostFaults(cluster: Cluster): void {
   for (const node of cluster.nodes) {
     cluster.thaw(node);
     cluster.fill(node, false);

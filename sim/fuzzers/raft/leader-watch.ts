@@ -208,17 +208,17 @@ export class LeaderWatch {
 
   #changeAccepted(now: Instant, voters: readonly Member[], before: RaftStatus): void {
     const { appendBytesMax, electionTimeoutMin } = this.#options;
-    let doubtful = 0;
+    let uncertain = 0;
     for (const { id } of voters) {
       const [link, peer] = [this.#links.get(id), peerOf(before, id)];
       if (link === undefined || peer === undefined) continue;
-      if (peer.isMending || !link.hasReplied) doubtful += 1;
+      if (peer.isMending || !link.hasReplied) uncertain += 1;
       if (!before.membership.learners.includes(id)) continue;
       const isNear = this.#bytesBetween(peer.matchIndex, before.commitIndex) <= appendBytesMax;
       const isHeard = now < link.heardAt + electionTimeoutMin;
       demand(isNear && isHeard && !peer.isMending, "a new voter has caught up");
     }
-    demand(doubtful * 2 < voters.length, "most new voters have complete logs");
+    demand(uncertain * 2 < voters.length, "most new voters have complete logs");
   }
 
   #checkTransfer(now: Instant, event: RaftEvent, before: RaftStatus, after: RaftStatus): void {

@@ -9,7 +9,7 @@ import type { RaftOptions } from "../../../src/raft/protocol.ts";
 import { Raft } from "../../../src/raft/raft.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
-import { endHostTroubles, hostMove, stayCalm } from "./host-moves.ts";
+import { endHostFaults, hostMove, stayCalm } from "./host-moves.ts";
 import { isQuorum } from "./oracle.ts";
 import { memberOf } from "./samples.ts";
 
@@ -93,7 +93,7 @@ function make(
     else if (pauses && choice % 55 === 1) pause(cluster, Math.floor(choice / 100));
     else move(cluster, choice, joiners > 0);
   }
-  if (hostEvents) endHostTroubles(cluster);
+  if (hostEvents) endHostFaults(cluster);
 }
 
 export function planOf(seed: number): number[] {

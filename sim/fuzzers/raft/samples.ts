@@ -104,6 +104,6 @@ export function membershipEntry(before: LogPoint, of: number, membership: Member
 }
 
 /** The first entry in the log of a new cluster. */
-export function foundingEntry(membership: Membership): Entry {
+export function bootstrapEntry(membership: Membership): Entry {
   return membershipEntry(LOG_START, 1, membership);
 }

@@ -2,7 +2,7 @@
 // commits, and that it answers requests in time. leader-watch.ts checks the duties of a leader.
 
 import { type Instant, NEVER } from "../../../src/base/ids.ts";
-import { DISK_PATIENCE_TIMEOUTS } from "../../../src/raft/disk-health.ts";
+import { DISK_TIMEOUT_FACTOR } from "../../../src/raft/disk-health.ts";
 import type {
   RaftEvent,
   RaftMessage,
@@ -130,8 +130,8 @@ export class ServerWatch {
     const oldest = this.#writes[0];
     if (this.#isHung || this.#isFull || oldest === undefined) return this.#isHung;
     const { electionTimeoutMax, diskPatience } = this.#options;
-    const patience = diskPatience ?? DISK_PATIENCE_TIMEOUTS * electionTimeoutMax;
-    return now >= Math.max(oldest.at, this.#fullUntil) + patience;
+    const timeout = diskPatience ?? DISK_TIMEOUT_FACTOR * electionTimeoutMax;
+    return now >= Math.max(oldest.at, this.#fullUntil) + timeout;
   }
 
   #hearsLeader(now: Instant): boolean {

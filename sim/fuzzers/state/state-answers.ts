@@ -96,7 +96,9 @@ function compareTopics(prng: Prng, { topics }: State, committed: Tables, latest:
   demandSame("records", topics.committedRecords(id), committed.partitions.get(id) ?? NEW_PARTITION);
   const known = prng.pick([committed, latest]).topics.get(name)?.createdIndex ?? 1;
   const place = {
-    ...{ name, partition: prng.pick([null, 0, 1, 2]), hash: prng.below(1000) },
+    name,
+    partition: prng.pick([null, 0, 1, 2]),
+    hash: prng.below(1000),
     ...(prng.chance(1, 3) ? { id: known } : {}),
   };
   const facts = { recordBytes: prng.pick([1, 100, 101]), isKeyed: prng.chance(2, 3) };

@@ -42,12 +42,17 @@ export function reasonsAgainst(
     control?.kind === "group" && ofGroup(control.change, tables, now, limits),
     control?.kind === "trim" &&
       control.startOffset > endOffset && {
-        ...{ code: "offset-out-of-range", offset: control.startOffset, startOffset, endOffset },
+        code: "offset-out-of-range",
+        offset: control.startOffset,
+        startOffset,
+        endOffset,
       },
     fencingToken !== place.fence && { code: "fenced-off" },
     expected !== null &&
       expected !== place.endOffset && {
-        ...{ code: "end-offset-mismatch", expected, endOffset: place.endOffset },
+        code: "end-offset-mismatch",
+        expected,
+        endOffset: place.endOffset,
       },
   ];
   return reasons.filter((reason) => reason !== false);

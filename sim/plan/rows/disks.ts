@@ -7,7 +7,7 @@ import { addPipeline } from "./transactions.ts";
 
 const WORK_BYTES = 16_384;
 /** The operator waits this long for the plan's own remedy before it trims everything. */
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 
 /** Most disks are large, but a fault may fill them. */
 export function measuredDisks(s: Script): void {
@@ -27,7 +27,7 @@ export function smallDisks(s: Script): void {
   s.tune({ preallocateBytes: s.pick(0, 512) });
   const disk = { ...s.settings.disk, capacityBytes: s.pick(140_000, 180_000) };
   s.runUntil(healAtMs);
-  s.set({ disk, makesRoomAfterMs: PATIENCE_MS });
+  s.set({ disk, makesRoomAfterMs: TIMEOUT_MS });
 
   const [removed, ...kept] = [s.topic(), s.topic(), s.topic()] as const;
   const append = { ...LARGE, kind: "topic-append", partition: 0, times: 32, everyMs: 30 } as const;

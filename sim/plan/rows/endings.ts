@@ -1,7 +1,7 @@
 // Composite faults that come last before healing. They are about what a running node remembers, or
 // about the end of a log, so a later crash or append would hide what went wrong.
 
-import type { Fault, Request, Rows, Script } from "../script.ts";
+import type { Request, Rows, Script, ScriptedFault } from "../script.ts";
 import {
   crash,
   crashOrStop,
@@ -45,7 +45,11 @@ export const ENDINGS = {
     admin(605, s.prng.pick(changes));
     const deaf = all.slice(1).filter(() => !s.oneIn(3));
     if (deaf.length > 0) s.strike(600, drop("append-request", forMs, { from: [leader], to: deaf }));
-    const split: Fault = { kind: "partition", side: all.filter((n) => !deaf.includes(n)), forMs };
+    const split: ScriptedFault = {
+      kind: "partition",
+      side: all.filter((n) => !deaf.includes(n)),
+      forMs,
+    };
     const lost = s.pick(
       cut(leader, forMs),
       { kind: "pause", node: leader, forMs },

@@ -2,7 +2,7 @@
 // time on: an operation on a disk, a moment of the protocol, or a kind of frame.
 
 import type { Target } from "../plan.ts";
-import { type Fault, places, type Rows, type Script } from "../script.ts";
+import { places, type Rows, type Script, type ScriptedFault } from "../script.ts";
 import {
   crash,
   crashAt,
@@ -271,14 +271,14 @@ function some(s: Script, countMax: number): number[] {
 }
 
 /** Operators often stop a node whose disk is in trouble. */
-function maybeStop(s: Script, fault: Fault & { node: Target; forMs?: number }): void {
+function maybeStop(s: Script, fault: ScriptedFault & { node: Target; forMs?: number }): void {
   s.strike(0, fault);
   const stop = { kind: "stop", node: fault.node, downMs: s.pick(20, 300) } as const;
   if (s.oneIn(3)) s.strike(s.prng.below(fault.forMs ?? 1000), stop);
 }
 
 /** A node finds most damage when it starts. */
-function maybeCrash(s: Script, damage: (node: Target) => Fault): void {
+function maybeCrash(s: Script, damage: (node: Target) => ScriptedFault): void {
   const node = s.target();
   s.strike(0, damage(node));
   if (!s.oneIn(3)) s.strike(spanMs(s), { ...crash(s, node), how: "power" });

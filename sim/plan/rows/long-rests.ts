@@ -21,7 +21,13 @@ export function compactedTransactions(s: Script): void {
   s.send(AT_MS, { kind: "create-topic", topic, partitions, ...limits, times: 2, everyMs: 700 });
   s.programs.push({
     kind: "transactions",
-    ...{ atMs: AT_MS, topic, output: topic, shared: topic, partitions, times: 3, everyMs: 200 },
+    atMs: AT_MS,
+    topic,
+    output: topic,
+    shared: topic,
+    partitions,
+    times: 3,
+    everyMs: 200,
     lastAtMs: quietMs - 1500,
     writers: ["kafka", "kafka", s.pick("kafka-2", "cairn")],
     timeoutMs: 1000,

@@ -2,7 +2,7 @@
 
 import { AGEING_LEVEL } from "../../../src/base/features.ts";
 import { OFFLOAD_STEPS } from "../plan.ts";
-import { type Fault, places, type Request, type Rows, type Script } from "../script.ts";
+import { places, type Request, type Rows, type Script, type ScriptedFault } from "../script.ts";
 import { LARGE, SMALL_SEGMENTS, topicRead } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";
 
@@ -173,8 +173,14 @@ function addFaults(s: Script, count: number, atMs = 0): void {
     const forMs = s.pick(20, 300, 1200);
     const how = s.pick("process", "power", "pause", "cut", "undelivered", "outage", "damage");
     const step = s.prng.pick(OFFLOAD_STEPS);
-    const aimed: Fault = { kind: "at-offload-step", step, nth: s.pick(1, 1, 2, 3), how, forMs };
-    const fault = s.prng.pick<Fault>([
+    const aimed: ScriptedFault = {
+      kind: "at-offload-step",
+      step,
+      nth: s.pick(1, 1, 2, 3),
+      how,
+      forMs,
+    };
+    const fault = s.prng.pick<ScriptedFault>([
       aimed,
       aimed,
       aimed,

@@ -1,9 +1,9 @@
 // Faults and requests that several rows use.
 
 import type { PlannedEffect, Target } from "../plan.ts";
-import { type Fault, places, type Request, type Script } from "../script.ts";
+import { places, type Request, type Script, type ScriptedFault } from "../script.ts";
 
-type Of<Kind> = Extract<Fault, { kind: Kind }>;
+type Of<Kind> = Extract<ScriptedFault, { kind: Kind }>;
 type Message = NonNullable<Of<"rule">["message"]>;
 type Filter = Pick<Of<"rule">, "from" | "to" | "skip" | "count">;
 
@@ -31,11 +31,11 @@ export function crashAt(
   return { kind: "crash-at-moment", moment, nth, how: s.pick("process", "power"), downMs: 20 };
 }
 
-export function crashOrStop(s: Script, node: Target, downMs = 20): Fault {
+export function crashOrStop(s: Script, node: Target, downMs = 20): ScriptedFault {
   return s.oneIn(3) ? { kind: "stop", node, downMs } : crash(s, node, downMs);
 }
 
-export function cut(node: Target, forMs: number): Fault {
+export function cut(node: Target, forMs: number): ScriptedFault {
   return { kind: "partition", side: [node], forMs };
 }
 
@@ -50,7 +50,7 @@ export function outage(s: Script, atMs: number): void {
   s.send(atMs + 100, { kind: "transfer" });
 }
 
-export function drop(message: Message, forMs: number, filter: Filter = {}): Fault {
+export function drop(message: Message, forMs: number, filter: Filter = {}): ScriptedFault {
   return { kind: "rule", verdict: "drop", message, forMs, ...filter };
 }
 
@@ -59,7 +59,7 @@ export function delay(
   afterMs: number,
   forMs: number,
   filter: Filter = {},
-): Fault {
+): ScriptedFault {
   return { kind: "rule", verdict: "deliver-after", message, afterMs, forMs, ...filter };
 }
 
@@ -72,7 +72,7 @@ export function failing(
   return { kind: "disk-error", node, error, forMs, failPerMille, restartMs: 100 };
 }
 
-export function rot(node: Target, file: Of<"bit-rot">["file"], bits: number): Fault {
+export function rot(node: Target, file: Of<"bit-rot">["file"], bits: number): ScriptedFault {
   return { kind: "bit-rot", node, file, bits };
 }
 
@@ -81,12 +81,12 @@ export function stall(s: Script, node: Target): Of<"disk-stall"> {
   return { kind: "disk-stall", node, forMs: Math.ceil(4.5 * s.options.electionTimeoutMaxMs) };
 }
 
-export function stepClocks(nodes: readonly number[], byMs: number): Fault[] {
+export function stepClocks(nodes: readonly number[], byMs: number): ScriptedFault[] {
   return nodes.map((node) => ({ kind: "wall-step", node, byMs }));
 }
 
 /** The node starts without the end of its log. */
-export function loseEnd(node: number): Fault[] {
+export function loseEnd(node: number): ScriptedFault[] {
   return [rot(node, "last-header", 1), { kind: "crash", node, how: "process", downMs: 20 }];
 }
 
@@ -96,7 +96,7 @@ export function impair(
   node: number,
   condition: "corrupt" | "lost end" | "lost start" | "full" | "read" | "slow" | "stalled" | "cut",
   forMs: number,
-): Fault[] {
+): ScriptedFault[] {
   const to = [node];
   switch (condition) {
     case "corrupt": {

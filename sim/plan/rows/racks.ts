@@ -1,7 +1,7 @@
 // Plans in which Kafka's consumers name a rack, and so read from followers.
 
 import { KAFKA_LEVEL } from "../../../src/base/features.ts";
-import type { Fault, Script } from "../script.ts";
+import type { Script, ScriptedFault } from "../script.ts";
 import { cut, RETURN_MS } from "./parts.ts";
 
 /** In half of the plans. Some nodes share a rack, and some have none. */
@@ -28,6 +28,6 @@ export function rackCutOff(s: Script): void {
   for (const times of [20, 30, 40])
     s.programs.push({ kind: "kafka-reader", topic, atMs: 0, ...s.spread(times) });
   const others = s.nodes.filter((each) => each !== node);
-  const isDeaf: Fault = { kind: "one-way", from: others, to: [node], forMs: awayMs };
+  const isDeaf: ScriptedFault = { kind: "one-way", from: others, to: [node], forMs: awayMs };
   s.strike(atMs, s.pick(cut(node, awayMs), isDeaf));
 }

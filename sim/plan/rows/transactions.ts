@@ -76,7 +76,12 @@ export function addPipeline(
   const protocol = () => s.pick(...TRANSACTION_PROTOCOLS);
   s.programs.push({
     kind: "transactions",
-    ...{ atMs, topic, output, shared, partitions, bytes },
+    atMs,
+    topic,
+    output,
+    shared,
+    partitions,
+    bytes,
     ...s.spread(s.prng.between(6, 14)),
     writers: [protocol(), protocol()],
     copier: hasCopier ? protocol() : null,

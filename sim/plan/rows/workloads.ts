@@ -2,7 +2,7 @@
 // topics and groups, and spreads its requests over the time that the plan gives it.
 
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
-import { type Fault, places, type Request, type Rows, type Script } from "../script.ts";
+import { places, type Request, type Rows, type Script, type ScriptedFault } from "../script.ts";
 import { backup, cut, failing, LARGE, limitSegments, rot, seek, topicRead } from "./parts.ts";
 
 export const WORKLOADS = {
@@ -330,7 +330,7 @@ function addMember(s: Script, nth: number, member: { group: number; topics: numb
 /** In some plans a fault strikes the node on which such a request has to wait. */
 function maybeInterrupt(
   s: Script,
-  request: Extract<Fault, { kind: "interrupt" }>["request"],
+  request: Extract<ScriptedFault, { kind: "interrupt" }>["request"],
   oneIn = 4,
 ): void {
   if (!s.allows("disk errors") || !s.allows("random faults") || !s.oneIn(oneIn)) return;

@@ -23,7 +23,7 @@ import {
 /** Longer than most pauses, so that a leader which wakes up finds requests. */
 const TIMEOUT_MS = 2500;
 /** The program goes on without the responses after this time. */
-const PATIENCE_MS = 150;
+const WAIT_MS = 150;
 
 export class KafkaAdmin {
   readonly #environment: Environment;
@@ -120,6 +120,6 @@ export class KafkaAdmin {
       socket.close();
     });
     this.#requests.push(...requests);
-    await Promise.race([Promise.all(requests), sleep(PATIENCE_MS)]);
+    await Promise.race([Promise.all(requests), sleep(WAIT_MS)]);
   }
 }

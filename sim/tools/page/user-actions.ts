@@ -75,25 +75,25 @@ export function withActions(
   openUntilMs = 0,
 ): Plan {
   const operations = [...draft.operations];
-  let mishaps: Mishap[] = [...draft.mishaps];
+  let mishaps: InjectedFault[] = [...draft.mishaps];
   let healAtMs = Math.max(draft.healAtMs, openUntilMs);
   for (const action of actions) {
     const { atMs } = action;
     if (action.kind === "end") healAtMs = atMs;
-    else if (action.kind === "heal") mishaps = mishaps.map((mishap) => endedAt(mishap, atMs, null));
+    else if (action.kind === "heal") mishaps = mishaps.map((fault) => endedAt(fault, atMs, null));
     else if (action.kind === "start")
-      mishaps = mishaps.map((mishap) => endedAt(mishap, atMs, action.node));
+      mishaps = mishaps.map((fault) => endedAt(fault, atMs, action.node));
     else if (action.kind === "append")
       operations.push({ kind: "append", client: OWN_CLIENT, atMs, records: 1 });
     else if (action.kind === "add" || action.kind === "remove" || action.kind === "lead")
       operations.push(requestOf(action.kind, action.node, atMs));
-    else mishaps.push(mishapOf(action));
+    else mishaps.push(plannedFaultOf(action));
   }
   return planOf({ ...draft, operations, mishaps, healAtMs });
 }
 
-type Mishap = PlanDraft["mishaps"][number];
-type Fault = Exclude<UserAction, { kind: "append" | "heal" | "end" }>;
+type InjectedFault = PlanDraft["mishaps"][number];
+type FaultAction = Exclude<UserAction, { kind: "append" | "heal" | "end" }>;
 
 function requestOf(kind: string, node: number, atMs: number): PlanDraft["operations"][number] {
   if (kind === "lead") return { kind: "transfer", client: OPERATOR, atMs, to: node };
@@ -101,7 +101,7 @@ function requestOf(kind: string, node: number, atMs: number): PlanDraft["operati
   return { kind: "remove-member", client: OPERATOR, atMs, node };
 }
 
-function mishapOf(action: Fault): Mishap {
+function plannedFaultOf(action: FaultAction): InjectedFault {
   const { atMs, node } = action;
   const [forMs, downMs] = [UNTIL_HEALED_MS, UNTIL_HEALED_MS];
   switch (action.kind) {
@@ -126,22 +126,22 @@ function mishapOf(action: Fault): Mishap {
   }
 }
 
-/** The mishaps that keep a node from running. */
-const ENDED_BY_START: ReadonlySet<Mishap["kind"]> = new Set(["crash", "pause", "disk-hang"]);
+/** The faults that keep a node from running. */
+const ENDED_BY_START: ReadonlySet<InjectedFault["kind"]> = new Set(["crash", "pause", "disk-hang"]);
 
 /**
- * The mishap, if it lasts at `atMs`, ends then. With a `node`, only if it keeps this node from
+ * The fault, if it lasts at `atMs`, ends then. With a `node`, only if it keeps this node from
  * running.
  */
-function endedAt(mishap: Mishap, atMs: number, node: number | null): Mishap {
-  if (mishap.atMs >= atMs) return mishap;
-  const isOurs = "node" in mishap && mishap.node === node && ENDED_BY_START.has(mishap.kind);
-  if (node !== null && !isOurs) return mishap;
-  const spentMs = atMs - mishap.atMs;
-  if ("forMs" in mishap && mishap.atMs + mishap.forMs > atMs) return { ...mishap, forMs: spentMs };
-  if ("downMs" in mishap && !("forMs" in mishap) && mishap.atMs + mishap.downMs > atMs)
-    return { ...mishap, downMs: spentMs };
-  return mishap;
+function endedAt(fault: InjectedFault, atMs: number, node: number | null): InjectedFault {
+  if (fault.atMs >= atMs) return fault;
+  const isOurs = "node" in fault && fault.node === node && ENDED_BY_START.has(fault.kind);
+  if (node !== null && !isOurs) return fault;
+  const spentMs = atMs - fault.atMs;
+  if ("forMs" in fault && fault.atMs + fault.forMs > atMs) return { ...fault, forMs: spentMs };
+  if ("downMs" in fault && !("forMs" in fault) && fault.atMs + fault.downMs > atMs)
+    return { ...fault, downMs: spentMs };
+  return fault;
 }
 
 // ---- in the page's address ----

@@ -4,7 +4,7 @@
 import { Prng } from "../../../src/base/prng.ts";
 import { type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import { drawFaults, drawUnmixedPlan } from "../../plan/swarm.ts";
-import { isCommonKind } from "../../world/common-mishaps.ts";
+import { isCommonKind } from "../../world/common-faults.ts";
 
 const CLIENTS_MAX = 4;
 

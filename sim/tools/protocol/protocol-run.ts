@@ -1,4 +1,4 @@
-// Runs a plan with the processes of a protocol: clients ask, mishaps strike, and after every step
+// Runs a plan with the processes of a protocol: clients ask, faults strike, and after every step
 // the invariant of the protocol must hold.
 
 import type { DiskOperation } from "../../../src/base/disk.ts";
@@ -6,9 +6,9 @@ import type { Instant, NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
-import type { Plan, PlannedMishap, Target } from "../../plan/plan.ts";
+import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
 import { ArmedCrashes } from "../../world/armed-crashes.ts";
-import { CommonMishaps, isCommon } from "../../world/common-mishaps.ts";
+import { CommonFaults, isCommon } from "../../world/common-faults.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { nameOf } from "../../world/server.ts";
 import { SimNetwork } from "../../world/sim-network.ts";
@@ -63,7 +63,7 @@ export class ProtocolRun {
   readonly #digest = new Digest();
   readonly #observers: readonly ProtocolObserver[];
   readonly #network: SimNetwork;
-  readonly #mishaps: CommonMishaps;
+  readonly #mishaps: CommonFaults;
   readonly #armed = new ArmedCrashes();
   readonly #random: () => number;
   readonly #memory = new Map<unknown, unknown>();
@@ -100,7 +100,7 @@ export class ProtocolRun {
     this.hosts = parts.names.map((_, place) => new ProcessHost(place, parts));
     for (const { address, name } of this.hosts) this.#network.reuse(address, name);
     const find = (target: Target) => this.#find(target);
-    this.#mishaps = new CommonMishaps(this.#timeline, this.#network, this.hosts, find, {
+    this.#mishaps = new CommonFaults(this.#timeline, this.#network, this.hosts, find, {
       pathsCut: (...cut) => this.#notify("pathsCut", ...cut),
       pathsMended: (...cut) => this.#notify("pathsMended", ...cut),
     });
@@ -141,8 +141,8 @@ export class ProtocolRun {
 
   #schedule(): void {
     const { mishaps, operations, healAtMs } = this.#plan;
-    for (const mishap of mishaps)
-      if (mishap.atMs < healAtMs) this.#timeline.at(mishap.atMs * 1000, () => this.#strike(mishap));
+    for (const fault of mishaps)
+      if (fault.atMs < healAtMs) this.#timeline.at(fault.atMs * 1000, () => this.#strike(fault));
     for (const operation of operations) {
       if (operation.kind !== "append") continue;
       const { atMs, times, everyMs } = operation;
@@ -152,10 +152,10 @@ export class ProtocolRun {
     this.#timeline.at(healAtMs * 1000, () => this.#heal());
   }
 
-  #strike(mishap: PlannedMishap): void {
-    if (isCommon(mishap)) this.#mishaps.begin(mishap);
-    else if (mishap.kind === "crash") {
-      const { node, how, downMs, effect } = mishap;
+  #strike(fault: PlannedFault): void {
+    if (isCommon(fault)) this.#mishaps.begin(fault);
+    else if (fault.kind === "crash") {
+      const { node, how, downMs, effect } = fault;
       const host = this.#find(node);
       if (effect === null) this.#crash(host, how, downMs);
       else this.#armed.arm({ place: host.place, how, downMs, effect });

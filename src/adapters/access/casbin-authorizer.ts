@@ -157,13 +157,13 @@ export type RuleCheck = (object: string | null, action: string) => string | null
 
 /**
  * Loads both texts and checks that they work together. Throws a PolicyError if they do not. With
- * `check`, rules that can never allow a request are errors, too. What `doubt` finds is a warning.
+ * `check`, rules that can never allow a request are errors, too. What `warn` finds is a warning.
  */
 export async function openCasbinAuthorizer(
   model: NamedText,
   policy: NamedText,
   check: RuleCheck = () => null,
-  doubt: RuleCheck = () => null,
+  warn: RuleCheck = () => null,
 ): Promise<CasbinAuthorizer> {
   const parsed = readModel(model);
   const lines = readPolicy(parsed, policy, check);
@@ -176,7 +176,7 @@ export async function openCasbinAuthorizer(
     const [subject = "", object = "", action = ""] =
       enforcer.getModel().getPolicy("p", "p")[0] ?? [];
     enforcer.enforceSync(subject, object, action);
-    return new CasbinAuthorizer(enforcer, lines, warningsOf(parsed, policy.file, lines, doubt));
+    return new CasbinAuthorizer(enforcer, lines, warningsOf(parsed, policy.file, lines, warn));
   } catch (error) {
     throw new PolicyError(`${model.file}: its matcher cannot be used: ${messageOf(error)}`);
   }
@@ -217,7 +217,7 @@ function readPolicy(model: Model, { file, text }: NamedText, check: RuleCheck): 
   const faults: string[] = [];
   const lines: PolicyLine[] = [];
   for (const line of readPolicyLines(text)) {
-    const fault = line.fault ?? faultOfLine(model, line) ?? meaning.faultOf(line);
+    const fault = line.fault ?? validateLine(model, line) ?? meaning.validate(line);
     if (fault !== null) faults.push(`${file}:${line.line}: ${fault}: ${line.text}`);
     lines.push(line);
   }
@@ -238,9 +238,9 @@ function definitionOf(model: Model, kind: string) {
   return "pg".includes(section) ? model.model.get(section)?.get(kind) : undefined;
 }
 
-function faultOfLine(model: Model, { kind, fields }: PolicyLine): string | null {
+function validateLine(model: Model, { kind, fields }: PolicyLine): string | null {
   const definition = definitionOf(model, kind);
-  if (definition !== undefined) return faultOfFields(kind, fields, definition);
+  if (definition !== undefined) return validateFields(kind, fields, definition);
   if (definitionOf(model, kind.toLowerCase()) !== undefined) {
     return `write ${kind.toLowerCase()} in small letters`;
   }
@@ -270,7 +270,7 @@ class Meaning {
     this.#object = DEFAULT_OBJECTS.test(matcher) ? given.indexOf("p_obj") : -1;
   }
 
-  faultOf({ kind, fields }: PolicyLine): string | null {
+  validate({ kind, fields }: PolicyLine): string | null {
     const action = fields[this.#action];
     if (kind !== "p" || action === undefined) return null;
     return this.#check(fields[this.#object] ?? null, action);
@@ -316,14 +316,14 @@ function warningsOf(
   model: Model,
   file: string,
   lines: readonly PolicyLine[],
-  doubt: RuleCheck,
+  warn: RuleCheck,
 ): readonly string[] {
   const rules = lines.filter(({ kind }) => kind.startsWith("p"));
   if (rules.length === 0) return [`${file} has no rule: everybody is denied`];
   const holders = new Set(lines.map(({ fields }) => fields[0]));
   const compares = comparisonsOf(model);
   const prefixes = compares.isComplete && compares.object === "stars" ? [] : keyMatchFields(model);
-  const doubtOfLine = ({ kind, fields }: PolicyLine): string | null => {
+  const warningOfLine = ({ kind, fields }: PolicyLine): string | null => {
     const [subject = "", second = "", action = ""] = fields;
     if (kind === "g" && !holders.has(second))
       return `no rule gives ${second} a right, so ${subject} gets none from it`;
@@ -335,10 +335,10 @@ function warningsOf(
     }
     if (compares.object === "equal" && second !== "*" && second.includes("*"))
       return `the model compares objects exactly, so ${second} is not a pattern`;
-    return compares.object === null || compares.action === null ? null : doubt(second, action);
+    return compares.object === null || compares.action === null ? null : warn(second, action);
   };
   return lines.flatMap((line) =>
-    [doubtOfSubject(line.fields[0] ?? "", compares), doubtOfLine(line)].flatMap((why) =>
+    [warningOfSubject(line.fields[0] ?? "", compares), warningOfLine(line)].flatMap((why) =>
       why === null ? [] : `${file}:${line.line}: ${why}`,
     ),
   );
@@ -350,7 +350,7 @@ function keyMatchFields(model: Model): readonly number[] {
   return [...calls].map(([, field = ""]) => definitionIn(model, "p").split(",").indexOf(field));
 }
 
-function doubtOfSubject(subject: string, compares: Comparisons): string | null {
+function warningOfSubject(subject: string, compares: Comparisons): string | null {
   if (/^CN ?=/i.test(subject)) return `a subject is the common name alone, without CN=: ${subject}`;
   if (compares.subject === null) return null;
   if (subject.startsWith("User:"))
@@ -361,7 +361,7 @@ function doubtOfSubject(subject: string, compares: Comparisons): string | null {
   return null;
 }
 
-function faultOfFields(
+function validateFields(
   kind: string,
   fields: readonly string[],
   definition: { readonly tokens: readonly string[]; readonly value: string },

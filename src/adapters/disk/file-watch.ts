@@ -7,7 +7,7 @@ import { FILE_BULKHEADS } from "../bulkhead.ts";
 
 import { SharedInterval } from "../shared-interval.ts";
 
-const LOOK_EVERY_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 export class FileWatch {
   readonly #files: readonly string[];
@@ -16,7 +16,7 @@ export class FileWatch {
   /** The state that was reported last; null if none was. */
   #reported: string | null = null;
   #seen: string | null = null;
-  #isLooking = false;
+  #isPolling = false;
 
   /**
    * `changed` is called once the files are the same in two checks in a row, one call at a time. The
@@ -24,16 +24,20 @@ export class FileWatch {
    * first check. If it returns false, the files could not be used, and it is called again: the
    * reason may be elsewhere (too many open files, a network disk that is not available).
    */
-  constructor(files: readonly string[], changed: () => Promise<boolean>, everyMs = LOOK_EVERY_MS) {
+  constructor(
+    files: readonly string[],
+    changed: () => Promise<boolean>,
+    everyMs = POLL_INTERVAL_MS,
+  ) {
     this.#files = files;
     this.#changed = changed;
-    this.#interval = new SharedInterval(everyMs, () => void this.look());
+    this.#interval = new SharedInterval(everyMs, () => void this.poll());
   }
 
   /** Checks once; does nothing while another check is in progress. */
-  async look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  async poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     try {
       const now = (await Promise.all(this.#files.map(traceOf))).join("\n");
       // They may still be written, or only one of a pair is replaced: the next check will show.
@@ -43,7 +47,7 @@ export class FileWatch {
       this.#reported = now;
       if (!(await this.#changed())) this.#reported = null;
     } finally {
-      this.#isLooking = false;
+      this.#isPolling = false;
     }
   }
 

@@ -8,7 +8,7 @@ import { SharedInterval } from "../shared-interval.ts";
 
 export type Read = Extract<DiskOperation, { kind: "read-at" }>;
 
-const LOOK_EVERY_MS = 5000;
+const POLL_INTERVAL_MS = 5000;
 const REMEDY =
   "correct the file's permissions; if the disk fails, keep it, and start with an empty directory on " +
   "a new one only if the other members have a majority without this one";
@@ -18,7 +18,7 @@ export class UnreadableFiles {
   readonly #read: (read: Read) => Promise<unknown>;
   readonly #files = new Map<string, { readonly read: Read; readonly why: string }>();
   #interval: SharedInterval | null = null;
-  #isLooking = false;
+  #isPolling = false;
 
   /** `read` rejects with the system's error. */
   constructor(telemetry: Telemetry, read: (read: Read) => Promise<unknown>) {
@@ -42,13 +42,13 @@ export class UnreadableFiles {
     this.#files.set(read.file, { read, why });
     const facts = { file: read.file, why, remedy: REMEDY };
     this.#telemetry.notice({ level: "error", what: "file-unreadable", facts });
-    this.#interval ??= new SharedInterval(LOOK_EVERY_MS, () => void this.look());
+    this.#interval ??= new SharedInterval(POLL_INTERVAL_MS, () => void this.poll());
   }
 
   /** Tries each of them again; does nothing while another attempt is in progress. */
-  async look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  async poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     for (const [file, { read }] of this.#files) {
       try {
         await this.#read(read);
@@ -58,7 +58,7 @@ export class UnreadableFiles {
         if (isGone(error)) this.#files.delete(file);
       }
     }
-    this.#isLooking = false;
+    this.#isPolling = false;
     if (this.#files.size === 0) this.close();
   }
 

@@ -120,7 +120,7 @@ export interface RetryTime {
 const PAUSE_MS = 200;
 const PAUSE_MAX_MS = 20_000;
 /** An operation is given up when it has failed for this long. */
-const PATIENCE_MS = 5 * 60_000;
+const TIMEOUT_MS = 5 * 60_000;
 
 export class RetryingStore implements ObjectStore {
   readonly #store: ObjectStore;
@@ -178,7 +178,7 @@ export class RetryingStore implements ObjectStore {
         if (download?.takeProgress()) [begunMs, pauseMs] = [null, PAUSE_MS];
         begunMs ??= now();
         const seconds = Math.round((now() - begunMs) / 1000);
-        if (now() - begunMs >= PATIENCE_MS) {
+        if (now() - begunMs >= TIMEOUT_MS) {
           throw new StoreError(`${error.message}; given up after ${seconds} s`, false, error);
         }
         this.#failed(error);

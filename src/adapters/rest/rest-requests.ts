@@ -103,7 +103,7 @@ export interface RecordsQuery {
 }
 
 /** Null if the query has no other parameters. */
-export function faultOfNames(query: URLSearchParams, known: readonly string[]): Fault | null {
+export function validateNames(query: URLSearchParams, known: readonly string[]): Fault | null {
   const unknown = [...query.keys()].find((name) => !known.includes(name));
   return unknown === undefined ? null : malformed(`${unknown}: no such parameter`);
 }
@@ -112,7 +112,7 @@ export function recordsQueryOf(
   query: URLSearchParams,
   known: readonly string[] = ["from", "limit"],
 ): RecordsQuery | Fault {
-  const unknown = faultOfNames(query, known);
+  const unknown = validateNames(query, known);
   if (unknown !== null) return unknown;
   const place = query.get("from");
   const from = place === null ? null : numberOf("from", place);

@@ -37,7 +37,6 @@ import {
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
 import {
   consumeBodyOf,
-  faultOfNames,
   isFault,
   jsonOfRecord,
   methodsOf,
@@ -47,6 +46,7 @@ import {
   recordsQueryOf,
   routeOf,
   type TopicRequest,
+  validateNames,
 } from "./rest-requests.ts";
 import { placeToAppend, placeToRead, topicsJson } from "./rest-topics.ts";
 
@@ -339,7 +339,7 @@ export class RestServer {
     const { topic, query } = parsed;
     const status = preconditionOf(request, null);
     if (parsed.route === "POST /topics/{topic}/records") {
-      const wrong = faultOfNames(query, ["partition"]);
+      const wrong = validateNames(query, ["partition"]);
       if (wrong !== null) return wrong;
       const record = await this.#read(request, response, produceBodyOf);
       if (isRefused(record)) return record;

@@ -39,12 +39,12 @@ export function listenOn(
 export function whenItSends(socket: Socket, msMax: number, go: () => void): void {
   const timeout = setTimeout(() => socket.destroy(), msMax);
   socket.once("close", () => clearTimeout(timeout));
-  const look = (): void => {
+  const poll = (): void => {
     // At the end of a connection that sent nothing.
     if (socket.readableLength === 0) return;
-    socket.off("readable", look);
+    socket.off("readable", poll);
     clearTimeout(timeout);
     go();
   };
-  socket.on("readable", look);
+  socket.on("readable", poll);
 }

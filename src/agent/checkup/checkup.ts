@@ -53,7 +53,7 @@ export class Checkup {
   #files: readonly string[];
   /** The state of the files when they were last read; null to read them again. */
   #trace: string | null = null;
-  #looking: Promise<void> | null = null;
+  #polling: Promise<void> | null = null;
   #beats = 0;
   /** The beat at which each fault was first seen. */
   #faults = new Map<string, number>();
@@ -90,7 +90,7 @@ export class Checkup {
 
   /** For the status. It includes a file that was edited a moment ago. */
   async examine(allows: (need: Need) => boolean): Promise<Examination> {
-    await Promise.race([this.#look(), sleep(FRESH_MS_MAX, null, { ref: false })]);
+    await Promise.race([this.#poll(), sleep(FRESH_MS_MAX, null, { ref: false })]);
     return { version: this.#parts.version, findings: this.findings(allows) };
   }
 
@@ -104,7 +104,7 @@ export class Checkup {
       if (this.#bucketProblem !== null) this.#askForProbe();
     }
     void this.#probeBucket();
-    void this.#look();
+    void this.#poll();
     this.#report();
     const before = this.#faults;
     this.#faults = new Map();
@@ -126,14 +126,14 @@ export class Checkup {
     }
     if (!what.endsWith("-reloaded")) return;
     this.#trace = null;
-    void this.#look();
+    void this.#poll();
   }
 
-  #look(): Promise<void> {
-    this.#looking ??= this.#readChanged().finally(() => {
-      this.#looking = null;
+  #poll(): Promise<void> {
+    this.#polling ??= this.#readChanged().finally(() => {
+      this.#polling = null;
     });
-    return this.#looking;
+    return this.#polling;
   }
 
   async #readChanged(): Promise<void> {

@@ -54,7 +54,7 @@ export class ProcessWatch {
   }
 
   /** Updates the conditions, and logs their changes. */
-  look(telemetry: Telemetry): void {
+  poll(telemetry: Telemetry): void {
     const nowMs = this.#sources.wallMs();
     const recent = this.#restartsMs.filter((atMs) => Math.abs(nowMs - atMs) < CRASHES_WITHIN_MS);
     const lowShare = this.conditions.includes("memory-low") ? LOW_UNTIL : LOW_FROM;

@@ -17,7 +17,7 @@ import {
   type SettingValues,
   type ValueOf,
 } from "./settings.ts";
-import { faultOfText } from "./typed-text.ts";
+import { validateText } from "./typed-text.ts";
 
 /** Variables that begin with CAIRN_ and are not settings of an agent. */
 const OTHER_CAIRN_NAMES = new Set([
@@ -122,7 +122,7 @@ export class GivenSettings {
     const { origin, otherwise } = given;
     const value = typeof given.value === "string" ? given.value.trim() : given.value;
     const place = origin === environmentName(name) ? "environment" : "elsewhere";
-    const fault = typeof value === "string" ? faultOfText(value, place) : null;
+    const fault = typeof value === "string" ? validateText(value, place) : null;
     const parsed = schema.safeParse(value);
     const best = parsed.success ? parsed : schema.safeParse(otherwise);
     if (fault === null && best.success) return best.data;

@@ -83,7 +83,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     redialMin: millis(50),
     redialMax: REDIAL_MAX,
     hasQuickStart: true,
-    foundingPatience: millis(config.bootstrapWaitMs),
+    bootstrapWait: millis(config.bootstrapWaitMs),
     ...(givesUpFounding === null ? {} : { givesUpFounding }),
     retentionBytes: config.retentionBytes,
     retentionMs: config.retentionMs,

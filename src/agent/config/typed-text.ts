@@ -8,7 +8,7 @@ import path from "node:path";
 import { invisibleIn } from "../../base/encoding/invisible.ts";
 
 /** What is wrong with the text of a setting, or null. `place` is where it was typed. */
-export function faultOfText(text: string, place: "environment" | "elsewhere"): string | null {
+export function validateText(text: string, place: "environment" | "elsewhere"): string | null {
   // A file may have any name.
   if (existsSync(text)) return null;
   if (/^["'“”„‘’«]/.test(text)) return "the quotes are part of the value: remove them";

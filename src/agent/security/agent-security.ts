@@ -12,7 +12,7 @@ import {
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { Authorizer } from "../../ports/authorizer.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { doubtOfRule, faultOfRule } from "../../service/access.ts";
+import { validateRule, warningOfRule } from "../../service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
@@ -195,7 +195,7 @@ export async function openRules(
     return {
       model,
       policy,
-      casbin: await openCasbinAuthorizer(model, policy, faultOfRule, doubtOfRule),
+      casbin: await openCasbinAuthorizer(model, policy, validateRule, warningOfRule),
     };
   } catch (error) {
     const lines = error instanceof PolicyError ? error.message.split("\n") : [describeError(error)];

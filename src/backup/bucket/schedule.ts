@@ -43,7 +43,7 @@ const RUNNING_MS = 5 * RUNNING_EVERY_MS;
 const CLOCKS_MS = 5 * 60_000;
 /** How often a node that cannot be copied checks whether it can be. */
 const ROLE_MS = 10_000;
-const LOOK_MS_MAX = 600_000;
+const POLL_MS_MAX = 600_000;
 const DEMAND_EVERY_MS = 3_600_000;
 const RETRY_MS = 30_000;
 const RETRY_MS_MAX = 3_600_000;
@@ -93,7 +93,7 @@ export class ScheduledBackups {
       // Members that check the bucket at the same time begin at different times.
       const apartMs = Math.min(everyMs / 10, 10_000);
       const laterMs = (time.random() + (role() === "leader" ? 1 : 0)) * apartMs;
-      await time.sleep(Math.min(Math.max(dueInMs, 0) + laterMs, LOOK_MS_MAX));
+      await time.sleep(Math.min(Math.max(dueInMs, 0) + laterMs, POLL_MS_MAX));
       if (dueInMs <= 0 && role() !== null && (await this.#dueInMs()) <= 0) return;
     }
   }

@@ -179,9 +179,20 @@ function manifestOf(backup: BucketBackup, files: BackedUpFile[]): BackupManifest
   const baseIndex = baseOf(backup)?.index ?? 0;
   return {
     version: versionOf(backup.files),
-    ...{ cairn, time, clusterId, nodeName, instanceId: NO_INSTANCE, address, term, hasMachine },
-    ...{ baseIndex, lastIndex: end.index, lastTerm: end.term },
-    ...{ startOffset, endOffset: end.endOffset, files },
+    cairn,
+    time,
+    clusterId,
+    nodeName,
+    instanceId: NO_INSTANCE,
+    address,
+    term,
+    hasMachine,
+    baseIndex,
+    lastIndex: end.index,
+    lastTerm: end.term,
+    startOffset,
+    endOffset: end.endOffset,
+    files,
   };
 }
 

@@ -243,8 +243,8 @@ export class PointInTime {
       losses.trims.push(trimOf(id, last.endOffset as Offset, (last.index + 1) as LogIndex));
     }
     // An older backup may have a value whose tombstone was removed from the newer one.
-    const isDoubtful = this.#older.index > 0 || later?.changedIndex !== then.changedIndex;
+    const isUncertain = this.#older.index > 0 || later?.changedIndex !== then.changedIndex;
     const rest = runs.slice(gone.length);
-    if (isDoubtful && rest.length > 0) losses.compacted.push(gapOf(rest));
+    if (isUncertain && rest.length > 0) losses.compacted.push(gapOf(rest));
   }
 }

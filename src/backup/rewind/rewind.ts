@@ -260,7 +260,10 @@ export class Rewind {
       offload: objects.checkpoint(topics, (id) => this.#tracedOf(id).discardedTo, withGaps),
       settings: this.#isExact ? earlier.settings : withLongerRetention(earlier, later),
       transactions: ranges.checkpoint,
-      ...{ at, startOffset, fence, producers: producersOf(nearest.producers) },
+      at,
+      startOffset,
+      fence,
+      producers: producersOf(nearest.producers),
       ...this.#consumers(earlier, nearest, partitions, ranges.uncertainFrom, losses),
       topics: { nextPartition, pages, keptFrom, producers: producersOf(nearest.topics?.producers) },
     };
@@ -359,8 +362,8 @@ export class Rewind {
     const next = this.#isExact
       ? then.endOffset
       : (traced.nextOffset ?? later?.endOffset ?? Infinity);
-    const isDoubtful = !isCompacted && !isEmpty && traced.endOffset === then.endOffset;
-    report(isDoubtful ? "doubtful" : kind, traced.endOffset, next);
+    const isUncertain = !isCompacted && !isEmpty && traced.endOffset === then.endOffset;
+    report(isUncertain ? "doubtful" : kind, traced.endOffset, next);
 
     // Readers pass over a gap in a topic, but not in `default`. They would wait at one at the end.
     const skipped = gaps.findLast(

@@ -24,7 +24,7 @@ import type { State } from "../../state/state.ts";
 export const END = Number.MAX_SAFE_INTEGER as Offset;
 
 /** `isMarked`: an abort marker ends it. */
-type Doubtful = AbortedRange & { readonly isMarked?: true };
+type UncertainRange = AbortedRange & { readonly isMarked?: true };
 
 export interface PartitionAborts {
   /** The end of the lists that are restored. */
@@ -42,7 +42,7 @@ interface Followed {
   /** By producer: the first record that waits for its marker. */
   readonly unmarked: Map<number, Offset>;
   /** Records that no commit marker or list has decided. */
-  doubtful: Doubtful[];
+  uncertain: UncertainRange[];
   /** The ranges of the lists that are not restored. */
   readonly aborted: AbortedRange[];
   /** The end of the last list that is restored. */
@@ -76,7 +76,7 @@ export class RewoundAborts {
     const { id, offset, count } = span;
     const { producerId, transaction } = entry;
     const followed = this.#followed(id);
-    const { unmarked, doubtful } = followed;
+    const { unmarked, uncertain } = followed;
     if (offset > followed.endOffset) loseMarkers(followed, offset);
     followed.endOffset = offset + count;
     if (!isAfterCut && !isEmptied(entry)) followed.restoredTo = offset + count;
@@ -84,7 +84,7 @@ export class RewoundAborts {
     if (isMarker(entry) && firstOffset !== undefined) {
       unmarked.delete(producerId);
       if (transaction === "abort")
-        doubtful.push({ producerId, firstOffset, endOffset: offset, isMarked: true });
+        uncertain.push({ producerId, firstOffset, endOffset: offset, isMarked: true });
     }
     if (transaction !== "records" || isAfterCut) return;
     followed.coverage?.addBatch(span);
@@ -104,7 +104,7 @@ export class RewoundAborts {
       !isAfterCut && end <= followed.restoredTo && coverage?.lacksBefore(offset) === false;
     for (const [producerId, firstOffset] of unmarked) {
       if (firstOffset >= end) continue;
-      followed.doubtful.push({ producerId, firstOffset, endOffset: end });
+      followed.uncertain.push({ producerId, firstOffset, endOffset: end });
       unmarked.set(producerId, end);
     }
     if (isRestored) {
@@ -113,12 +113,12 @@ export class RewoundAborts {
     } else {
       followed.coverage = null;
       // Compaction has removed the records of most ranges.
-      for (const range of overlapping(ranges, followed.doubtful)) followed.aborted.push(range);
+      for (const range of overlapping(ranges, followed.uncertain)) followed.aborted.push(range);
     }
     const { firstKept = list } = followed;
     const from =
       offset < firstKept.offset + firstKept.count ? Math.min(offset, firstKept.offset) : offset;
-    followed.doubtful = followed.doubtful.flatMap((range) => without(range, from, end));
+    followed.uncertain = followed.uncertain.flatMap((range) => without(range, from, end));
     return isRestored;
   }
 
@@ -127,7 +127,7 @@ export class RewoundAborts {
       endOffset: 0,
       restoredTo: 0,
       unmarked: new Map(),
-      doubtful: [],
+      uncertain: [],
       aborted: [],
       listedTo: 0 as Offset,
       coverage: new ListCoverage(),
@@ -141,9 +141,9 @@ export class RewoundAborts {
     const followed = this.#followed(id);
     loseMarkers(followed, END);
     const { listedTo } = followed;
-    const doubtful: Doubtful[] = earlier.reduce(
+    const uncertain: UncertainRange[] = earlier.reduce(
       (ranges, state) => ranges.flatMap(unknownTo(state, id)),
-      followed.doubtful,
+      followed.uncertain,
     );
     const known = [...earlier, this.#later].flatMap(({ topics }) => {
       // A range before a state's own lists is in none of them: an earlier restore has left it there.
@@ -152,10 +152,10 @@ export class RewoundAborts {
         .abortedIn(id)
         .flatMap((range) => (range.endOffset <= ownTo ? range : without(range, 0, listedTo)));
     });
-    const found = [...followed.aborted, ...doubtful].flatMap((range) =>
+    const found = [...followed.aborted, ...uncertain].flatMap((range) =>
       without(range, 0, listedTo),
     );
-    const unproven = doubtful.flatMap((range) =>
+    const unproven = uncertain.flatMap((range) =>
       range.isMarked ? [] : without(range, 0, listedTo),
     );
     return { listedTo, aborted: [...found, ...known], unproven };
@@ -163,9 +163,9 @@ export class RewoundAborts {
 }
 
 /** Frames are missing before `endOffset`. One of them may have been an abort marker. */
-function loseMarkers({ unmarked, doubtful }: Followed, endOffset: Offset): void {
+function loseMarkers({ unmarked, uncertain }: Followed, endOffset: Offset): void {
   for (const [producerId, firstOffset] of unmarked)
-    doubtful.push({ producerId, firstOffset, endOffset });
+    uncertain.push({ producerId, firstOffset, endOffset });
   unmarked.clear();
 }
 

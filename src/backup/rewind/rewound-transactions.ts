@@ -313,13 +313,13 @@ export class RewoundTransactions {
     const ranges = [...partitions].flatMap(([id, partition]) => {
       const { listedTo, aborted: decided, unproven } = aborts.get(id) as PartitionAborts;
       const own = this.#hidden.get(id) ?? [];
-      const doubts = own.flatMap(({ range, uncertainTo }) => without(range, uncertainTo, END));
+      const unknown = own.flatMap(({ range, uncertainTo }) => without(range, uncertainTo, END));
       // At an exact cut, the open transactions are known to be undecided, whatever became of them.
       const before = (range: AbortedRange) => {
         const open = isExact ? this.#unmarked.get(range.producerId)?.partitions.get(id) : undefined;
         return without(range, open?.first.offset ?? END, END);
       };
-      uncertain.set(id, united([...unproven, ...doubts].flatMap(before), partition));
+      uncertain.set(id, united([...unproven, ...unknown].flatMap(before), partition));
       const open = this.#later.topics.ranges
         .openIn(id)
         .map((each) => ({ ...each, endOffset: END }));

@@ -155,10 +155,13 @@ class Demo {
     }
     const { unknownOutcomes, retries, duplicates } = client.counts;
     await this.#say("gap", `${Math.round(writer.longestGapMs)} ms without an acknowledgement`);
-    const doubt = counted(unknownOutcomes, "unknown outcome");
+    const unknown = counted(unknownOutcomes, "unknown outcome");
     const found = `${duplicates} had been appended already, none was appended twice`;
     const all = counted(retries, "retry", "retries");
-    await this.#say("doubt", `${doubt}, retried with the same sequence: ${found} (${all} in all)`);
+    await this.#say(
+      "doubt",
+      `${unknown}, retried with the same sequence: ${found} (${all} in all)`,
+    );
     const seconds = (writer.elapsedMs / 1000).toFixed(1);
     const speed = `${grouped(writer.rate)} records/s over ${seconds} s, the gap included`;
     await this.#say("speed", speed);

@@ -201,8 +201,8 @@ class Appender {
   async #explainWait(): Promise<void> {
     if (this.#hasExplained) return;
     this.#hasExplained = true;
-    const look = `\`${this.#statusHint}\` shows it`;
-    let why = `nothing is appended yet: is there a leader, and room on its disk? ${look}`;
+    const poll = `\`${this.#statusHint}\` shows it`;
+    let why = `nothing is appended yet: is there a leader, and room on its disk? ${poll}`;
     try {
       await withClient(this.#target, { timeoutMs: ASK_MS }, (client) => client.servers());
     } catch (error) {

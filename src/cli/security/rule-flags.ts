@@ -10,7 +10,7 @@ import {
   PRINCIPAL_PREFIX,
   type ResourceType,
 } from "../../entries/access.ts";
-import { faultOfTopicName } from "../../entries/topics.ts";
+import { validateTopicName } from "../../entries/topics.ts";
 import { operationsOn } from "../../service/access.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 
@@ -119,7 +119,7 @@ function patternOf(type: ResourceType, pattern: string): Pick<AccessRule, "name"
   if (pattern === EVERY) return { name: EVERY, patternType: "literal" };
   const name = pattern.replace(/\*$/, "");
   if (name.includes("*")) wrong(`--${type}: only the last character of ${pattern} may be a *`);
-  const fault = type === "topic" ? faultOfTopicName(pattern.replace("*", "x")) : null;
+  const fault = type === "topic" ? validateTopicName(pattern.replace("*", "x")) : null;
   if (fault !== null) wrong(`--topic: ${fault}`);
   return { name, patternType: name === pattern ? "literal" : "prefixed" };
 }

@@ -284,7 +284,7 @@ function describePlan(plan: Plan): string[] {
     ...rows,
     ...empty.map((each) => `  ${describeEmpty(each)}`),
     ...unusable.map(({ directory, why }) => `  ${directory}  cannot be used: ${why}`),
-    ...describeHoles(plan),
+    ...describeCorruptEntries(plan),
     `The longest log becomes a new cluster of ${identity.nodeName} alone, in ${into}:`,
     `  cluster id ${identity.clusterId}, term ${term}`,
     "The directories above are not changed.",
@@ -299,7 +299,7 @@ const describeEmpty = ({ directory, identity }: SurveyedLog): string =>
   `${directory}  ${identity.nodeName}, started on an empty disk: it has no entries`;
 
 /** What the chosen log lacks: where it is copied from, or which parts remain. */
-function describeHoles({ filled, lacking, parts, part, hasMachine }: Plan): string[] {
+function describeCorruptEntries({ filled, lacking, parts, part, hasMachine }: Plan): string[] {
   const taken = [...filled].map(
     ([index, { from }]) => `Entry ${index} is corrupt: taken from ${from}.`,
   );

@@ -86,7 +86,7 @@ export class Batch {
   /** The current attempt was sent. */
   isSent = false;
   /** An earlier attempt may have been carried out. */
-  isInDoubt = false;
+  isOutcomeUnknown = false;
 
   constructor(appends: readonly PendingAppend[]) {
     this.appends = appends;
@@ -117,7 +117,7 @@ export class Batch {
 
   /** Whether its records may be in the log. */
   get mayBeInLog(): boolean {
-    return this.isSent || this.isInDoubt;
+    return this.isSent || this.isOutcomeUnknown;
   }
 
   get isSettled(): boolean {

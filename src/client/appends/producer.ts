@@ -104,7 +104,9 @@ const LATE_MS = 50;
 
 /** Shared by all aborted appends; each caller gets a copy. */
 const ABORTED = new CairnError("cancelled", "append: aborted, not sent");
-const ABORTED_IN_DOUBT = inDoubt(new CairnError("cancelled", "append: aborted, sent already"));
+const ABORTED_WITH_UNKNOWN_OUTCOME = unknownOutcome(
+  new CairnError("cancelled", "append: aborted, sent already"),
+);
 const NOBODY_WAITS = new CairnError("cancelled", "nobody waits for it", { facts: UNSENT });
 
 export class Producer {
@@ -203,7 +205,7 @@ export class Producer {
     }
     const batch = this.#inFlight;
     for (const append of batch?.appends ?? []) {
-      append.reject(batch?.mayBeInLog === true ? inDoubt(error) : error);
+      append.reject(batch?.mayBeInLog === true ? unknownOutcome(error) : error);
     }
   }
 
@@ -225,7 +227,7 @@ export class Producer {
     const { batch } = append;
     if (batch === null) this.#queue.delete(append);
     // If the batch was not sent yet, it is sent without this append.
-    append.reject(batch?.mayBeInLog === true ? ABORTED_IN_DOUBT : ABORTED);
+    append.reject(batch?.mayBeInLog === true ? ABORTED_WITH_UNKNOWN_OUTCOME : ABORTED);
   }
 
   #setAlarm(): void {
@@ -251,7 +253,7 @@ export class Producer {
         facts: batch?.mayBeInLog === true ? {} : UNSENT,
         cause,
       });
-      append.reject(batch?.mayBeInLog === true ? inDoubt(error) : error);
+      append.reject(batch?.mayBeInLog === true ? unknownOutcome(error) : error);
     }
     const message = `not sent, earlier appends took until the deadline${why}`;
     const late = new CairnError("deadline-exceeded", message, { facts: UNSENT, cause });
@@ -365,7 +367,9 @@ export class Producer {
   /** After an attempt with an unknown outcome, no error proves that the batch is not in the log. */
   #send(batch: Batch): Promise<AppendResponse> {
     return this.#retry(batch).catch((error: unknown) => {
-      throw batch.isInDoubt && error instanceof CairnError ? this.#failInDoubt(error) : error;
+      throw batch.isOutcomeUnknown && error instanceof CairnError
+        ? this.#failWithUnknownOutcome(error)
+        : error;
     });
   }
 
@@ -378,14 +382,14 @@ export class Producer {
       const outcome = await this.#attempt(route, batch);
       if (!(outcome instanceof CairnError)) return outcome;
       const remedy = remedyOf(outcome);
-      if (remedy === "retry-in-doubt") {
-        batch.isInDoubt = true;
+      if (remedy === "retry-if-idempotent") {
+        batch.isOutcomeUnknown = true;
         this.counts.unknownOutcomes++;
       }
       batch.isSent = false;
       if (await this.#canSendAnew(batch, outcome)) continue;
       if (outcome.code === "other-cluster") throw await this.#inOtherCluster(outcome);
-      const isFinal = remedy === "give-up" || (batch.isInDoubt && this.#isPlain);
+      const isFinal = remedy === "give-up" || (batch.isOutcomeUnknown && this.#isPlain);
       if (!isFinal && !this.#isOver(batch)) {
         this.#expire(outcome);
         await route.failed(outcome, this.#leftMs(batch, route));
@@ -406,9 +410,9 @@ export class Producer {
       await this.#checkLog(batch, outcome);
       // Nothing is lost: the log has forgotten a producer that was idle for long. A batch that was
       // certainly not appended can be sent as a new producer's.
-      if (batch.isInDoubt) return false;
+      if (batch.isOutcomeUnknown) return false;
       this.#renew();
-    } else if (hasTooManyProducers(outcome) && !batch.isInDoubt && this.#sequence === 0) {
+    } else if (hasTooManyProducers(outcome) && !batch.isOutcomeUnknown && this.#sequence === 0) {
       // The log cannot remember one more producer, perhaps for an hour. The batch is sent without a
       // sequence, and repeated only if an attempt was certainly not carried out.
       this.#isPlain = true;
@@ -420,13 +424,13 @@ export class Producer {
   }
 
   /** The log expects an earlier sequence: throws if it has lost records. */
-  async #checkLog({ isInDoubt }: Batch, { facts }: CairnError): Promise<void> {
+  async #checkLog({ isOutcomeUnknown }: Batch, { facts }: CairnError): Promise<void> {
     const loss = await this.#lossIn(this.#routes, Number(facts["expected"]));
     if (loss === null) return;
     this.#acknowledged.forget();
     this.#renew();
     const what = `${describeLoss(loss)} are lost: the log was restored from an older backup`;
-    const message = isInDoubt ? what : `${what}; this append is not in it`;
+    const message = isOutcomeUnknown ? what : `${what}; this append is not in it`;
     throw new CairnError("records-lost", message, { facts: factsOfLoss(loss) });
   }
 
@@ -514,10 +518,10 @@ export class Producer {
     return encodeAppendRequest({ records: [], gzip, ...request });
   }
 
-  #failInDoubt(error: CairnError): CairnError {
+  #failWithUnknownOutcome(error: CairnError): CairnError {
     this.#sequence = 0;
     if (++this.#epoch > EPOCH_MAX) this.#renew();
-    return inDoubt(error);
+    return unknownOutcome(error);
   }
 
   #renew(): void {
@@ -549,7 +553,7 @@ function compress(records: readonly NewRecord[]): Uint8Array | null {
 }
 
 /** An error after which the records may be in the log. */
-function inDoubt(error: CairnError): CairnError {
+function unknownOutcome(error: CairnError): CairnError {
   const message = `outcome unknown, the records may be in the log: ${error.message}`;
   const { facts, code } = error;
   // A program must act on these codes, so they stay.

@@ -85,7 +85,7 @@ export class TopicAppends {
     if (layout === null || this.#waiting > 0) return null;
     const ageMs = this.#ports.time.now() - layout.at;
     // A failed lookup is repeated by a later append, which then waits for it.
-    if (ageMs >= LAYOUT_MS) this.#look().catch(() => undefined);
+    if (ageMs >= LAYOUT_MS) this.#fetchLayout().catch(() => undefined);
     return ageMs < STALE_LAYOUT_MS ? layout : null;
   }
 
@@ -100,7 +100,7 @@ export class TopicAppends {
     waiting.bytes += bytes;
     try {
       // Every append gets a signal: one without a signal would overtake those with one.
-      return await unlessAborted(this.#look(), signal ?? NEVER);
+      return await unlessAborted(this.#fetchLayout(), signal ?? NEVER);
     } finally {
       this.#waiting--;
       waiting.bytes -= bytes;
@@ -108,7 +108,7 @@ export class TopicAppends {
     }
   }
 
-  #look(): Promise<Layout> {
+  #fetchLayout(): Promise<Layout> {
     this.#lookup ??= this.#describe().finally(() => {
       if (this.#waiting === 0) this.#lookup = null;
     });
@@ -235,12 +235,14 @@ function partly(
   const [first] = errors;
   if (!(first instanceof CairnError)) return first;
   const { code, retryAfterMs, cause } = first;
-  const isInDoubt = errors.some((error) => (error as CairnError).isOutcomeUnknown);
+  const isOutcomeUnknown = errors.some((error) => (error as CairnError).isOutcomeUnknown);
   const done = appended.reduce((sum, { count }) => sum + count, 0);
   const places = appended.map(({ partition }) => partition).join(", ");
   const rest = `${done} of ${records} records were appended, to partition ${places}`;
   return new CairnError(code, done === 0 ? first.message : `${first.message}; ${rest}`, {
     facts: { ...first.facts, appended: `${done}`, appendedTo: places },
-    ...{ retryAfterMs, cause, isOutcomeUnknown: isInDoubt || done > 0 },
+    retryAfterMs,
+    cause,
+    isOutcomeUnknown: isOutcomeUnknown || done > 0,
   });
 }

@@ -8,7 +8,7 @@ import type { ClientTime } from "../client-time.ts";
 /** The upload of a longer request is watched. */
 export const LARGE_REQUEST_BYTES: number = 64 * 1024;
 /** How often within its timeout an upload is looked at. */
-const UPLOAD_LOOKS = 4;
+const UPLOAD_POLLS = 4;
 
 interface TransportCall {
   readonly http2Stream: ClientHttp2Stream;
@@ -32,22 +32,22 @@ export function alarmOnSilence(
   requestBytes = 0,
 ): (() => void) | undefined {
   const upload = requestBytes > LARGE_REQUEST_BYTES ? new Upload() : null;
-  const looks = upload === null ? 1 : UPLOAD_LOOKS;
-  let [silentLooks, lastMissing] = [0, 0];
-  const look = (): void => {
+  const polls = upload === null ? 1 : UPLOAD_POLLS;
+  let [silentPolls, lastMissing] = [0, 0];
+  const poll = (): void => {
     const below = transportCallOf(call);
     const missing = below?.decoder?.readMessageRemaining ?? 0;
     const isArriving = missing > 0 && missing !== lastMissing;
     lastMissing = missing;
     if (below !== null && (isArriving || upload?.hasMoved(below.http2Stream))) {
-      silentLooks = 0;
+      silentPolls = 0;
       // A ping or its answer waits behind the message, and grpc-js would close the connection.
       below.transport?.keepaliveTimer?.refresh();
-    } else silentLooks++;
-    if (silentLooks === looks) act();
-    else stop = time.alarm?.(ms / looks, look);
+    } else silentPolls++;
+    if (silentPolls === polls) act();
+    else stop = time.alarm?.(ms / polls, poll);
   };
-  let stop = time.alarm?.(ms / looks, look);
+  let stop = time.alarm?.(ms / polls, poll);
   return stop && (() => stop?.());
 }
 

@@ -7,13 +7,13 @@ import { CairnError } from "../errors.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { inRecordSpan } from "../record-traces.ts";
 import type { CallLock } from "./call-lock.ts";
-import type { Claim } from "./claims.ts";
+import type { OffsetCommit } from "./claims.ts";
 import type { DeadLetters, Original } from "./dead-letters.ts";
 import { errorText, isMissingRight } from "./error-texts.ts";
 import type { Decoders } from "./group-consumer.ts";
 import { type Failure, HandlerCall } from "./handler-call.ts";
-import type { Lane } from "./lane.ts";
 import type { MemberClock } from "./member-ports.ts";
+import type { PartitionRunner } from "./partition-runner.ts";
 import type { RetryTopics } from "./retry-topics.ts";
 import type { Delivery, Handler, WorkPolicy } from "./worker-options.ts";
 
@@ -32,22 +32,22 @@ export interface AttemptParts {
   emitWarning(code: string, what: string): void;
 }
 
-type Outcome = Parameters<Lane["settle"]>[1];
+type Outcome = Parameters<PartitionRunner["settle"]>[1];
 /** A record that waits for `later` needs no slot. */
 type Result = Outcome | { readonly later: Promise<Outcome> };
 
 /** What has happened to a record in this process. */
-interface Trouble {
+interface RetryCounts {
   failures: number;
   interruptions: number;
 }
 
 interface Attempt {
-  readonly lane: Lane;
-  /** In the lane's partition, which may belong to a retry topic. */
+  readonly runner: PartitionRunner;
+  /** In the runner's partition, which may belong to a retry topic. */
   readonly offset: number;
   readonly original: Original;
-  readonly trouble: Trouble;
+  readonly counts: RetryCounts;
   readonly call: HandlerCall;
   readonly delivery: Delivery;
 }
@@ -70,41 +70,41 @@ export class Attempts {
   /** The asynchronous context in which the program has started the worker. */
   readonly #scope = new AsyncResource("CairnWorker");
   /** By the partition's id and the offset. They outlast the loss of the partition. */
-  readonly #troubles = new Map<number, Map<number, Trouble>>();
+  readonly #retryCounts = new Map<number, Map<number, RetryCounts>>();
 
   constructor(parts: AttemptParts) {
     this.#parts = parts;
   }
 
   /** Another process may have finished records that failed here. */
-  forgetBefore({ place }: Lane, next: number): void {
-    const troubles = this.#troubles.get(place.id);
-    for (const offset of troubles?.keys() ?? []) if (offset < next) troubles?.delete(offset);
+  forgetBefore({ place }: PartitionRunner, next: number): void {
+    const retryCounts = this.#retryCounts.get(place.id);
+    for (const offset of retryCounts?.keys() ?? []) if (offset < next) retryCounts?.delete(offset);
   }
 
   /** Never rejects. */
-  async make(lane: Lane, record: LogRecord): Promise<Result> {
+  async make(runner: PartitionRunner, record: LogRecord): Promise<Result> {
     const { lock, clock } = this.#parts;
-    const { crashes } = lane;
+    const { crashes } = runner;
     try {
-      const attempt = this.#prepare(lane, record);
+      const attempt = this.#prepare(runner, record);
       const refused = this.#maybeRefuse(attempt);
       if (refused !== null) return refused;
-      const { offset, original, trouble } = attempt;
+      const { offset, original, counts } = attempt;
       const isSuspect = original.wasPoison === true || crashes.isSuspect(offset);
-      const isAlone = isSuspect && trouble.failures < CALLS_ALONE_MAX;
+      const isAlone = isSuspect && counts.failures < CALLS_ALONE_MAX;
       const { isSearching } = crashes;
       const noted = isSearching && !isAlone ? crashes.noteCall(offset) : null;
-      if (noted !== null) await lane.until(noted);
+      if (noted !== null) await runner.until(noted);
       const hasLock = noted === null && !isAlone && lock.tryShared();
       if (!hasLock && !(await this.#awaitLock(attempt, isAlone))) return "left";
       const calledAt = isSearching ? clock.now() : 0;
-      lane.calls.add(attempt.call);
+      runner.calls.add(attempt.call);
       const failure = await attempt.call.run(() => this.#handleInScope(attempt));
       if (isSearching) crashes.callEnded(clock.now() - calledAt);
       if (attempt.call.overrun !== null) crashes.callAbandoned(attempt.call.overrun);
       if (isAlone) await this.#unmark(attempt);
-      lane.calls.delete(attempt.call);
+      runner.calls.delete(attempt.call);
       lock.release();
       if (failure === null && !attempt.call.mayHaveQuit) return this.#finished(attempt);
       return await this.#failed(attempt, failure);
@@ -113,9 +113,9 @@ export class Attempts {
     }
   }
 
-  #prepare(lane: Lane, record: LogRecord): Attempt {
+  #prepare(runner: PartitionRunner, record: LogRecord): Attempt {
     const { clock, batchTimeoutMs, retries } = this.#parts;
-    const [{ id, topic, partition }, { offset }] = [lane.place, record];
+    const [{ id, topic, partition }, { offset }] = [runner.place, record];
     const original = retries?.originalOf(topic, record) ?? {
       topic,
       partition,
@@ -123,62 +123,62 @@ export class Attempts {
       attempts: 0,
       delays: 0,
     };
-    const trouble = this.#troubles.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
-    const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(lane, offset));
+    const counts = this.#retryCounts.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
+    const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(runner, offset));
     const delivery = {
       topic: original.topic,
       partition: original.partition,
       offset: original.record.offset,
-      attempt: original.attempts + trouble.failures + 1,
+      attempt: original.attempts + counts.failures + 1,
       get lost() {
         return call.lost;
       },
     };
-    return { lane, offset, original, trouble, call, delivery };
+    return { runner, offset, original, counts, call, delivery };
   }
 
   /** Moves a record that must not run. Null if it may. */
   #maybeRefuse(attempt: Attempt): Result | null {
     const { policy, retries, deadLetters, emitWarning } = this.#parts;
-    const { lane, offset, original, trouble, delivery } = attempt;
+    const { runner, offset, original, counts, delivery } = attempt;
     if (original.isOrphan) {
-      const what = `a retry in ${lane.place.topic} from before ${original.topic} was deleted and created again`;
+      const what = `a retry in ${runner.place.topic} from before ${original.topic} was deleted and created again`;
       const remedy = "delete a group's retry topics together with their source";
       emitWarning("CAIRN_RETRY_TOPIC", `has found ${what}; ${remedy}`);
       // A record of the new topic may have the same offset, and the handler cannot tell them apart.
       if (deadLetters !== null) return this.#giveUp(attempt, new Error(`this is ${what}`));
     }
-    const isPoison = lane.crashes.isPoison(offset);
-    if (!isPoison && trouble.interruptions < policy.retries + SPARE_INTERRUPTIONS) return null;
+    const isPoison = runner.crashes.isPoison(offset);
+    if (!isPoison && counts.interruptions < policy.retries + SPARE_INTERRUPTIONS) return null;
     const error = isPoison
       ? new Error("the process died twice while it handled only this record")
-      : interruptedTooOften(trouble);
+      : interruptedTooOften(counts);
     this.#report(error, delivery);
     if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
     return this.#postpone(retries, attempt, error, isPoison);
   }
 
-  /** False if the lane ends first. */
-  async #awaitLock({ lane, offset, original }: Attempt, isAlone: boolean): Promise<boolean> {
+  /** False if the runner ends first. */
+  async #awaitLock({ runner, offset, original }: Attempt, isAlone: boolean): Promise<boolean> {
     const { lock } = this.#parts;
-    if (!(await lock.take(isAlone, lane.ending))) return false;
-    if (isAlone) await lane.until(lane.crashes.mark(offset, original.wasPoison === true));
-    if (!lane.ending.aborted) return true;
-    if (isAlone) void lane.crashes.unmark();
+    if (!(await lock.take(isAlone, runner.ending))) return false;
+    if (isAlone) await runner.until(runner.crashes.mark(offset, original.wasPoison === true));
+    if (!runner.ending.aborted) return true;
+    if (isAlone) void runner.crashes.unmark();
     lock.release();
     return false;
   }
 
   /** A call that has timed out and still runs keeps its mark, until its record is finished. */
-  async #unmark({ lane, call }: Attempt): Promise<void> {
+  async #unmark({ runner, call }: Attempt): Promise<void> {
     const overrunMs = Math.min(OVERRUN_TIMEOUTS * this.#parts.batchTimeoutMs, OVERRUN_MS_MAX);
-    if (call.overrun !== null) await lane.until(call.overrun, overrunMs);
+    if (call.overrun !== null) await runner.until(call.overrun, overrunMs);
     // While the mark is stored, a crash in any other call would count against this record.
-    if (call.overrun === null) await lane.until(lane.crashes.unmark());
+    if (call.overrun === null) await runner.until(runner.crashes.unmark());
   }
 
-  #claim(lane: Lane, offset: number): Claim {
-    if (this.#parts.policy.order === "partition") return lane.batch.claim(offset + 1);
+  #claim(runner: PartitionRunner, offset: number): OffsetCommit {
+    if (this.#parts.policy.order === "partition") return runner.batch.claim(offset + 1);
     const why = "its commit would pass earlier records that are still running";
     const error = new CairnError(
       "malformed",
@@ -205,8 +205,8 @@ export class Attempts {
     return decoded === undefined ? handle(record) : decoded.then(handle, markInvalid);
   }
 
-  #finished({ lane, offset }: Attempt, outcome: Outcome = "finished"): Outcome {
-    this.#troubles.get(lane.place.id)?.delete(offset);
+  #finished({ runner, offset }: Attempt, outcome: Outcome = "finished"): Outcome {
+    this.#retryCounts.get(runner.place.id)?.delete(offset);
     return outcome;
   }
 
@@ -217,24 +217,27 @@ export class Attempts {
 
   async #failed(attempt: Attempt, failure: Failure | null): Promise<Result> {
     const { policy, retries, stop } = this.#parts;
-    const { lane, offset, original, trouble, call, delivery } = attempt;
-    const { batch, place } = lane;
+    const { runner, offset, original, counts, call, delivery } = attempt;
+    const { batch, place } = runner;
     if (batch.isFinished(offset)) {
       // A transaction has committed the record. Another attempt would double its effect.
       if (failure !== null) this.#report(failure.error, delivery);
       return this.#finished(attempt);
     }
-    this.#troubles.set(place.id, (this.#troubles.get(place.id) ?? new Map()).set(offset, trouble));
+    this.#retryCounts.set(
+      place.id,
+      (this.#retryCounts.get(place.id) ?? new Map()).set(offset, counts),
+    );
     // A stop or a lost partition may be the cause, so the record is not blamed.
     if (failure === null || call.isInterrupted || stop.aborted) {
-      trouble.interruptions++;
+      counts.interruptions++;
       return "left";
     }
     const { error } = failure;
     this.#report(error, delivery);
     // Every record would fail in the same way.
     if (isMissingRight(error)) throw error;
-    const isQuick = trouble.failures < policy.retries && original.delays === 0;
+    const isQuick = counts.failures < policy.retries && original.delays === 0;
     const isDelayed = retries?.hasDelayFor(original) === true;
     if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
       return this.#giveUp(attempt, error);
@@ -243,10 +246,10 @@ export class Attempts {
   }
 
   #postpone(retries: RetryTopics, attempt: Attempt, error: unknown, wasPoison: boolean): Result {
-    const { lane, offset, original, delivery } = attempt;
+    const { runner, offset, original, delivery } = attempt;
     const retry = { ...original, attempts: delivery.attempt, wasPoison };
-    const claim = () => this.#claim(lane, offset);
-    return this.#moved(attempt, retries.postpone(lane.batch, claim, retry, error));
+    const claim = () => this.#claim(runner, offset);
+    return this.#moved(attempt, retries.postpone(runner.batch, claim, retry, error));
   }
 
   async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
@@ -276,10 +279,10 @@ export class Attempts {
   #giveUp(attempt: Attempt, error: unknown): Result {
     const { deadLetters } = this.#parts;
     if (deadLetters === null) throw error;
-    const { lane, original, delivery } = attempt;
+    const { runner, original, delivery } = attempt;
     return this.#moved(
       attempt,
-      deadLetters(lane.batch, { ...original, attempts: delivery.attempt }, error),
+      deadLetters(runner.batch, { ...original, attempts: delivery.attempt }, error),
     );
   }
 
@@ -289,12 +292,12 @@ export class Attempts {
   }
 
   /** Jitter keeps records from retrying in step. */
-  async #backOff({ lane, trouble }: Attempt): Promise<Outcome> {
+  async #backOff({ runner, counts }: Attempt): Promise<Outcome> {
     const { backoffMs } = this.#parts.policy;
-    const doubledMs = backoffMs * 2 ** Math.min(trouble.failures++, 30);
+    const doubledMs = backoffMs * 2 ** Math.min(counts.failures++, 30);
     const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
-    await lane.pause(Math.max(1, ms * (1 - Math.random() / 4)));
-    return lane.ending.aborted ? "left" : "again";
+    await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+    return runner.ending.aborted ? "left" : "again";
   }
 }
 
@@ -309,7 +312,7 @@ function markInvalid(error: CairnError): never {
   throw error;
 }
 
-function interruptedTooOften({ interruptions }: Trouble): CairnError {
+function interruptedTooOften({ interruptions }: RetryCounts): CairnError {
   const what = `the partition was lost during ${interruptions} calls of the handler for this record`;
   const why = "it may block the event loop for longer than sessionTimeoutMs";
   return new CairnError("partition-not-owned", `${what}; ${why}`);

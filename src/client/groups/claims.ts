@@ -13,7 +13,7 @@ export type Consumed = { readonly lost: AbortSignal } & (
 
 export type Outcome = "committed" | "aborted" | "unknown";
 
-export interface Claim {
+export interface OffsetCommit {
   /** A worker aborts the transaction with it when the handler has failed or timed out. */
   readonly abort?: AbortController;
   /** For the member's current generation. Throws if it has lost the partition. */
@@ -23,7 +23,7 @@ export interface Claim {
   settle(outcome: Outcome): void;
 }
 
-type Claimable = WeakMap<AbortSignal, (next: number, isBatch: boolean) => Claim>;
+type Claimable = WeakMap<AbortSignal, (next: number, isBatch: boolean) => OffsetCommit>;
 
 const SHARED = Symbol.for("cairnlog.claimable");
 const shared = globalThis as { [SHARED]?: Claimable };
@@ -35,7 +35,7 @@ shared[SHARED] ??= new WeakMap();
  */
 export const claimable: Claimable = shared[SHARED];
 
-export function claimOf(consumed: Consumed): Claim {
+export function claimOf(consumed: Consumed): OffsetCommit {
   const claim = claimable.get(consumed?.lost);
   const last = claim && ("records" in consumed ? consumed.records.at(-1) : consumed);
   if (claim === undefined || last?.offset === undefined)

@@ -13,7 +13,7 @@ import {
 } from "../abort-signals.ts";
 import { CairnError } from "../errors.ts";
 import type { ReadRecord } from "../reads/reader.ts";
-import { type Claim, claimable } from "./claims.ts";
+import { claimable, type OffsetCommit } from "./claims.ts";
 import { GroupSession, type MemberTerms } from "./group-session.ts";
 import type { ShareChange } from "./group-share.ts";
 import {
@@ -40,7 +40,7 @@ export interface LentBatch<Item> {
   /** Whether the record at this offset is finished, for example by a transaction. */
   isFinished(offset: number): boolean;
   /** For a transaction that consumes the one record before `next`. */
-  claim(next: number): Claim;
+  claim(next: number): OffsetCommit;
   /** What was stored with the partition's offset. */
   readonly note: string;
   /** Replaces the note, also after `release`. Resolves when it is stored or the partition is lost. */
@@ -372,7 +372,7 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   /** A transaction commits `next`. The cluster refuses that unless this member owns the partition. */
-  #claim(loan: Loan, next: number, isBatch: boolean): Claim {
+  #claim(loan: Loan, next: number, isBatch: boolean): OffsetCommit {
     const { work } = loan;
     const { place, over } = work;
     if (loan.transaction === "open" || next <= (work.done ?? 0)) {
@@ -395,7 +395,7 @@ export class GroupMember<Item extends ReadRecord> {
       await this.#clock.pause(OUTDATED_PAUSE_MS);
       return true;
     };
-    const settle: Claim["settle"] = (outcome) => {
+    const settle: OffsetCommit["settle"] = (outcome) => {
       // A worker decides itself whether a record is tried again.
       loan.transaction = outcome !== "committed" && (isBatch || loan.isReturned) ? "failed" : null;
       if (outcome === "committed") {

@@ -4,7 +4,7 @@
 
 import { isThenable } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
-import { type Claim, claimable, type Outcome } from "./claims.ts";
+import { claimable, type OffsetCommit, type Outcome } from "./claims.ts";
 import type { MemberClock } from "./member-ports.ts";
 
 export interface Failure {
@@ -18,7 +18,7 @@ export class HandlerCall {
   overrun: Promise<void> | null = null;
   readonly #clock: MemberClock;
   readonly #timeoutMs: number;
-  readonly #claim: () => Claim;
+  readonly #claim: () => OffsetCommit;
   /** PERF: it is made on first use, because an AbortSignal is costly. */
   #lost: AbortController | null = null;
   #abortion: { readonly reason: unknown } | null = null;
@@ -27,7 +27,7 @@ export class HandlerCall {
   #transaction: { readonly abort: AbortController; readonly ended: Promise<Outcome> } | null = null;
   #abandon: ((limit: string) => void) | null = null;
 
-  constructor(clock: MemberClock, timeoutMs: number, claim: () => Claim) {
+  constructor(clock: MemberClock, timeoutMs: number, claim: () => OffsetCommit) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
     this.#claim = claim;
@@ -122,7 +122,7 @@ export class HandlerCall {
     throw new CairnError("transaction-state", what);
   }
 
-  #watchedClaim(): Claim {
+  #watchedClaim(): OffsetCommit {
     if (!this.#mayClaim) {
       const what = "transaction: consumes: this call of the handler has ended or timed out";
       throw new CairnError("transaction-state", what);

@@ -185,11 +185,17 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
       const why = "they were deleted before the group read them";
       process.emitWarning(`cairnlog: ${what}: ${why}`, { code: "CAIRN_RECORDS_MISSED" });
     };
-    const onTrouble = ({ message }: CairnError) =>
+    const onLastingError = ({ message }: CairnError) =>
       this.emitWarning("CAIRN_GROUP_STALLED", `cannot read (${message})`);
     const ifTrimmed = (topic: string) =>
       this.retryTopics?.includes(topic) ? "earliest" : this.#ifTrimmed;
-    return this.#client.reads.open({ ifTrimmed, prefersLeader: true, leftOut, onReady, onTrouble });
+    return this.#client.reads.open({
+      ifTrimmed,
+      prefersLeader: true,
+      leftOut,
+      onReady,
+      onLastingError,
+    });
   }
 }
 

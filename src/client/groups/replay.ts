@@ -6,7 +6,7 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { DEAD_HEADER_PREFIX, parseRetryTopic, type RetryTopic } from "../../base/dead-letters.ts";
-import { DEFAULT_TOPIC, faultOfTopicName } from "../../entries/topics.ts";
+import { DEFAULT_TOPIC, validateTopicName } from "../../entries/topics.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { explainAccessCall, listAccessCall } from "../access.ts";
 import {
@@ -412,7 +412,7 @@ function originOf(letter: TopicRecord): Origin | null {
     .map((fact) => headers[DEAD_HEADER_PREFIX + fact] ?? "")
     .map((text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined));
   if (topic === undefined || partition === undefined) return null;
-  if (topic !== DEFAULT_TOPIC && faultOfTopicName(topic) !== null) return null;
+  if (topic !== DEFAULT_TOPIC && validateTopicName(topic) !== null) return null;
   return { topic, partition, offset, group };
 }
 

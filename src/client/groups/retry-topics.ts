@@ -16,7 +16,7 @@ import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { type LogRecord, recordFrom, textOf } from "../reads/reader.ts";
 import type { Transaction } from "../transactions/transaction.ts";
-import type { Claim } from "./claims.ts";
+import type { OffsetCommit } from "./claims.ts";
 import { moveRecord, type Original, type Ownership } from "./dead-letters.ts";
 import { errorText } from "./error-texts.ts";
 import type { MemberClock } from "./member-ports.ts";
@@ -132,7 +132,7 @@ export class RetryTopics {
   /** True when the retry is durable. False if the partition is lost or recalled before. */
   postpone(
     owned: Ownership,
-    claim: () => Claim,
+    claim: () => OffsetCommit,
     original: Original,
     error: unknown,
   ): Promise<boolean> {
@@ -213,7 +213,7 @@ export class RetryTopics {
 
   /** False if the worker cannot run transactions. Then nothing was written. */
   async #transact(
-    claim: () => Claim | null,
+    claim: () => OffsetCommit | null,
     work: (tx: Transaction) => unknown,
     bytes: number,
     signal: AbortSignal,

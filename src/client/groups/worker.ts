@@ -1,5 +1,5 @@
 // A worker calls a handler for each record of a group's partitions. This file shares the slots of
-// `concurrency`: topics take turns after each record, and so do the partitions of a topic. lane.ts
+// `concurrency`: topics take turns after each record, and so do the partitions of a topic. partition-runner.ts
 // keeps the order within a partition, and attempts.ts decides what becomes of a record.
 
 import { untilAborted } from "../abort-signals.ts";
@@ -7,7 +7,7 @@ import type { LogRecord } from "../reads/reader.ts";
 import { type AttemptParts, Attempts } from "./attempts.ts";
 import type { GroupMember } from "./group-member.ts";
 import type { Job } from "./job-window.ts";
-import { Lane, type LanePorts } from "./lane.ts";
+import { PartitionRunner, type PartitionRunnerPorts } from "./partition-runner.ts";
 
 export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail"> {
   readonly rebalanceTimeoutMs: number;
@@ -18,19 +18,19 @@ export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail"> {
 
 /** Handlers that never wait for I/O would keep heartbeats, commits and signals from running. */
 const YIELD_EVERY_MS = 50;
-/** With this much in its lanes, the worker reads on only for a free slot. */
+/** With this much in its runners, the worker reads on only for a free slot. */
 const HELD_BYTES = 32 * 1024 * 1024;
 /** Bounds the memory when everything fails. */
 const HELD_BYTES_MAX = 256 * 1024 * 1024;
 
 export class Worker {
   readonly #parts: WorkerParts;
-  readonly #ports: LanePorts;
+  readonly #ports: PartitionRunnerPorts;
   readonly #attempts: Attempts;
   /** By the signal `lost` of the partition's batches. */
-  readonly #lanes = new WeakMap<AbortSignal, Lane>();
-  /** The lanes with a job, by topic. The first lane of the first topic is next. */
-  readonly #turns = new Map<string, Set<Lane>>();
+  readonly #runners = new WeakMap<AbortSignal, PartitionRunner>();
+  /** The runners with a job, by topic. The first runner of the first topic is next. */
+  readonly #turns = new Map<string, Set<PartitionRunner>>();
   readonly #members: GroupMember<LogRecord>[] = [];
   readonly #readers: Promise<void>[] = [];
   readonly #failures: unknown[] = [];
@@ -53,8 +53,8 @@ export class Worker {
       workerId: Math.floor(Math.random() * 2 ** 32),
       held: { bytes: 0, batches: 0 },
       hasFailed: () => this.#failures.length > 0,
-      changed: (lane) => {
-        this.#enqueue(lane);
+      changed: (runner) => {
+        this.#enqueue(runner);
         this.#dispatch();
         if (this.#ports.held.batches === 0) this.#onIdle?.();
       },
@@ -90,10 +90,10 @@ export class Worker {
     try {
       for (;;) {
         const batch = await member.take(recordsMax, stop, hasRoom);
-        const lane = this.#lanes.get(batch.lost) ?? new Lane(batch, this.#ports);
-        this.#lanes.set(batch.lost, lane);
-        this.#attempts.forgetBefore(lane, batch.records[0]?.offset ?? 0);
-        lane.begin(batch);
+        const runner = this.#runners.get(batch.lost) ?? new PartitionRunner(batch, this.#ports);
+        this.#runners.set(batch.lost, runner);
+        this.#attempts.forgetBefore(runner, batch.records[0]?.offset ?? 0);
+        runner.begin(batch);
       }
     } catch (error) {
       if (!stop.aborted) this.#fail(error);
@@ -109,19 +109,19 @@ export class Worker {
     this.#parts.stop.abort();
   }
 
-  #enqueue(lane: Lane): void {
-    if (!lane.hasJob) return;
-    const { topic } = lane.place;
-    this.#turns.set(topic, (this.#turns.get(topic) ?? new Set<Lane>()).add(lane));
+  #enqueue(runner: PartitionRunner): void {
+    if (!runner.hasJob) return;
+    const { topic } = runner.place;
+    this.#turns.set(topic, (this.#turns.get(topic) ?? new Set<PartitionRunner>()).add(runner));
   }
 
-  #nextLane(): Lane {
-    const lanes = this.#turns.values().next().value as Set<Lane>;
-    const lane = lanes.values().next().value as Lane;
-    lanes.delete(lane);
-    this.#turns.delete(lane.place.topic);
-    if (lanes.size > 0) this.#turns.set(lane.place.topic, lanes);
-    return lane;
+  #nextRunner(): PartitionRunner {
+    const runners = this.#turns.values().next().value as Set<PartitionRunner>;
+    const runner = runners.values().next().value as PartitionRunner;
+    runners.delete(runner);
+    this.#turns.delete(runner.place.topic);
+    if (runners.size > 0) this.#turns.set(runner.place.topic, runners);
+    return runner;
   }
 
   #dispatch(): void {
@@ -138,10 +138,10 @@ export class Worker {
         return;
       }
       for (const member of this.#members) member.checkLease();
-      const lane = this.#nextLane();
-      const job = lane.take();
-      this.#enqueue(lane);
-      if (job !== null) void this.#run(lane, job);
+      const runner = this.#nextRunner();
+      const job = runner.take();
+      this.#enqueue(runner);
+      if (job !== null) void this.#run(runner, job);
     }
     this.#isDispatching = false;
     if (this.#hasSlot) for (const member of this.#members) member.roomChanged();
@@ -157,12 +157,12 @@ export class Worker {
     return false;
   }
 
-  async #run(lane: Lane, job: Job): Promise<void> {
+  async #run(runner: PartitionRunner, job: Job): Promise<void> {
     this.#running++;
-    const result = await this.#attempts.make(lane, job.record as LogRecord);
+    const result = await this.#attempts.make(runner, job.record as LogRecord);
     this.#running--;
-    if (typeof result === "string") return lane.settle(job, result);
+    if (typeof result === "string") return runner.settle(job, result);
     this.#dispatch();
-    lane.settle(job, await result.later);
+    runner.settle(job, await result.later);
   }
 }

@@ -124,7 +124,7 @@ export class LogReads {
       ifHeld: plan.ifHeld,
       beyondEnd: plan.onBeyondEnd ?? warnBeyondEnd,
       onReady: () => wake(),
-      onTrouble: (error) => this.#warn(error),
+      onLastingError: (error) => this.#warn(error),
     });
     const over = new AbortController();
     const end = () => {

@@ -45,7 +45,7 @@ export interface ReaderOptions {
   /** `poll` may have something, or the reader is done. */
   onReady(): void;
   /** Attempts have failed for a while; the reader goes on trying. */
-  onTrouble(error: CairnError): void;
+  onLastingError(error: CairnError): void;
 }
 
 export interface PartitionRead {
@@ -92,7 +92,7 @@ interface Session {
 const AHEAD_BYTES = 4 * 1024 * 1024;
 /** An idle reader checks its server at least once in this many attempt timeouts. */
 const IDLE_ATTEMPTS_MAX = 16;
-const TROUBLE_MS = 10_000;
+const WARN_AFTER_MS = 10_000;
 /** A retry waits this much longer for each reader that is already retrying, to avoid a burst. */
 const RETRY_GAP_MS = 10;
 const NO_CHANGE: FetchRequest = { add: [], remove: [], consistency: "local", creditBytes: 0 };
@@ -284,7 +284,7 @@ export class PartitionReader {
         // After a stream that has worked for long, the preferred servers are tried again.
         if (time.now() - begunAt > IDLE_ATTEMPTS_MAX * ports.attemptTimeoutMs)
           route = routes.toReader(this.#options.prefersLeader);
-        const queued = time.pause(Math.min(RETRY_GAP_MS * ports.retrying++, TROUBLE_MS));
+        const queued = time.pause(Math.min(RETRY_GAP_MS * ports.retrying++, WARN_AFTER_MS));
         await unlessAborted(Promise.all([paused, queued]), this.#closed.signal).catch(() => null);
         ports.retrying--;
       }
@@ -332,8 +332,8 @@ export class PartitionReader {
       if (isFinal || (isLate && reading.end !== null)) this.#fail(reading, error);
       else if (reading.end === null) since = Math.min(since, reading.failedAt ?? this.#failedAt);
     }
-    if (now - since > Math.min(timeoutMs, TROUBLE_MS))
-      this.#options.onTrouble(routes.explained(error));
+    if (now - since > Math.min(timeoutMs, WARN_AFTER_MS))
+      this.#options.onLastingError(routes.explained(error));
     if (isFinal || isLate) this.#options.onReady();
     return this.#bySubscription.size > 0;
   }
@@ -393,9 +393,9 @@ export class PartitionReader {
     const now = this.#ports.time.now();
     reading.heldAt ??= now;
     if (end !== null && this.#options.ifHeld === "end") this.#unsubscribe(reading);
-    else if (now - reading.heldAt > Math.min(this.#ports.timeoutMs, TROUBLE_MS)) {
+    else if (now - reading.heldAt > Math.min(this.#ports.timeoutMs, WARN_AFTER_MS)) {
       const what = `an open transaction holds back ${read.topic}/${read.partition} at offset ${next}`;
-      this.#options.onTrouble(
+      this.#options.onLastingError(
         new CairnError("deadline-exceeded", `${what}: see cairn transactions`),
       );
     }

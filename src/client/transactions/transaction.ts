@@ -6,8 +6,8 @@ import { aborted, unlessAborted } from "../abort-signals.ts";
 import { APPEND_OPTIONS, appendOptions } from "../appends/producer.ts";
 import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-appends.ts";
 import { maybeCount, type RecordInput, recordsOf, topicName } from "../arguments.ts";
-import { CairnError, inDoubt, remedyOf } from "../errors.ts";
-import type { Claim } from "../groups/claims.ts";
+import { CairnError, remedyOf, unknownOutcome } from "../errors.ts";
+import type { OffsetCommit } from "../groups/claims.ts";
 import { strictOptions, warnOfIgnored } from "../options.ts";
 import type { Topic } from "../topics.ts";
 import { type TypedRecordInput, TypedTopic } from "../typed-topic.ts";
@@ -32,7 +32,7 @@ export class TransactionRun {
   /** Final once `run` has settled. */
   outcome: "committed" | "aborted" | "unknown" = "aborted";
   readonly #session: Session;
-  readonly #claim: Claim | null;
+  readonly #claim: OffsetCommit | null;
   /** Each settles with its append, and never rejects. */
   readonly #pending = new Set<Promise<unknown>>();
   /** Aborted with the first failure. */
@@ -42,7 +42,7 @@ export class TransactionRun {
   #hasAppended = false;
   #isClosed = false;
 
-  constructor(session: Session, claim: Claim | null) {
+  constructor(session: Session, claim: OffsetCommit | null) {
     this.#session = session;
     this.#claim = claim;
   }
@@ -117,19 +117,19 @@ export class TransactionRun {
 
   async #commit(): Promise<void> {
     const [session, claim] = [this.#session, this.#claim];
-    let isInDoubt = false;
+    let isOutcomeUnknown = false;
     for (;;) {
       try {
         return await session.commit(claim?.offsets() ?? null);
       } catch (failure) {
         const error = failure as CairnError;
-        isInDoubt ||= error.isOutcomeUnknown;
+        isOutcomeUnknown ||= error.isOutcomeUnknown;
         if (await claim?.mayRetry(error)) continue;
         // An abort also fences a commit that is still on its way. It needs a cluster that answers.
         const isAborted = remedyOf(error) === "give-up" && (await session.abort());
-        if (isAborted || !isInDoubt) throw notCommitted(error);
+        if (isAborted || !isOutcomeUnknown) throw notCommitted(error);
         this.outcome = "unknown";
-        throw inDoubt(error);
+        throw unknownOutcome(error);
       }
     }
   }

@@ -6,7 +6,7 @@ import { abortWith } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText, text, wrong } from "../arguments.ts";
 import { callOf } from "../calls.ts";
 import { CairnError } from "../errors.ts";
-import { type Claim, type Consumed, claimOf } from "../groups/claims.ts";
+import { type Consumed, claimOf, type OffsetCommit } from "../groups/claims.ts";
 import { strictOptions } from "../options.ts";
 import { Session, type TransactionPorts } from "./session.ts";
 import { notCommitted, type Transaction, TransactionRun } from "./transaction.ts";
@@ -49,7 +49,7 @@ export class Transactions {
 
   /** Commits the claimed records with the transaction, and settles the claim. */
   async runClaimed<Result>(
-    claim: Claim | null,
+    claim: OffsetCommit | null,
     work: (tx: Transaction) => Result | Promise<Result>,
     options: TransactionOptions,
   ): Promise<Result> {

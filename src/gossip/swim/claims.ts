@@ -39,7 +39,7 @@ export interface Belief {
 }
 
 /** A claim about a member, as memberlist sends it. */
-export type Claim = Alive | Suspect | Dead;
+export type MemberUpdate = Alive | Suspect | Dead;
 
 /**
  * How far a claim may be above the incarnation that we know. Only the member itself raises it, by
@@ -82,7 +82,7 @@ export function mergeBeliefs(a: Belief, b: Belief): Belief {
 }
 
 /** The belief after one more claim; the same object when nothing has changed. */
-export function believe(belief: Belief, claim: Claim): Belief {
+export function believe(belief: Belief, claim: MemberUpdate): Belief {
   const standing = standingOf(claim);
   const { announcement } = belief;
   const claimed: Belief = {
@@ -95,7 +95,7 @@ export function believe(belief: Belief, claim: Claim): Belief {
 }
 
 /** The standing that a claim states. A member that declares itself dead has left. */
-export function standingOf(claim: Claim): Standing {
+export function standingOf(claim: MemberUpdate): Standing {
   const { incarnation } = claim;
   if (claim.kind !== "dead") return { state: claim.kind, incarnation };
   return { state: claim.from === claim.node ? "left" : "dead", incarnation };
@@ -109,7 +109,7 @@ export function announcementOf({ incarnation, address, meta, versions }: Alive):
  * Turns a push/pull's record into a claim by `self`. A reported death is only a suspicion here, so
  * that the member can refute it. A departure is the member's own word.
  */
-export function claimOf(record: NodeRecord, self: NodeId): Claim {
+export function claimOf(record: NodeRecord, self: NodeId): MemberUpdate {
   const { node, incarnation, address, meta, versions } = record;
   switch (record.state) {
     case "alive":

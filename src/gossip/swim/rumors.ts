@@ -8,7 +8,7 @@ import { encodeMessage } from "../codec/message-codec.ts";
 import { COMPOUND_BYTES_PER_PART } from "../codec/packet-codec.ts";
 import { retransmitLimit } from "../formulas.ts";
 import type { JoinIntent, LeaveIntent } from "../messages.ts";
-import type { Claim } from "./claims.ts";
+import type { MemberUpdate } from "./claims.ts";
 import type { Roster } from "./roster.ts";
 
 export class Rumors {
@@ -41,14 +41,14 @@ export class Rumors {
   }
 
   /** Replaces the previous rumor about the state of that member. */
-  broadcast(claim: Claim): void {
+  broadcast(claim: MemberUpdate): void {
     this.#claims.add(standingOf(claim.node), encodeMessage(claim));
   }
 
   /**
    * Sent beside the rumor about its state: the new tags of a suspect do not cancel the suspicion.
    */
-  broadcastAnnouncement(claim: Claim): void {
+  broadcastAnnouncement(claim: MemberUpdate): void {
     this.#claims.add(`tags ${claim.node}`, encodeMessage(claim));
   }
 

@@ -19,10 +19,10 @@ import type { SerfMembers } from "../serf-members.ts";
 import {
   announcementOf,
   believe,
-  type Claim,
   compareAnnouncements,
   compareStandings,
   isCredible,
+  type MemberUpdate,
   standingOf,
 } from "./claims.ts";
 import type { Member } from "./roster.ts";
@@ -59,7 +59,7 @@ export class SwimMembers {
   }
 
   /** Applies one claim. Returns a reason when no correct member makes it. */
-  receive(now: Instant, claim: Claim): DropReason | null {
+  receive(now: Instant, claim: MemberUpdate): DropReason | null {
     if (claim.kind === "alive") {
       if (!understandEachOther(claim.versions, OUR_VERSIONS)) return "incompatible";
       if (claim.address.port === 0) return "malformed";
@@ -98,7 +98,7 @@ export class SwimMembers {
   }
 
   /** The claim that `node` must refute; null when we believe that it is alive. */
-  accusationOf(node: NodeId): Claim | null {
+  accusationOf(node: NodeId): MemberUpdate | null {
     const member = this.#parts.roster.get(node);
     if (member === null || member.state === "alive") return null;
     if (member.state === "suspect") return this.#suspicionOf(member);
@@ -129,7 +129,7 @@ export class SwimMembers {
   }
 
   /** Refutes every claim that differs from what we announce, unless it is older. */
-  #receiveAboutSelf(now: Instant, claim: Claim): DropReason | null {
+  #receiveAboutSelf(now: Instant, claim: MemberUpdate): DropReason | null {
     const { incarnation, address, announcement } = this.#parts.self;
     if (!isCredible(claim.incarnation, incarnation)) return "incarnation-jump";
     if (claim.kind === "alive" && !sameAddress(claim.address, address)) {
@@ -166,7 +166,7 @@ export class SwimMembers {
     return member.state === "dead" && now >= reclaimedAt;
   }
 
-  #apply(now: Instant, member: Member, claim: Claim): void {
+  #apply(now: Instant, member: Member, claim: MemberUpdate): void {
     if (this.#maybeConfirm(member, claim)) return;
     const { belief: before, isPresent: wasPresent } = member;
     member.belief = believe(before, claim);
@@ -182,14 +182,19 @@ export class SwimMembers {
   }
 
   /** Counts another confirmation of the running suspicion; each is passed on once. */
-  #maybeConfirm({ standing, suspicion }: Member, claim: Claim): boolean {
+  #maybeConfirm({ standing, suspicion }: Member, claim: MemberUpdate): boolean {
     if (claim.kind !== "suspect" || suspicion === null) return false;
     if (compareStandings(standingOf(claim), standing) !== 0) return false;
     if (suspicion.maybeConfirm(claim.from)) this.#parts.rumors.broadcast(claim);
     return true;
   }
 
-  #standingChanged(now: Instant, member: Member, before: Member["state"], claim: Claim): void {
+  #standingChanged(
+    now: Instant,
+    member: Member,
+    before: Member["state"],
+    claim: MemberUpdate,
+  ): void {
     const wasPresent = before === "alive" || before === "suspect";
     member.suspicion =
       claim.kind === "suspect" ? new Suspicion(this.#termsAt(now), claim.from) : null;

@@ -3,9 +3,9 @@
 
 import {
   CLUSTER_DEFAULT,
-  faultOfTopicName,
   NEW_TOPIC_SETTINGS,
   type TopicInfo,
+  validateTopicName,
 } from "../../entries/topics.ts";
 import { clusterNeed, topicNeed } from "../../service/access.ts";
 import { inSlices } from "../../service/requests/topics.ts";
@@ -96,7 +96,7 @@ async function metadata(
   const byName = (name: string): Visible | TopicMetadata => {
     if (denialOfTopic(call, name, "describe") !== null)
       return { name, errorCode: ERROR.topicAuthorizationFailed };
-    if (faultOfTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
+    if (validateTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
     const errorCode = coming.has(name) ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
     const topic = known.get(name);
     return topic ? describe(topic) : { name, errorCode };
@@ -148,7 +148,7 @@ async function createMissing(
 ): Promise<Set<string>> {
   const missing: string[] = [];
   await inTurns(call, names, (name) => {
-    if (topics.has(name) || isReserved(name) || faultOfTopicName(name) !== null) return;
+    if (topics.has(name) || isReserved(name) || validateTopicName(name) !== null) return;
     if (denialOfTopic(call, name, "create") === null) missing.push(name);
   });
   await Promise.all(
@@ -190,7 +190,7 @@ async function describePage(
     const topic = denialOfTopic(call, name, "describe") ??
       known.get(name) ?? {
         errorCode:
-          faultOfTopicName(name) === null ? ERROR.unknownTopicOrPartition : ERROR.invalidTopic,
+          validateTopicName(name) === null ? ERROR.unknownTopicOrPartition : ERROR.invalidTopic,
       };
     if ("errorCode" in topic) {
       const { errorCode } = topic;

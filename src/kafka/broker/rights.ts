@@ -3,7 +3,7 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { OPERATIONS } from "../../entries/access.ts";
-import { faultOfGroupName } from "../../entries/groups.ts";
+import { validateGroupName } from "../../entries/groups.ts";
 import {
   clusterNeed,
   groupNeed,
@@ -72,7 +72,7 @@ export function denialOfGroup(
   name: string,
   operation?: OperationOn<"group">,
 ): Denial {
-  const what = faultOfGroupName(name);
+  const what = validateGroupName(name);
   if (what !== null) return refused(ERROR.invalidGroupId, what);
   return denial(
     ERROR.groupAuthorizationFailed,

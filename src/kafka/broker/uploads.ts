@@ -16,7 +16,7 @@ export interface UploadLimits {
   readonly runningBytesMax: number;
 }
 
-interface Lane {
+interface SizeClass {
   readonly arriving: Budget;
   readonly appends: Budget;
   /** Fetches and joins wait for long, and must not hold up appends. */
@@ -33,18 +33,18 @@ interface Uploader {
 }
 
 export class RequestUploads {
-  readonly #ordinary: Lane;
-  readonly #huge: Lane;
+  readonly #ordinary: SizeClass;
+  readonly #huge: SizeClass;
 
   constructor({ arrivingBytesMax, runningBytesMax }: UploadLimits) {
-    const laneOf = (running: number): Lane => ({
+    const sizeClassOf = (running: number): SizeClass => ({
       arriving: new Budget(arrivingBytesMax / 2),
       appends: new Budget(running),
       others: new Budget(running),
       uploads: new Set(),
     });
-    this.#ordinary = laneOf(runningBytesMax);
-    this.#huge = laneOf(runningBytesMax / 4);
+    this.#ordinary = sizeClassOf(runningBytesMax);
+    this.#huge = sizeClassOf(runningBytesMax / 4);
   }
 
   open(size: number, uploader: Uploader, now: Instant): Upload {
@@ -73,7 +73,7 @@ export class Upload {
   /** Of the memory for arriving requests. */
   readonly share: Share;
   readonly #running: Share;
-  readonly #lane: Lane;
+  readonly #sizeClass: SizeClass;
   #runsIn: Budget | null = null;
   /** The microseconds that the client has taken until `#at`. */
   #taken = 0;
@@ -82,17 +82,18 @@ export class Upload {
   /** The pace's clock is the time that the client has taken. */
   readonly #pace = new Pace(0);
 
-  constructor(lane: Lane, uploader: Uploader, now: Instant) {
+  constructor(sizeClass: SizeClass, uploader: Uploader, now: Instant) {
     this.uploader = uploader;
     this.share = new Share(uploader.retry);
     this.#running = new Share(uploader.retry);
-    this.#lane = lane;
+    this.#sizeClass = sizeClass;
     this.#at = now;
-    lane.uploads.add(this);
+    sizeClass.uploads.add(this);
   }
 
   /** Whether the request may take `bytes` in all while it arrives. */
-  readonly mayGrow = (bytes: number): boolean => this.#lane.arriving.maybeGrow(this.share, bytes);
+  readonly mayGrow = (bytes: number): boolean =>
+    this.#sizeClass.arriving.maybeGrow(this.share, bytes);
 
   received(bytes: number, now: Instant): void {
     this.#pace.moved(bytes, this.takenUntil(now));
@@ -116,13 +117,13 @@ export class Upload {
 
   /** Whether the complete request may begin. Call `arrived` then, and `ended` after its response. */
   mayBegin(bytes: number, isAppend: boolean): boolean {
-    this.#runsIn = isAppend ? this.#lane.appends : this.#lane.others;
+    this.#runsIn = isAppend ? this.#sizeClass.appends : this.#sizeClass.others;
     return this.#runsIn.maybeGrow(this.#running, bytes);
   }
 
   arrived(): void {
-    this.#lane.uploads.delete(this);
-    this.#lane.arriving.release(this.share);
+    this.#sizeClass.uploads.delete(this);
+    this.#sizeClass.arriving.release(this.share);
   }
 
   /** Also gives up its place in the queue, if the request has not begun. */

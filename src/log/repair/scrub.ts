@@ -35,7 +35,7 @@ export class Scrub {
   #work: Work | null = null;
   /** Continue with the first segment that begins here or later. */
   #nextBase = 1 as LogIndex;
-  #isSecondLook = false;
+  #isRereading = false;
   /** The disk has failed to read the segment once. */
   #isSecondTry = false;
   #isRunning = false;
@@ -223,8 +223,8 @@ export class Scrub {
    */
   #suspect(segment: Segment, position: number, what: string | null): void {
     this.#work = null;
-    if (!this.#isSecondLook) {
-      this.#isSecondLook = true;
+    if (!this.#isRereading) {
+      this.#isRereading = true;
       this.#nextBase = segment.baseIndex;
       return;
     }
@@ -241,7 +241,7 @@ export class Scrub {
   }
 
   #goOn(segment: Segment): void {
-    this.#isSecondLook = false;
+    this.#isRereading = false;
     this.#isSecondTry = false;
     this.#nextBase = (segment.lastIndex + 1) as LogIndex;
   }

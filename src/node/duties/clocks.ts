@@ -25,7 +25,7 @@ export const CLOCK_TOLERANCE_MS = 60_000;
 /** The start of 2020. A clock with an earlier time was never set. */
 const SET_SINCE_MS = 1_577_836_800_000;
 /** Time after which a leap is accepted, unless the options say otherwise. */
-const DOUBT_MS = 3_600_000;
+const GRACE_PERIOD_MS = 3_600_000;
 /** Smaller changes are ignored. */
 const CHANGE_MS_MIN = 1000;
 /** Clocks that differ by less than this agree. Each of them may have an ignored change. */
@@ -47,9 +47,9 @@ export interface TimedLog {
 
 export class Clocks {
   /** Time after which a leap is accepted. */
-  readonly doubtMs: number;
+  readonly gracePeriodMs: number;
   readonly #log: TimedLog;
-  readonly #answerPatience: Micros;
+  readonly #answerTimeout: Micros;
   /** Wall time minus monotonic time of this machine, ms. All clocks are kept as such offsets. */
   #own: number | null = null;
   /** The members that have answered in this leadership. COMPAT 0.1a: null, it sends no clock. */
@@ -61,7 +61,7 @@ export class Clocks {
   /** Leaps are measured from here. One clock that falls far behind does not move it. */
   #beforeLeap: number | null = null;
   /** Since when a leap is ignored, ms of monotonic time; null while none is. */
-  #doubtedSince: number | null = null;
+  #suspectSince: number | null = null;
   #isCompared = false;
   #wasEverCompared = false;
   /** The known clocks differ, and no majority of the voters agrees with `reached`. */
@@ -77,9 +77,13 @@ export class Clocks {
   /** A clock was reported since `deviating` was last read. */
   #hasChanged = false;
 
-  constructor(options: Pick<NodeOptions, "clockPatience" | "electionTimeoutMax">, log: TimedLog) {
-    this.doubtMs = options.clockPatience === undefined ? DOUBT_MS : options.clockPatience / 1000;
-    this.#answerPatience = options.electionTimeoutMax;
+  constructor(
+    options: Pick<NodeOptions, "clockGracePeriod" | "electionTimeoutMax">,
+    log: TimedLog,
+  ) {
+    this.gracePeriodMs =
+      options.clockGracePeriod === undefined ? GRACE_PERIOD_MS : options.clockGracePeriod / 1000;
+    this.#answerTimeout = options.electionTimeoutMax;
     this.#log = log;
   }
 
@@ -87,7 +91,7 @@ export class Clocks {
   leadershipChanged(now: Instant, isLeader: boolean): void {
     this.#others.clear();
     this.leadershipChangedAt = now;
-    this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerPatience) : NEVER;
+    this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerTimeout) : NEVER;
     this.#compare(now);
   }
 
@@ -147,7 +151,7 @@ export class Clocks {
 
   /** The time in use; 0 while no clock is known. */
   time(now: Instant): WallMs {
-    if (this.#doubtedSince !== null) this.#settle(now);
+    if (this.#suspectSince !== null) this.#settle(now);
     if (this.#believed === null) return 0 as WallMs;
     return Math.max(0, Math.round(this.#believed + millisOf(now))) as WallMs;
   }
@@ -188,8 +192,8 @@ export class Clocks {
   }
 
   /** Whether the clocks have leapt, and the leap is still ignored. */
-  get isDoubted(): boolean {
-    return this.#doubtedSince !== null;
+  get isSuspect(): boolean {
+    return this.#suspectSince !== null;
   }
 
   /** Whether the clocks have changed since `deviating` was last read. */
@@ -245,13 +249,13 @@ export class Clocks {
   #settle(now: Instant): void {
     const reached = this.#reached as number;
     const isLeap = this.#beforeLeap !== null && reached - this.#beforeLeap > LEAP_MS;
-    if (!isLeap) this.#doubtedSince = null;
-    else this.#doubtedSince ??= millisOf(now);
-    const isDoubted =
-      this.#doubtedSince !== null && millisOf(now) - this.#doubtedSince < this.doubtMs;
-    this.#believed = isDoubted ? this.#beforeLeap : reached;
-    if (isDoubted) return;
-    this.#doubtedSince = null;
+    if (!isLeap) this.#suspectSince = null;
+    else this.#suspectSince ??= millisOf(now);
+    const isSuspect =
+      this.#suspectSince !== null && millisOf(now) - this.#suspectSince < this.gracePeriodMs;
+    this.#believed = isSuspect ? this.#beforeLeap : reached;
+    if (isSuspect) return;
+    this.#suspectSince = null;
     const isSet = reached + millisOf(now) > SET_SINCE_MS;
     if (isLeap || (isSet && !this.#isFarDivided)) this.#beforeLeap = reached;
   }

@@ -43,15 +43,15 @@ const READ_BYTES = 256 * 1024;
 const RECORDS_MIN = 1000;
 /**
  * The longer ago the last compaction was, the fewer new records are needed. After this multiple of
- * the patience, RECORDS_MIN does not count any more.
+ * the base interval, RECORDS_MIN does not count any more.
  */
 const WAIT_FOR_RECORDS = 5;
 /**
- * After this multiple of the patience, the number of keys does not count any more either: one new
+ * After this multiple of the base interval, the number of keys does not count any more either: one new
  * record is enough.
  */
 const WAIT_FOR_KEYS = 1440;
-/** A pass that has failed is repeated after a pause, which doubles up to this multiple of the patience. */
+/** A pass that has failed is repeated after a pause, which doubles up to this multiple of the base interval. */
 const RETRY_WAIT_MAX = 60;
 
 /** What is known of a partition. */
@@ -63,7 +63,7 @@ interface Known {
   readonly found: Found;
   /** Among the entries before this one, no record is left that another of them replaces. */
   readonly through: LogIndex;
-  /** The pause after a failure, in multiples of the patience; 0 if the last pass succeeded. */
+  /** The pause after a failure, in multiples of the base interval; 0 if the last pass succeeded. */
   readonly retryWait: number;
   /** The last compaction ended here, because the keys did not fit into memory; else null. */
   readonly rest: { readonly from: Offset; readonly found: Found } | null;
@@ -138,7 +138,7 @@ export class Compacting {
   readonly #outcomes: Outcomes;
   readonly #notice: ReportNotice;
   readonly #packing: Packing | null;
-  readonly #patience: Micros;
+  readonly #baseInterval: Micros;
   readonly #sizes: LogSizes;
   #known = new Map<PartitionId, Known>();
   #deletions = new Map<PartitionId, Deletions>();
@@ -152,7 +152,7 @@ export class Compacting {
     replica: CompactedLog,
     notice: ReportNotice,
     packing: Packing | null,
-    patience: Micros,
+    baseInterval: Micros,
     sizes: LogSizes = {},
   ) {
     this.#sizes = sizes;
@@ -160,7 +160,7 @@ export class Compacting {
     this.#outcomes = new Outcomes(replica);
     this.#notice = notice;
     this.#packing = packing;
-    this.#patience = patience;
+    this.#baseInterval = baseInterval;
   }
 
   /** What the log may remove; undefined if nothing is being compacted. */
@@ -276,7 +276,7 @@ export class Compacting {
     const left = known.through < found.lastRead && found.lastRead <= this.#sealedTo ? 1 : 0;
     const added = known.through < upTo ? endOffset - Math.max(known.end, startOffset) : 0;
     const changes = Math.max(0, added) * this.#shareOfOld(now, topic, id, known) + due + left;
-    const waited = (now - known.at) / this.#patience;
+    const waited = (now - known.at) / this.#baseInterval;
     const isEnough =
       changes > 0 &&
       changes >= changesPerKey(topic) * found.keys * (1 - waited / WAIT_FOR_KEYS) &&

@@ -18,7 +18,7 @@ import type { Clocks } from "./clocks.ts";
 import type { DiskGuard } from "./disk-guard.ts";
 import type { Duty } from "./duties.ts";
 
-const LOOK_MS_MAX = 10_000;
+const POLL_MS_MAX = 10_000;
 /** The most rows that go in one step. With the longest names they take 128 KiB. */
 const ROWS_MAX = 500;
 const PAUSE = millis(10);
@@ -36,7 +36,7 @@ export interface ExpiryParts {
 
 export class Expiry implements Duty {
   readonly #parts: ExpiryParts;
-  #lookedAt = 0 as Instant;
+  #polledAt = 0 as Instant;
   #next: Instant = NEVER;
   /** The last change of topics after which no producer of a deleted one is left. */
   #sweptIndex = -1;
@@ -57,18 +57,18 @@ export class Expiry implements Duty {
       this.#next = NEVER;
       return;
     }
-    if (this.#next === NEVER) this.#lookedAt = now;
+    if (this.#next === NEVER) this.#polledAt = now;
     const isDue = this.#next <= now;
-    if (isDue) this.#lookedAt = now;
-    const next = isDue && this.#look(now) ? after(now, PAUSE) : this.#nextLook();
+    if (isDue) this.#polledAt = now;
+    const next = isDue && this.#poll(now) ? after(now, PAUSE) : this.#nextPoll();
     // The settings may have become shorter.
     if (isDue || next < this.#next) this.#next = Math.max(next, now + 1) as Instant;
   }
 
-  #nextLook(): Instant {
+  #nextPoll(): Instant {
     const { settings, idleClock } = this.#parts.replica.state;
-    const ms = Math.min(LOOK_MS_MAX, idleClock.stepMs / 4, settings.latest["idle-grace-ms"] / 2);
-    return after(this.#lookedAt, millis(Math.ceil(ms)));
+    const ms = Math.min(POLL_MS_MAX, idleClock.stepMs / 4, settings.latest["idle-grace-ms"] / 2);
+    return after(this.#polledAt, millis(Math.ceil(ms)));
   }
 
   /** Removes rows because of which a request was refused. True if it is worth another try. */
@@ -90,7 +90,7 @@ export class Expiry implements Duty {
   }
 
   /** True if rows were removed, and more may be due. */
-  #look(now: Instant): boolean {
+  #poll(now: Instant): boolean {
     const { replica } = this.#parts;
     replica.settleEvents();
     const { state, logTimeSince } = replica;

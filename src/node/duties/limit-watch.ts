@@ -43,14 +43,14 @@ export class LimitWatch implements Duty {
 
   /** New producers do not wake the duties, but expiry.ts does so every few seconds. */
   alarm(now: Instant): void {
-    this.look(now);
+    this.poll(now);
   }
 
   onControlEntry(): void {
-    this.look(this.#context.now());
+    this.poll(this.#context.now());
   }
 
-  look(now: Instant): void {
+  poll(now: Instant): void {
     const { replica, clocks, options } = this.#context;
     const { state, raft, checkpoints } = replica;
     if (raft?.role !== "leader") return;

@@ -20,26 +20,26 @@ export class LogClock implements Duty {
   readonly #replica: Replica;
   readonly #clocks: Clocks;
   readonly #notice: ReportNotice;
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
   /**
    * Since when log time has been far ahead of the clocks; and wall time minus monotonic time, ms.
    */
-  #doubt: { readonly since: Instant; readonly offset: number } | null = null;
+  #disagreement: { readonly since: Instant; readonly offset: number } | null = null;
 
   constructor(replica: Replica, clocks: Clocks, notice: ReportNotice) {
     this.#replica = replica;
     this.#clocks = clocks;
     this.#notice = notice;
-    this.#patience = millis(Math.ceil(clocks.doubtMs / 12));
+    this.#timeout = millis(Math.ceil(clocks.gracePeriodMs / 12));
   }
 
   get deadline(): Instant {
-    return this.#doubt === null ? NEVER : after(this.#doubt.since, this.#patience);
+    return this.#disagreement === null ? NEVER : after(this.#disagreement.since, this.#timeout);
   }
 
   /** Whether clocks are in doubt: each time that is read may settle it. */
   get awaitsEntries(): boolean {
-    return this.#doubt !== null || this.#clocks.isDoubted;
+    return this.#disagreement !== null || this.#clocks.isSuspect;
   }
 
   advance(now: Instant): void {
@@ -49,13 +49,13 @@ export class LogClock implements Duty {
     const { timestamp } = state.end;
     const isAhead = timestamp - time > LEAP_MS && raft?.role === "leader";
     if (!isAhead || offset === null || !this.#clocks.isAhead(now, timestamp)) {
-      this.#doubt = null;
+      this.#disagreement = null;
       return;
     }
-    const isSteady = Math.abs(offset - (this.#doubt?.offset ?? offset)) < CLOCK_TOLERANCE_MS;
-    if (this.#doubt === null || !isSteady) this.#doubt = { since: now, offset };
+    const isSteady = Math.abs(offset - (this.#disagreement?.offset ?? offset)) < CLOCK_TOLERANCE_MS;
+    if (this.#disagreement === null || !isSteady) this.#disagreement = { since: now, offset };
     if (now < this.deadline) return;
-    this.#doubt = { since: now, offset };
+    this.#disagreement = { since: now, offset };
     // A log has an identity only when every member can read this entry, too.
     const isReadable = state.committedMembership.founding !== undefined;
     if (!isReadable || this.#replica.log.room === "full") return;

@@ -137,7 +137,7 @@ export class TopicRetention {
     if (begins) {
       this.#left = this.#replica.state.topics.limited.toReversed();
       if (this.sweepsDefault) this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
-      this.#next = this.#nextLook(now);
+      this.#next = this.#nextPoll(now);
     }
     this.#sliceAt = after(now, SLICE_PAUSE);
     const partitions = this.#limits(this.#takeSlice(), mayUseAge);
@@ -169,7 +169,7 @@ export class TopicRetention {
     return this.#replica.state.committed.term === term;
   }
 
-  #nextLook(now: Instant): Instant {
+  #nextPoll(now: Instant): Instant {
     const { committed, settings: cluster } = this.#replica.state;
     const limited = this.#left;
     if (limited.length === 0) return NEVER;

@@ -12,7 +12,7 @@ import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Links } from "../peers/links.ts";
-import type { Claim } from "../peers/wire/wire.ts";
+import type { MemberRelation } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { Changes } from "./changes.ts";
@@ -83,7 +83,7 @@ export class Administration implements Duty {
   }
 
   /** Whether the node with that name is a member of this cluster, or is about to be. */
-  claimTo(name: NodeId): Claim {
+  claimTo(name: NodeId): MemberRelation {
     const { members } = this.#replica.state.membership;
     const member = members.find(({ id }) => nameOf(id) === name);
     // While that member is linked, another node with its name is at a wrong address.

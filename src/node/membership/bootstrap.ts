@@ -63,7 +63,7 @@ export function founderOf(founders: readonly MemberAddress[]): NodeId | null {
  * The first membership; null while it is not complete. Only for an empty directory; `self` is this
  * node's member.
  */
-export function foundingMembership(
+export function bootstrapMembership(
   self: MemberId,
   founders: readonly MemberAddress[],
   greetings: readonly Greeting[],
@@ -130,7 +130,7 @@ export class Bootstrap implements Duty {
   /** The log is open, and other nodes can say hello from now on. */
   start(now: Instant): void {
     this.#now = now;
-    this.#mayFoundAloneAt = after(now, this.#options.foundingPatience ?? (0 as Micros));
+    this.#mayFoundAloneAt = after(now, this.#options.bootstrapWait ?? (0 as Micros));
     if (this.#backup !== null) this.#reportsBackupAt = after(now, ADMISSION_TIME);
   }
 
@@ -210,7 +210,7 @@ export class Bootstrap implements Duty {
     }
     if (this.#isAlone && now < this.#mayFoundAloneAt) return;
     const { greetings } = links;
-    const membership = foundingMembership(self, this.#list, greetings);
+    const membership = bootstrapMembership(self, this.#list, greetings);
     if (membership === null) return;
     assert(
       membership.voters.includes(self),

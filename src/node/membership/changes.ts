@@ -33,14 +33,14 @@ const RETRY: Micros = millis(100);
 /**
  * A change that makes no progress for this long is refused. The refusal says what it waited for.
  */
-const PATIENCE: Micros = millis(30_000);
+const TIMEOUT: Micros = millis(30_000);
 /** The shorter timeout while no node answers at the address. */
-const GREETING_PATIENCE: Micros = millis(5000);
+const GREETING_TIMEOUT: Micros = millis(5000);
 /**
  * The same for changes that no operator requested. After a failure they also pause for this long,
  * so that a replaced member that never catches up does not block the next one.
  */
-const UNASKED_PATIENCE: Micros = millis(5000);
+const AUTOMATIC_CHANGE_TIMEOUT: Micros = millis(5000);
 const WAITING_MAX = 16;
 
 type ChangeRequest = Extract<ClientRequest, { kind: "change-membership" }>;
@@ -203,7 +203,7 @@ export class Changes {
         return;
       case "waits":
         if (!current.isBegun && current.waitsFor === "") {
-          current.giveUpAt = after(now, GREETING_PATIENCE);
+          current.giveUpAt = after(now, GREETING_TIMEOUT);
         }
         this.#wait(now, current, step.what);
         return;
@@ -232,7 +232,7 @@ export class Changes {
     const own = JSON.stringify(current.change);
     if (this.#waiting.some(({ change }) => JSON.stringify(change) !== own)) return;
     current.copied = copied;
-    current.giveUpAt = after(now, PATIENCE);
+    current.giveUpAt = after(now, TIMEOUT);
   }
 
   #wait(now: Instant, current: Operation, what: string): void {
@@ -244,7 +244,7 @@ export class Changes {
   #giveUp(now: Instant, why: string): void {
     const current = this.#current;
     if (current?.requestId === null && "name" in current.change) {
-      this.#pausedUntil.set(current.change.name, after(now, UNASKED_PATIENCE));
+      this.#pausedUntil.set(current.change.name, after(now, AUTOMATIC_CHANGE_TIMEOUT));
     }
     this.#end(refused(why));
   }
@@ -293,7 +293,7 @@ export class Changes {
         this.#seen = -1; // Checked again until the pause is over.
         return null;
       }
-      this.#nextReplacement = after(now, PATIENCE);
+      this.#nextReplacement = after(now, TIMEOUT);
       const name: NodeId = nameOf(id);
       const change = { kind: "replace", name, withName: name, withAddress: there.address } as const;
       return operation(null, change, now);
@@ -359,7 +359,7 @@ function operation(requestId: RequestId | null, change: Change, now: Instant): O
 }
 
 function timeoutOf(requestId: RequestId | null): Micros {
-  return requestId === null ? UNASKED_PATIENCE : PATIENCE;
+  return requestId === null ? AUTOMATIC_CHANGE_TIMEOUT : TIMEOUT;
 }
 
 function refused(what: string): Fault {

@@ -10,7 +10,7 @@ const WHY =
   "the data directory is a copy and may lack acknowledged records: this node counts again once it " +
   "has caught up with a leader, or all other voters have answered";
 /** Voters that are up answer within this many times electionTimeoutMax. */
-const PATIENCE_TIMEOUTS = 3;
+const TIMEOUT_FACTOR = 3;
 
 export class CopiedLog implements Duty {
   deadline: Instant = NEVER;
@@ -53,7 +53,7 @@ export class CopiedLog implements Duty {
 
   #wait(now: Instant): void {
     const { electionTimeoutMax } = this.#context.options;
-    this.deadline = after(now, (PATIENCE_TIMEOUTS * electionTimeoutMax) as Micros);
+    this.deadline = after(now, (TIMEOUT_FACTOR * electionTimeoutMax) as Micros);
   }
 }
 

@@ -108,7 +108,7 @@ export class Discovery {
   }
 
   /** Looks at everything and returns what is due. Call it a few times a second. */
-  look(now: Instant, view: DiscoveryView): DiscoveryOutput {
+  poll(now: Instant, view: DiscoveryView): DiscoveryOutput {
     const { status, gossip } = view;
     if (status.state !== "serving") return { tags: null, findings: [], change: null, notices: [] };
     const self = ownCandidate(this.#options, view);

@@ -59,16 +59,16 @@ export class FeatureLevel implements Duty {
   }
 
   /** Why the leader cannot append an entry that needs `level`; null if it can. */
-  faultOf(level: number): Fault | null {
+  validate(level: number): Fault | null {
     if (this.#context.replica.state.latestFeatureLevel >= level) return null;
-    const lack = this.faultOfRaising(level);
+    const lack = this.validateRaising(level);
     if (lack !== null) return lack;
     if (level > AUTOMATIC_LEVEL_MAX) return { code: "feature-unavailable", level, nodes: "" };
     return { code: "overloaded", what: "the feature level is being raised", retryAfterMs: 100 };
   }
 
   /** Why the leader cannot raise the level to `level`; null if it can. */
-  faultOfRaising(level: number): Fault | null {
+  validateRaising(level: number): Fault | null {
     const { latestFeatureLevel, membership } = this.#context.replica.state;
     if (latestFeatureLevel >= level) return null;
     const lacking = membership.members.filter(

@@ -203,7 +203,7 @@ export class Offloading implements Duty {
     if (this.storeFault !== null) return false;
     if (control?.kind !== "offload" || control.change.kind !== "stored")
       return (
-        this.faultOfStore !== null &&
+        this.storeFailureToFault !== null &&
         (startsOffloading(control) || this.#createsOffloading(control))
       );
     const { keyId } = control.change.object;
@@ -239,7 +239,7 @@ export class Offloading implements Duty {
   }
 
   /** Why nothing can be offloaded through this node; null if it has a store. */
-  get faultOfStore(): Fault | null {
+  get storeFailureToFault(): Fault | null {
     const hasStore = this.#context.options.offloadTo !== undefined;
     return hasStore ? null : { code: "change-refused", what: NO_STORE };
   }
@@ -249,7 +249,7 @@ export class Offloading implements Duty {
     const { output } = this.#context;
     const { requestId } = request;
     const refuse = (fault: Fault) => output.answer({ kind: "fault", requestId, fault });
-    const fault = this.faultOfStore ?? (this.#mayLead ? null : notLeader());
+    const fault = this.storeFailureToFault ?? (this.#mayLead ? null : notLeader());
     if (fault !== null) refuse(fault);
     else if (request.kind === "find-unlisted")
       output.answer({ kind: "unlisted", requestId, names: this.#unlistedAmong(request.names) });

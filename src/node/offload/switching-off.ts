@@ -20,7 +20,7 @@ export function keepingBacklog(change: TopicChange, state: State): TopicChange {
 }
 
 /** One entry cannot do that for all topics, so the operator has to say which limit applies. */
-export function faultOfSwitchingOff(changes: SettingChanges, state: State): Fault | null {
+export function validateSwitchingOff(changes: SettingChanges, state: State): Fault | null {
   const { "topic-offload": offload = 1, "topic-retention-bytes": bytes } = changes;
   if (offload === 1 || bytes !== undefined) return null;
   const topic = state.topics.all.find(

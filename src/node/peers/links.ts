@@ -32,11 +32,11 @@ import { greetingFault, isBound, notBound } from "./identity.ts";
 import { PeerFaults } from "./peer-faults.ts";
 import { type Route, RouteBytes } from "./wire/head.ts";
 import {
-  type Claim,
   decodeMessage,
   encodeHello,
   type Hello,
   type HelloClusterInfo,
+  type MemberRelation,
   type PeerPayload,
   PROTOCOL_MAX,
   PROTOCOL_MIN,
@@ -61,7 +61,7 @@ export interface LinksOptions {
   /** Called for each hello. */
   readonly clusterInfo: () => ClusterInfo;
   /** Whether the node with that name is a member of this node's cluster, or is about to be. */
-  readonly claim: (name: NodeId) => Claim;
+  readonly claim: (name: NodeId) => MemberRelation;
   readonly instanceId: string;
   /** Drawn when this process started, 1 to 65,535; 0 for none. */
   readonly start?: number;
@@ -110,7 +110,7 @@ export interface AcceptedHello {
 /** A member of a cluster that lists this node, or is about to. */
 export interface Claimant {
   readonly name: NodeId;
-  readonly claim: Exclude<Claim, "none">;
+  readonly claim: Exclude<MemberRelation, "none">;
   /** COMPAT 0.1a: it sends none, so this is null. */
   readonly clusterInfo: ClusterInfo | null;
   readonly receivedAt: Instant;

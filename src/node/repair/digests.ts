@@ -27,13 +27,13 @@ import type { Disputes } from "./disputes.ts";
 const READ_BYTES = 256 * 1024;
 
 /** A digest of the leader's, from the log, or of a member that asks. */
-interface Claim extends SegmentDigest {
+interface PeerDigest extends SegmentDigest {
   readonly asker: MemberId | null;
 }
 
 /** Entries that are read to compute their digest. */
 interface Reading {
-  readonly claim: Claim;
+  readonly claim: PeerDigest;
   digest: number;
   next: LogIndex;
 }
@@ -54,7 +54,7 @@ export class Digests {
   readonly #replica: Replica;
   readonly #disputes: Disputes;
   readonly #readBytes: number;
-  readonly #waiting: Claim[] = [];
+  readonly #waiting: PeerDigest[] = [];
   /** Last entries of sealed segments whose digests wait for room on the disk, or were refused. */
   readonly #unsent: LogIndex[] = [];
   #retryAt: Instant = NEVER;
@@ -177,11 +177,11 @@ export class Digests {
   }
 
   /** A member that requested it gets no answer, and asks again. */
-  #skip({ asker }: Claim): void {
+  #skip({ asker }: PeerDigest): void {
     if (asker === null) this.#unchecked++;
   }
 
-  #compare(now: Instant, claim: Claim, digest: number): void {
+  #compare(now: Instant, claim: PeerDigest, digest: number): void {
     const { asker, firstIndex, lastIndex } = claim;
     const own: SegmentDigest = { firstIndex, lastIndex, digest };
     if (digest !== claim.digest) this.#disputes.begin(now, own);

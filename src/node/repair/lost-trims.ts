@@ -48,7 +48,7 @@ export class LostTrims implements Duty {
   readonly #links: Ways;
   readonly #output: Pick<OutputDraft, "notice">;
   /** The time between two reports, and before the first: most trims are committed by then. */
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
   /** When to report; NEVER while this log has everything that is kept. */
   #next: Instant = NEVER;
   /** The furthest removal that the leader has not looked at yet. */
@@ -56,11 +56,11 @@ export class LostTrims implements Duty {
   /** The leader is reading where a partition goes on. */
   #isReading = false;
 
-  constructor(replica: Here, links: Ways, output: Pick<OutputDraft, "notice">, patience: Micros) {
+  constructor(replica: Here, links: Ways, output: Pick<OutputDraft, "notice">, timeout: Micros) {
     this.#replica = replica;
     this.#links = links;
     this.#output = output;
-    this.#patience = patience;
+    this.#timeout = timeout;
   }
 
   get deadline(): Instant {
@@ -90,9 +90,9 @@ export class LostTrims implements Duty {
 
   advance(now: Instant): void {
     if (!this.#hasRemovedKept()) this.#next = NEVER;
-    else if (this.#next === NEVER && !this.#leadsAlone) this.#next = after(now, this.#patience);
+    else if (this.#next === NEVER && !this.#leadsAlone) this.#next = after(now, this.#timeout);
     else if (this.#next === NEVER || now >= this.#next) {
-      this.#next = after(now, this.#patience);
+      this.#next = after(now, this.#timeout);
       this.#report();
     }
     const removal = this.#reported;

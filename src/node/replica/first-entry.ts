@@ -14,10 +14,10 @@ import {
 import { sealFrame } from "../../log/format/frame.ts";
 
 /** The term of the first entries; every election has a later one. */
-export const FOUNDING_TERM = 1 as Term;
+export const BOOTSTRAP_TERM = 1 as Term;
 
 /** The first entries of a log: its members, and the feature level that all of them accept. */
-export function foundingEntries(membership: Membership, level: number): Entry[] {
+export function bootstrapEntries(membership: Membership, level: number): Entry[] {
   const first = entryAfter(LOG_START, { kind: "membership", membership });
   if (level === 0) return [first];
   return [first, entryAfter(pointAfter(first), { kind: "feature-level", level })];
@@ -26,6 +26,6 @@ export function foundingEntries(membership: Membership, level: number): Entry[] 
 /** The entry's time is 0, because log time never runs backwards. */
 function entryAfter(end: LogPoint, control: Control): Entry {
   const draft = controlDraft(control, 0 as WallMs);
-  const head = headOf(draft, (end.index + 1) as LogIndex, FOUNDING_TERM, end);
+  const head = headOf(draft, (end.index + 1) as LogIndex, BOOTSTRAP_TERM, end);
   return { ...head, frame: sealFrame(head, draft.bytes) };
 }

@@ -2,7 +2,7 @@
 
 import type { Micros } from "../../base/ids.ts";
 import type { LogOptions } from "../../log/protocol.ts";
-import { DISK_PATIENCE_TIMEOUTS } from "../../raft/disk-health.ts";
+import { DISK_TIMEOUT_FACTOR } from "../../raft/disk-health.ts";
 import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
 import { startsIn } from "../../state/starts.ts";
 import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
@@ -50,6 +50,6 @@ export function logOptionsOf(
 }
 
 /** A disk that is silent for this long counts as hung. */
-export function diskPatienceOf({ diskPatience, electionTimeoutMax }: NodeOptions): Micros {
-  return diskPatience ?? ((DISK_PATIENCE_TIMEOUTS * electionTimeoutMax) as Micros);
+export function diskTimeoutOf({ diskPatience, electionTimeoutMax }: NodeOptions): Micros {
+  return diskPatience ?? ((DISK_TIMEOUT_FACTOR * electionTimeoutMax) as Micros);
 }

@@ -41,7 +41,7 @@ import type { Replica } from "../replica.ts";
 /**
  * After this time without a request from the client, its backup ends and the files are released.
  */
-export const BACKUP_PATIENCE = millis(60_000);
+export const BACKUP_TIMEOUT = millis(60_000);
 /** The longest duration of a backup. */
 export const BACKUP_TIME_MAX = millis(24 * 3_600_000);
 
@@ -102,11 +102,11 @@ interface Session {
 export class Backups implements Duty {
   readonly #replica: BackupSource;
   readonly #output: OutputDraft;
-  readonly #patience: Micros;
+  readonly #timeout: Micros;
   #session: Session | null = null;
 
-  constructor(replica: BackupSource, output: OutputDraft, patience = BACKUP_PATIENCE) {
-    this.#patience = patience;
+  constructor(replica: BackupSource, output: OutputDraft, timeout = BACKUP_TIMEOUT) {
+    this.#timeout = timeout;
     this.#replica = replica;
     this.#output = output;
   }
@@ -354,7 +354,7 @@ export class Backups implements Duty {
   }
 
   #touch(now: Instant, session: Session): void {
-    session.deadline = earlier(after(now, this.#patience), session.endsAt);
+    session.deadline = earlier(after(now, this.#timeout), session.endsAt);
   }
 
   #end(fault: Fault, reason: BackupEnd): void {

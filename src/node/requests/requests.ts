@@ -20,7 +20,7 @@ import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
-import { faultOfSwitchingOff, keepingBacklog } from "../offload/switching-off.ts";
+import { keepingBacklog, validateSwitchingOff } from "../offload/switching-off.ts";
 import type { OutputDraft } from "../output.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
@@ -235,7 +235,7 @@ export class Requests implements Duty {
     const { standing, replica, groups, offloading } = this.#parts;
     // COMPAT 0.1c: a follower checks this too, because a leader with that build would not.
     if (startsOffloading(control)) {
-      const fault = standing.featureFault(AGEING_LEVEL) ?? offloading.faultOfStore;
+      const fault = standing.featureFault(AGEING_LEVEL) ?? offloading.storeFailureToFault;
       if (fault !== null) return fault;
     }
     if (replica.raft?.role !== "leader") return null;
@@ -243,7 +243,7 @@ export class Requests implements Duty {
     if (control?.kind === "feature-level") return standing.raisingFault(control.level);
     if (control?.kind === "settings")
       return (
-        standing.featureFault(AGEING_LEVEL) ?? faultOfSwitchingOff(control.changes, replica.state)
+        standing.featureFault(AGEING_LEVEL) ?? validateSwitchingOff(control.changes, replica.state)
       );
     if (control?.kind === "access") return standing.featureFault(ACCESS_LEVEL);
     if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);

@@ -2,7 +2,7 @@
 // majority has on disk, and steps down if no majority answers. One object leads one term.
 //
 // Its parts: peers.ts knows who is replicated to and what a majority has reached, replication.ts
-// sends, leader-reads.ts confirms linearizable reads, handover.ts gives leadership to another
+// sends, leader-reads.ts confirms linearizable reads, leadership-transfer.ts gives leadership to another
 // server.
 
 import { assert } from "../../base/assert.ts";
@@ -26,8 +26,8 @@ import type { Tally, VoteReply } from "../candidate.ts";
 import type { WaitingRead } from "../forwarded-reads.ts";
 import type { MembershipTarget, PeerStatus, RaftMessage, Refusal, Verdict } from "../protocol.ts";
 import type { Server } from "../server.ts";
-import { Handover } from "./handover.ts";
 import { LeaderReads, type Reader } from "./leader-reads.ts";
+import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { changeTo, leaveJoint } from "./membership-change.ts";
 import { PeerTable } from "./peers.ts";
 import type { Progress } from "./progress.ts";
@@ -69,7 +69,7 @@ export class Leader {
   readonly #firstIndex: LogIndex;
   readonly #peers: PeerTable;
   readonly #replication: Replication;
-  readonly #handover: Handover;
+  readonly #handover: LeadershipTransfer;
   readonly #reads = new LeaderReads();
   /** Answers to proposals, ascending by index. Each is given once its entry is committed. */
   #pending: Committed[] = [];
@@ -95,7 +95,7 @@ export class Leader {
     this.#nextStallCheck = after(now, server.options.heartbeatInterval);
     this.#peers = new PeerTable(server, this.#firstIndex, now);
     this.#replication = new Replication(server, this.#peers, now);
-    this.#handover = new Handover(server, this.#peers);
+    this.#handover = new LeadershipTransfer(server, this.#peers);
     server.stalls.reset();
     this.#append(NOOP);
   }
@@ -294,8 +294,8 @@ export class Leader {
   snapshotEnded(now: Instant, peer: MemberId, ok: boolean): void {
     // The peer needs some time to verify and install it. Nothing is sent again before that.
     const { heartbeatInterval, electionTimeoutMax } = this.#server.options;
-    const patience = (electionTimeoutMax - heartbeatInterval) as Micros;
-    this.#peers.get(peer)?.snapshotEnded(ok ? after(now, patience) : now);
+    const timeout = (electionTimeoutMax - heartbeatInterval) as Micros;
+    this.#peers.get(peer)?.snapshotEnded(ok ? after(now, timeout) : now);
   }
 
   /** A reply of this term. Returns what is wrong with it if no correct peer would send it. */
@@ -363,13 +363,13 @@ export class Leader {
     if (this.#changeId !== null) outbox.verdict({ kind: "unknown", proposalId: this.#changeId });
     this.#pending = [];
     this.#changeId = null;
-    const patient: WaitingRead[] = [];
+    const withDeadline: WaitingRead[] = [];
     for (const reader of this.#reads.takeAll()) {
       if (reader.kind === "peer") continue;
-      if (reader.deadline !== NEVER) patient.push(reader);
+      if (reader.deadline !== NEVER) withDeadline.push(reader);
       else outbox.readVerdict({ kind: "refused", readId: reader.readId, leader: successor });
     }
-    return patient;
+    return withDeadline;
   }
 
   #refuse(proposalId: number, why: Refusal, what?: string): void {

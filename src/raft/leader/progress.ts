@@ -395,14 +395,14 @@ export class Progress {
   }
 
   /**
-   * The peer replies, but an append has been in flight for longer than `patience` and may be lost.
+   * The peer replies, but an append has been in flight for longer than `timeout` and may be lost.
    * A probe is sent again. In replicate mode ("pipeline") the caller asks the peer whether the last
    * append has arrived. If the entries of that append are trimmed by now, this question cannot be
    * asked, and a new probe begins.
    */
-  retryStuck(now: Instant, patience: Micros, startIndex: LogIndex): "probe" | "pipeline" | null {
+  retryStuck(now: Instant, timeout: Micros, startIndex: LogIndex): "probe" | "pipeline" | null {
     if (!this.#probeIsOut && this.#inFlight.length === 0) return null;
-    if (now < after(this.#waitingSince, patience)) return null;
+    if (now < after(this.#waitingSince, timeout)) return null;
     this.#waitingSince = now;
     if (this.#mode === "replicate") {
       if (!this.needsSnapshot(startIndex)) return "pipeline";

@@ -26,7 +26,7 @@ import type { Progress } from "./progress.ts";
  * load it learns of it earlier, from the next entries, so that a first reader there is not far
  * behind.
  */
-const UNREAD_PATIENCE = 25;
+const NO_READERS_DELAY_FACTOR = 25;
 
 export class Replication {
   readonly #server: Server;
@@ -106,7 +106,7 @@ export class Replication {
   #noticeDelayOf({ isUnread, hasWaitingRead }: Progress): Micros {
     const { commitNoticeDelay = 0 as Micros } = this.#server.options;
     if (hasWaitingRead) return 0 as Micros;
-    return isUnread ? ((UNREAD_PATIENCE * commitNoticeDelay) as Micros) : commitNoticeDelay;
+    return isUnread ? ((NO_READERS_DELAY_FACTOR * commitNoticeDelay) as Micros) : commitNoticeDelay;
   }
 
   /** Whether the peer has committed entries and was not notified of the commit yet. */
@@ -217,6 +217,6 @@ export class Replication {
   get #isStalled(): boolean {
     const { commitIndex, disk } = this.#server;
     const waiting = this.#uncommitted;
-    return waiting?.after === commitIndex && this.#now >= after(waiting.since, disk.patience);
+    return waiting?.after === commitIndex && this.#now >= after(waiting.since, disk.timeout);
   }
 }

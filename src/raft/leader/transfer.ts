@@ -1,6 +1,6 @@
 // The state of a leadership transfer (thesis, 3.10): the successor, the time limit, and the answer
 // to the request. It outlives the leader's role, because a transfer has completed only when the
-// successor's first message arrives. handover.ts begins transfers.
+// successor's first message arrives. leadership-transfer.ts begins transfers.
 
 import { assert } from "../../base/assert.ts";
 import type { Instant, MemberId, Term } from "../../base/ids.ts";

@@ -126,7 +126,7 @@ export class ChargedReads {
 
   #maybeRead(queued: Queued, hasWaited = true): void {
     const { size, share, places } = queued;
-    if (!this.#memory.laneOf(size.sentBytes).budget.maybeGrow(share, size.memoryBytes)) return;
+    if (!this.#memory.sizeClassOf(size.sentBytes).budget.maybeGrow(share, size.memoryBytes)) return;
     const request = places === null ? queued.request : this.#again(queued, places);
     queued.readId = request.requestId;
     queued.reservedUntil = after(this.#memory.clock.now(), RESERVED_MAX);
@@ -154,7 +154,7 @@ export class ChargedReads {
     const size = measure(answer.parts, responses, request.bytesMax);
     if (size.memoryBytes > 0 && size.memoryBytes <= share.bytes) {
       responses.adopt(share, queued.size);
-      this.#memory.laneOf(queued.size.sentBytes).budget.shrink(share, size.memoryBytes);
+      this.#memory.sizeClassOf(queued.size.sentBytes).budget.shrink(share, size.memoryBytes);
     } else {
       this.#release(queued);
       if (!responses.maybeTake(size)) {
@@ -183,7 +183,7 @@ export class ChargedReads {
   }
 
   #release({ size, share }: Queued): void {
-    this.#memory.laneOf(size.sentBytes).budget.release(share);
+    this.#memory.sizeClassOf(size.sentBytes).budget.release(share);
   }
 }
 

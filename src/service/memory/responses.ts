@@ -23,7 +23,7 @@ export interface ResponseSize {
   readonly memoryBytes: number;
 }
 
-interface Lane {
+interface SizeClass {
   readonly budget: Budget;
   /** The oldest first. */
   readonly leases: Set<Lease>;
@@ -32,7 +32,7 @@ interface Lane {
 /** The memory of one response. */
 interface Lease {
   readonly owner: Responses;
-  readonly lane: Lane;
+  readonly sizeClass: SizeClass;
   readonly share: Share;
   readonly sentBytes: number;
   since: Instant;
@@ -43,35 +43,35 @@ interface Lease {
 
 export class ResponseMemory {
   readonly clock: Pick<Clock, "now">;
-  readonly #lanes: readonly [small: Lane, ordinary: Lane, huge: Lane];
+  readonly #sizeClasses: readonly [small: SizeClass, ordinary: SizeClass, huge: SizeClass];
 
   constructor(bytesMax: number, clock: Pick<Clock, "now">) {
-    const lane = (part: number): Lane => ({
+    const sizeClass = (part: number): SizeClass => ({
       budget: new Budget(part * bytesMax),
       leases: new Set(),
     });
     this.clock = clock;
-    this.#lanes = [lane(1 / 8), lane(5 / 8), lane(2 / 8)];
+    this.#sizeClasses = [sizeClass(1 / 8), sizeClass(5 / 8), sizeClass(2 / 8)];
   }
 
   get bytes(): number {
-    return this.#lanes.reduce((sum, { budget }) => sum + budget.bytes, 0);
+    return this.#sizeClasses.reduce((sum, { budget }) => sum + budget.bytes, 0);
   }
 
   /** Whether new responses should be short, so that more readers get one. */
   get isShort(): boolean {
-    const { budget } = this.#lanes[1];
+    const { budget } = this.#sizeClasses[1];
     return budget.hasWaiting || 4 * budget.bytes > 3 * budget.bytesMax;
   }
 
-  laneOf(sentBytes: number): Lane {
-    if (sentBytes <= SMALL_BYTES_MAX) return this.#lanes[0];
-    return this.#lanes[sentBytes <= ORDINARY_BYTES_MAX ? 1 : 2];
+  sizeClassOf(sentBytes: number): SizeClass {
+    if (sentBytes <= SMALL_BYTES_MAX) return this.#sizeClasses[0];
+    return this.#sizeClasses[sentBytes <= ORDINARY_BYTES_MAX ? 1 : 2];
   }
 
   /** While others wait, slow clients keep only half of the memory. The oldest keep it. */
   evictSlow(now: Instant): void {
-    for (const { budget, leases } of this.#lanes) {
+    for (const { budget, leases } of this.#sizeClasses) {
       if (!budget.hasWaiting) continue;
       const [oldest] = leases;
       let left = budget.bytesMax / 2;
@@ -119,10 +119,10 @@ export class Responses {
   /** Takes memory for the current response, if that needs no wait. */
   maybeTake(size: ResponseSize): boolean {
     if (size.memoryBytes === 0) return true;
-    const lane = this.#memory.laneOf(size.sentBytes);
+    const sizeClass = this.#memory.sizeClassOf(size.sentBytes);
     const share = new Share(ignore);
-    if (!lane.budget.mayGrow(share, size.memoryBytes)) return false;
-    lane.budget.maybeGrow(share, size.memoryBytes);
+    if (!sizeClass.budget.mayGrow(share, size.memoryBytes)) return false;
+    sizeClass.budget.maybeGrow(share, size.memoryBytes);
     this.adopt(share, size);
     return true;
   }
@@ -130,16 +130,24 @@ export class Responses {
   /** Counts a response that exists already. Reads then wait for it, too. */
   count(bytes: number): void {
     const share = new Share(ignore);
-    this.#memory.laneOf(bytes).budget.charge(share, bytes);
+    this.#memory.sizeClassOf(bytes).budget.charge(share, bytes);
     this.adopt(share, { sentBytes: bytes, memoryBytes: bytes });
   }
 
   /** The current response takes over a share that was reserved for this size. */
   adopt(share: Share, { sentBytes }: ResponseSize): void {
-    const lane = this.#memory.laneOf(sentBytes);
+    const sizeClass = this.#memory.sizeClassOf(sentBytes);
     const since = this.#memory.clock.now();
-    const lease = { owner: this, lane, share, sentBytes, since, lastWrite: 0, isComplete: false };
-    lane.leases.add(lease);
+    const lease = {
+      owner: this,
+      sizeClass,
+      share,
+      sentBytes,
+      since,
+      lastWrite: 0,
+      isComplete: false,
+    };
+    sizeClass.leases.add(lease);
     this.#leases.push(lease);
   }
 
@@ -188,8 +196,8 @@ export class Responses {
 }
 
 function free(lease: Lease): void {
-  lease.lane.leases.delete(lease);
-  lease.lane.budget.release(lease.share);
+  lease.sizeClass.leases.delete(lease);
+  lease.sizeClass.budget.release(lease.share);
 }
 
 function ignore(): void {}

@@ -247,17 +247,18 @@ export class FetchStream {
     }
     this.#kept = answer.requestId;
     const results: SubscriptionResult[] = [];
-    const doubted: Subscription[] = [];
+    const unconfirmed: Subscription[] = [];
     const ended = answer.parts.filter((part) => {
       if (!this.#mayBeTooNew(part)) return !this.#advance(part, results);
-      return doubted.push((this.#active[part.nth] as Subscribed).asked) > 0;
+      return unconfirmed.push((this.#active[part.nth] as Subscribed).asked) > 0;
     });
     for (const each of ended.map(({ nth }) => this.#active[nth] as Subscribed))
       this.#remove(each.asked.id);
     this.#write(results);
     this.#caller.responses?.complete();
-    if (doubted.length === 0) this.#fetch();
-    else this.request({ add: doubted, remove: [], creditBytes: 0, consistency: "linearizable" });
+    if (unconfirmed.length === 0) this.#fetch();
+    else
+      this.request({ add: unconfirmed, remove: [], creditBytes: 0, consistency: "linearizable" });
   }
 
   /** Whether a partition may be unknown only because this member is behind. */

@@ -14,7 +14,7 @@ import {
 import { concat } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Micros, RequestId } from "../../base/ids.ts";
-import { BACKUP_PATIENCE } from "../../node/requests/backups.ts";
+import { BACKUP_TIMEOUT } from "../../node/requests/backups.ts";
 import type { BackupBegun, NodeStatus } from "../../ports/client-requests.ts";
 import type { BackupFile, BackupHead } from "../../proto/generated/messages.ts";
 import { type Access, ADMIN } from "../access.ts";
@@ -75,7 +75,7 @@ export class BackupRequests {
     const refused = this.#access.refusal(caller, ADMIN);
     if (refused !== null) return refused;
     const within = this.#within;
-    const begun = await this.#node.ask(caller, { kind: "begin-backup", within }, BACKUP_PATIENCE);
+    const begun = await this.#node.ask(caller, { kind: "begin-backup", within }, BACKUP_TIMEOUT);
     if (begun.kind !== "backup-begun") return faultOf(begun);
     const { requestId: backupId, backup } = begun;
     try {
@@ -114,7 +114,7 @@ export class BackupRequests {
         bytesMax: BACKUP_PART_BYTES,
         ...skips,
       } as const;
-      const answer = await this.#node.ask(caller, part, BACKUP_PATIENCE);
+      const answer = await this.#node.ask(caller, part, BACKUP_TIMEOUT);
       if (answer.kind !== "backup-part") return faultOf(answer);
       // The policy may have changed since the stream began.
       const fault = this.#access.refusal(caller, ADMIN);

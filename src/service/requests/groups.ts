@@ -5,12 +5,12 @@
 import type { Fault } from "../../base/faults.ts";
 import { type Micros, millis, type Offset, type PartitionId } from "../../base/ids.ts";
 import {
-  faultOfGroupName,
-  faultOfOffsets,
   type GroupCommit,
   type GroupOffset,
+  validateGroupName,
+  validateOffsets,
 } from "../../entries/groups.ts";
-import { faultOfTopicName, type TopicPlace } from "../../entries/topics.ts";
+import { type TopicPlace, validateTopicName } from "../../entries/topics.ts";
 import type { GroupRequest } from "../../groups/group-requests.ts";
 import type { Answer, GroupInfo, PartitionPlace } from "../../ports/client-requests.ts";
 import type {
@@ -60,7 +60,7 @@ export class GroupRequests {
   async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Faulted> {
     const { instance, topics } = request;
     for (const topic of topics) {
-      const what = faultOfTopicName(topic);
+      const what = validateTopicName(topic);
       if (what !== null) return { kind: "fault", fault: { code: "invalid-topic", topic, what } };
       const fault = this.#access.refusal(caller, topicNeed(topic, "read"));
       if (fault !== null) return { kind: "fault", fault };
@@ -120,7 +120,7 @@ export class GroupRequests {
       offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
     }
     if ("code" in offsets) return offsets;
-    const what = faultOfOffsets(offsets);
+    const what = validateOffsets(offsets);
     if (what !== null) return { code: "malformed", what };
     const by = member === "" ? null : { generation, member };
     return { kind: "commit", group, by, offsets };
@@ -263,7 +263,7 @@ export class GroupRequests {
   }
 
   #refusal(caller: Caller, group: string, operation?: OperationOn<"group">): Fault | null {
-    const what = faultOfGroupName(group);
+    const what = validateGroupName(group);
     if (what !== null) return { code: "malformed", what: `group: ${what}` };
     return this.#access.refusal(caller, groupNeed(group, operation));
   }

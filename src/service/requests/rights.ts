@@ -12,7 +12,7 @@ import { Caller } from "../caller.ts";
 import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
 import type { RightsLease } from "../rights/lease.ts";
 import { canonicalHost } from "../rights/matching.ts";
-import { faultOfAccessChange } from "../rights/validation.ts";
+import { validateAccessChange } from "../rights/validation.ts";
 
 export class RightRequests {
   readonly lease: RightsLease;
@@ -50,7 +50,7 @@ export class RightRequests {
     const fault = this.#access.refusalOfAct(caller, GRANT);
     if (fault !== null) return { kind: "fault", fault };
     const change = { ...NO_CHANGE, ...parts, by: caller.subject ?? "" };
-    const what = faultOfAccessChange(change, this.#access);
+    const what = validateAccessChange(change, this.#access);
     if (what !== null) return malformed(what);
     // Without the client, which could hang up to hide the outcome.
     const result = await this.#node.change(

@@ -5,8 +5,6 @@ import type { Fault } from "../../base/faults.ts";
 import type { Offset, WallMs } from "../../base/ids.ts";
 import { shownSettingsOf, withImpliedOffload } from "../../entries/offload-settings.ts";
 import {
-  faultOfStoredSettings,
-  faultOfTopicName,
   NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
   type PartitionInfo,
@@ -14,6 +12,8 @@ import {
   type TopicChange,
   type TopicInfo,
   type TopicSettings,
+  validateStoredSettings,
+  validateTopicName,
   warningsOfSettings,
   withUnlimited,
 } from "../../entries/topics.ts";
@@ -233,7 +233,7 @@ export class TopicRequests {
       kind === "create" && !("code" in this.#node.partition({ name, partition: 0 }))
         ? this.#access.refusalOfCreatingAgain(caller, name)
         : this.#refusalOf(caller, change);
-    const fault = refused ?? faultOfChange(change);
+    const fault = refused ?? validateChange(change);
     if (fault !== null) return { kind: "fault", fault };
     const result = await this.#node.change(caller, { kind: "topic", change }, conditions);
     if (result.kind !== "fault" || result.fault.code !== "topic-exists") return result;
@@ -269,15 +269,15 @@ async function merged(
 }
 
 /** Why a change is invalid, whatever topics exist; null if it is valid. */
-function faultOfChange(change: TopicChange): Fault | null {
+function validateChange(change: TopicChange): Fault | null {
   const { name } = change;
-  const what = faultOfTopicName(name);
+  const what = validateTopicName(name);
   if (what !== null) return { code: "invalid-topic", topic: name, what };
   if (change.kind === "delete") return null;
   const { partitions, settings } = change;
   if (partitions !== null && partitions > PARTITIONS_MAX) {
     return { code: "too-many-partitions", partitions, partitionsMax: PARTITIONS_MAX };
   }
-  const wrong = faultOfStoredSettings(settings);
+  const wrong = validateStoredSettings(settings);
   return wrong === null ? null : { code: "malformed", what: wrong };
 }

@@ -29,7 +29,7 @@ export interface TakenNames {
   isRole(name: string): boolean;
 }
 
-export function faultOfChoice(
+export function validateChoice(
   what: string,
   value: string,
   known: readonly string[],
@@ -38,7 +38,7 @@ export function faultOfChoice(
   return `the ${what} ${JSON.stringify(value.slice(0, 40))} does not exist; expected one of ${known.join(", ")}`;
 }
 
-function faultOfFields(rule: AccessRule): string | null {
+function validateFields(rule: AccessRule): string | null {
   if (
     [rule.principal, rule.name, rule.host].some(
       (text) => text === "" || utf8Length(text) > TEXT_BYTES_MAX,
@@ -46,16 +46,16 @@ function faultOfFields(rule: AccessRule): string | null {
   )
     return `a principal, a name and a host have 1 to ${TEXT_BYTES_MAX} bytes`;
   return (
-    faultOfChoice("resource type", rule.resourceType, RESOURCE_TYPES) ??
-    faultOfChoice("pattern type", rule.patternType, PATTERN_TYPES) ??
-    faultOfChoice("operation", rule.operation, OPERATIONS) ??
-    faultOfChoice("permission", rule.permission, PERMISSIONS)
+    validateChoice("resource type", rule.resourceType, RESOURCE_TYPES) ??
+    validateChoice("pattern type", rule.patternType, PATTERN_TYPES) ??
+    validateChoice("operation", rule.operation, OPERATIONS) ??
+    validateChoice("permission", rule.permission, PERMISSIONS)
   );
 }
 
-export function faultOfNewRule(rule: AccessRule, taken: TakenNames): string | null {
+export function validateNewRule(rule: AccessRule, taken: TakenNames): string | null {
   const { principal, resourceType, name, host } = rule;
-  const fault = faultOfFields(rule);
+  const fault = validateFields(rule);
   if (fault !== null) return fault;
   const subject = subjectOfRule(rule);
   if (!principal.startsWith(PRINCIPAL_PREFIX) || subject === "")
@@ -75,7 +75,7 @@ export function faultOfNewRule(rule: AccessRule, taken: TakenNames): string | nu
   return host === EVERY || canonicalHost(host) !== null ? null : "a host is one IP address, or *";
 }
 
-export function faultOfUser(user: string, taken: TakenNames): string | null {
+export function validateUser(user: string, taken: TakenNames): string | null {
   if (!USER_NAME.test(user)) return "a user's name has 1 to 255 letters, digits or _@.:/+=-";
   if (/^(root|anonymous)$/i.test(user)) return `the name ${user} is reserved`;
   return taken.isRole(user) ? `${user} is the name of a role` : null;
@@ -90,9 +90,9 @@ export function inFile(user: string): string {
   return `${user} is in kafka-users-file: change or remove it with \`cairn users\`, on every member`;
 }
 
-export function faultOfCredential(credential: StoredCredential, taken: TakenNames): string | null {
+export function validateCredential(credential: StoredCredential, taken: TakenNames): string | null {
   const { user, mechanism, iterations, salt, storedKey, serverKey } = credential;
-  const fault = faultOfUser(user, taken) ?? faultOfChoice("mechanism", mechanism, MECHANISMS);
+  const fault = validateUser(user, taken) ?? validateChoice("mechanism", mechanism, MECHANISMS);
   if (fault !== null) return fault;
   if (!(iterations >= 4096 && iterations <= 16_384))
     return "a password needs 4096 to 16384 iterations";
@@ -102,17 +102,17 @@ export function faultOfCredential(credential: StoredCredential, taken: TakenName
   return `expected a salt of 1 to 128 bytes, and keys of ${keyBytes} bytes`;
 }
 
-export function faultOfAccessChange(change: AccessChange, taken: TakenNames): string | null {
+export function validateAccessChange(change: AccessChange, taken: TakenNames): string | null {
   const faults = [
-    faultOfChoice("act", change.act, ACCESS_ACTS),
+    validateChoice("act", change.act, ACCESS_ACTS),
     ...change.removeUsers.map((user) =>
       user === "" || user === EVERY || utf8Length(user) > TEXT_BYTES_MAX
         ? "expected the name of a user"
         : null,
     ),
-    ...change.setCredentials.map((each) => faultOfCredential(each, taken)),
-    ...change.removeRules.map(faultOfFields),
-    ...change.addRules.map((rule) => faultOfNewRule(rule, taken)),
+    ...change.setCredentials.map((each) => validateCredential(each, taken)),
+    ...change.removeRules.map(validateFields),
+    ...change.addRules.map((rule) => validateNewRule(rule, taken)),
   ];
   return faults.find((fault) => fault !== null) ?? null;
 }

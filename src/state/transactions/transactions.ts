@@ -23,13 +23,13 @@ import { DEFAULT_PARTITION, type LogIndex, type PartitionId, type WallMs } from 
 import type { EntryHead, PartitionSpan } from "../../entries/entry.ts";
 import type { Marker } from "../../entries/transaction-marker.ts";
 import {
-  faultOfPending,
   type Outcome,
   type PendingOffsets,
   type ProducerChange,
   type ProducerEpoch,
   type TransactionChange,
   type TransactionCondition,
+  validatePending,
 } from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import type { GroupTable } from "../groups.ts";
@@ -206,7 +206,7 @@ export class TransactionTable {
   }
 
   #checkOffsets(producer: Producer, { commit }: Change<"offsets">, now: WallMs): Fault | null {
-    const what = faultOfPending(withOffsets(producer, commit).offsets);
+    const what = validatePending(withOffsets(producer, commit).offsets);
     if (what !== null) return malformed(what);
     // Kafka's older clients name no member, also for a group that has some.
     return commit.by === null

@@ -29,8 +29,11 @@ const waits = new Set<string>();
 /** Each node is in the rack of its own name. */
 async function start(name: string): Promise<void> {
   const settings = {
-    ...{ "node-name": name, "data-dir": path.join(folder, name), rack: name },
-    ...{ "kafka-addr": brokers[NAMES.indexOf(name)], "kafka-plaintext": true },
+    "node-name": name,
+    "data-dir": path.join(folder, name),
+    rack: name,
+    "kafka-addr": brokers[NAMES.indexOf(name)],
+    "kafka-plaintext": true,
     peers: Object.fromEntries(NAMES.map((peer, nth) => [peer, addresses[nth]])),
     "election-timeout-ms": 2000,
   };

@@ -19,7 +19,7 @@ import type { KnownPeer, LeaderKnowledge } from "./leader-knowledge.ts";
 type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
 
 /** A follower without readers may learn of a commit so many times later. */
-const UNREAD_PATIENCE = 25;
+const NO_READERS_DELAY_FACTOR = 25;
 /** A leader may step down after this many election timeouts without a commit. */
 const STALL_TIMEOUTS = 8;
 /** A trim may exceed the limit of uncommitted bytes by this share, or by these bytes. */
@@ -140,7 +140,7 @@ export class LeaderTiming {
       );
       const isInformed = Math.min(peer.matchIndex, commitIndex) <= peer.toldCommit;
       peer.uninformedSince = isInformed ? NEVER : Math.min(peer.uninformedSince, now);
-      const delay = options.commitNoticeDelay * (peer.isUnread ? UNREAD_PATIENCE : 1);
+      const delay = options.commitNoticeDelay * (peer.isUnread ? NO_READERS_DELAY_FACTOR : 1);
       demand(isSet(peer.uninformedSince + delay), "a peer learns of a commit in time", id);
     }
   }

@@ -1,10 +1,10 @@
-// Draws the whole run as one lane for each node: who led when, and who was down.
+// Draws the whole run as one track for each node: who led when, and who was down.
 
 import type { NodeState, Timeline } from "../timeline.ts";
 import { colourOf } from "./dom.ts";
 
-const LANE = 11;
-/** Room for the names of the lanes; page.css moves the slider by as much. */
+const TRACK = 11;
+/** Room for the names of the tracks; page.css moves the slider by as much. */
 const NAMES_WIDTH = 28;
 
 /** Draws the time up to `until` on the canvas. `dpr` is the number of pixels for each CSS pixel. */
@@ -12,7 +12,7 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
   const context = canvas.getContext("2d");
   if (context === null || until <= 0) return;
   const ratio = window.devicePixelRatio || 1;
-  const [width, height] = [canvas.clientWidth, timeline.names.length * (LANE + 2)];
+  const [width, height] = [canvas.clientWidth, timeline.names.length * (TRACK + 2)];
   canvas.style.height = `${height}px`;
   canvas.width = Math.round(width * ratio);
   canvas.height = Math.round(height * ratio);
@@ -22,7 +22,7 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
     colour.startsWith("var(") ? style.getPropertyValue(colour.slice(4, -1)).trim() : colour;
   context.fillStyle = resolve("var(--soft)");
   for (const [place, name] of timeline.names.entries())
-    context.fillText(name, 0, place * (LANE + 2) + LANE - 2, NAMES_WIDTH - 4);
+    context.fillText(name, 0, place * (TRACK + 2) + TRACK - 2, NAMES_WIDTH - 4);
   const xOf = (at: number) => NAMES_WIDTH + (at / until) * (width - NAMES_WIDTH);
   for (const [place, states] of timeline.states.entries())
     for (let nth = 0; nth < states.length; ) {
@@ -37,8 +37,8 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
       const end = Math.min(until, states[nth]?.at ?? until);
       const [from, to] = [xOf(state.at), xOf(end)];
       context.fillStyle = resolve(colour);
-      const thick = LANE * part;
-      const top = place * (LANE + 2) + (LANE - thick) / 2;
+      const thick = TRACK * part;
+      const top = place * (TRACK + 2) + (TRACK - thick) / 2;
       context.fillRect(from, top, Math.max(0.5, to - from), thick);
     }
 }

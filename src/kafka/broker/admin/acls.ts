@@ -12,7 +12,7 @@ import {
 } from "../../../entries/access.ts";
 import { GRANT, LIST_RIGHTS, type Need } from "../../../service/access.ts";
 import { coversName } from "../../../service/rights/matching.ts";
-import { faultOfNewRule } from "../../../service/rights/validation.ts";
+import { validateNewRule } from "../../../service/rights/validation.ts";
 import { CreateAcls, DeleteAcls, DescribeAcls } from "../../protocol/cluster-apis.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { RequestOf } from "../../protocol/schema.ts";
@@ -109,7 +109,7 @@ async function create(
       permission: PERMISSIONS[given.permissionType - FIRST] ?? `${given.permissionType}`,
       host: given.host,
     } as AccessRule;
-    checked.push(faultOfNewRule(rule, call.service.access) ?? rule);
+    checked.push(validateNewRule(rule, call.service.access) ?? rule);
   });
   const stored = await changeRules(
     call,

@@ -1,7 +1,7 @@
 // What administrative requests share: they act on current topics, and have a result for each.
 
 import type { Fault } from "../../../base/faults.ts";
-import { faultOfTopicName, type TopicChange, type TopicInfo } from "../../../entries/topics.ts";
+import { type TopicChange, type TopicInfo, validateTopicName } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Api, RequestOf } from "../../protocol/schema.ts";
 import { isReserved } from "../built-in-topics.ts";
@@ -50,7 +50,7 @@ export function unknownTopic(topic: string): Result {
 }
 
 export function refusalOfName(name: string): Result | null {
-  const what = faultOfTopicName(name);
+  const what = validateTopicName(name);
   return what === null ? null : refused(ERROR.invalidTopic, what);
 }
 

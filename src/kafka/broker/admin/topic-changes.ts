@@ -1,6 +1,6 @@
 // Creates or configures a topic for a Kafka client, and tells it which of its settings are not honoured.
 
-import { faultOfOffload, NO_STORE } from "../../../entries/offload-settings.ts";
+import { NO_STORE, validateOffload } from "../../../entries/offload-settings.ts";
 import { TOPIC_SETTINGS, type TopicChange, type TopicInfo } from "../../../entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Result, refused } from "../errors.ts";
@@ -33,7 +33,7 @@ export async function changeSettings(
   const obstacle =
     settings.offload && !call.service.offload.hasStore
       ? NO_STORE
-      : faultOfOffload(after, hasObjects);
+      : validateOffload(after, hasObjects);
   if (obstacle !== null) return refused(ERROR.invalidConfig, obstacle);
   const result = await changeTopic(change, call, validateOnly);
   // The name was checked before, so it is the settings that the leader has refused.

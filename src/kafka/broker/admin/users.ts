@@ -4,7 +4,7 @@
 import { hexOf } from "../../../base/encoding/bytes.ts";
 import { type CredentialName, MECHANISMS, type StoredCredential } from "../../../entries/access.ts";
 import { GRANT, LIST_RIGHTS } from "../../../service/access.ts";
-import { faultOfCredential, inFile, isOnePassword } from "../../../service/rights/validation.ts";
+import { inFile, isOnePassword, validateCredential } from "../../../service/rights/validation.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import {
   AlterUserScramCredentials,
@@ -139,6 +139,6 @@ function check(
     storedKey: hexOf(storedKey),
     serverKey: hexOf(serverKey),
   };
-  const fault = faultOfCredential(credential, service.access);
+  const fault = validateCredential(credential, service.access);
   return fault === null ? credential : refused(ERROR.unacceptableCredential, fault);
 }

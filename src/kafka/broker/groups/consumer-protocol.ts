@@ -117,7 +117,7 @@ async function heartbeat(request: Request, call: Call): Promise<Response> {
 
 function refusalOfTerms(request: Request, call: Call): Response | null {
   const { subscribedTopicRegex: pattern, serverAssignor } = request;
-  const errorMessage = faultOfFields(request, call.version);
+  const errorMessage = validateFields(request, call.version);
   if (errorMessage !== null) return { errorCode: ERROR.invalidRequest, errorMessage };
   if (request.memberEpoch < JOIN) return null;
   if (serverAssignor !== null && !ASSIGNORS.includes(serverAssignor))
@@ -134,7 +134,7 @@ function refusalOfTerms(request: Request, call: Call): Response | null {
   return null;
 }
 
-function faultOfFields(request: Request, version: number): string | null {
+function validateFields(request: Request, version: number): string | null {
   const { memberId, memberEpoch, subscribedTopicNames: names, topicPartitions } = request;
   if (memberEpoch < AWAY) return "the member epoch is invalid";
   if (memberId === "" && (version > 0 || memberEpoch !== JOIN)) return "the member id is missing";

@@ -1,7 +1,7 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. src/groups/member-assigned.ts decides about them.
 
 import { freeze } from "../../../base/encoding/bytes.ts";
-import { faultOfGroupName, SESSION_MS_MAX, SESSION_MS_MIN } from "../../../entries/groups.ts";
+import { SESSION_MS_MAX, SESSION_MS_MIN, validateGroupName } from "../../../entries/groups.ts";
 import type { GroupAnswer, GroupRequest } from "../../../groups/group-requests.ts";
 import { faultOf, NO_TIMEOUT } from "../../../service/node-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -106,7 +106,7 @@ function refusalOfTerms({
 }: RequestOf<typeof JoinGroup>): number {
   if (sessionTimeoutMs < SESSION_MS_MIN || sessionTimeoutMs > SESSION_MS_MAX)
     return ERROR.invalidSessionTimeout;
-  const isValid = faultOfGroupName(protocolType) === null && protocols.length <= PROTOCOLS_MAX;
+  const isValid = validateGroupName(protocolType) === null && protocols.length <= PROTOCOLS_MAX;
   return isValid ? ERROR.none : ERROR.inconsistentGroupProtocol;
 }
 

@@ -6,12 +6,12 @@ import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../base/features.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
 import {
   CONSUMER_TYPE,
-  faultOfGroupName,
-  faultOfOffsets,
   type GroupChange,
   type GroupCommit,
   type GroupOffset,
   OFFSET_METADATA_BYTES_MAX,
+  validateGroupName,
+  validateOffsets,
 } from "../../../entries/groups.ts";
 import type { GroupInfo } from "../../../ports/client-requests.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -213,9 +213,9 @@ export async function commitAs(
   write = (change: GroupCommit): Promise<number> => store(call, change),
 ): Promise<number> {
   const { groupId: group, memberId: member, generationIdOrMemberEpoch: generation } = request;
-  if (faultOfOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
+  if (validateOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
   const by = generation < 0 ? null : { generation, member };
-  const isNameless = by !== null && faultOfGroupName(member) !== null;
+  const isNameless = by !== null && validateGroupName(member) !== null;
   const code = isNameless
     ? ERROR.unknownMemberId
     : await write({ kind: "commit", group, by, offsets });

@@ -126,9 +126,9 @@ class LongPoll {
     const ahead = reads.begin();
     const early = ahead === null ? [] : await ahead;
     this.#locate();
-    const doubted = this.#readings.filter(hasFinalError);
-    if (doubted.length > 0) await this.#confirm(doubted);
-    const confirmed = new Set(doubted.filter(hasFinalError));
+    const unconfirmed = this.#readings.filter(hasFinalError);
+    if (unconfirmed.length > 0) await this.#confirm(unconfirmed);
+    const confirmed = new Set(unconfirmed.filter(hasFinalError));
     this.#redirect();
     if (early.length > 0) await this.#takeEarly(early);
     // A second read follows only if compaction had left nothing in what the first one found.

@@ -5,10 +5,10 @@
 
 import { isCount } from "../../../base/ids.ts";
 import {
-  faultOfChange,
   isTransactionTimeout,
   type ProducerChange,
   type ProducerEpoch,
+  validateChange,
 } from "../../../entries/transactions.ts";
 import { topicNeed } from "../../../service/access.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -153,7 +153,7 @@ async function transact(call: Call, change: ProducerChange): Promise<ReturnType<
   const result = await service.node.transact(caller, change, version >= PROTOCOL_2_SINCE);
   if (!("code" in result))
     return { errorCode: ERROR.none, producerId: result.producerId, producerEpoch: result.epoch };
-  if (change.kind === "init" && result.code === "malformed" && faultOfChange(change) === null)
+  if (change.kind === "init" && result.code === "malformed" && validateChange(change) === null)
     return failed(ERROR.invalidTransactionTimeout);
   // An id that `init` finds with another producer id has been taken over.
   const isFenced =

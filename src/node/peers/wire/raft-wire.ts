@@ -31,13 +31,13 @@ const READ_REPLY = 8;
  * recover.
  */
 const APPEND_BYTES = 44;
-const APPEND_MEND_BYTES = APPEND_BYTES + 16;
+const APPEND_RECOVERY_BYTES = APPEND_BYTES + 16;
 /**
  * The length of an append-request to a receiver with a full disk. It also has the offset at which
  * the records begin, and the first entry that topics need, or 0. The fields about a loss are then
  * always there, and may be 0.
  */
-const APPEND_START_BYTES = APPEND_MEND_BYTES + 16;
+const APPEND_START_BYTES = APPEND_RECOVERY_BYTES + 16;
 /** The length of an append-reply, and of one that names the sender's loss. */
 const REPLY_BYTES = 49;
 const REPLY_LOSS_BYTES = REPLY_BYTES + 8;
@@ -70,7 +70,7 @@ export function encodeRaft(
     }
     case "append-request": {
       const { mend, startOffset, keptFrom } = message;
-      const plain = mend === undefined ? APPEND_BYTES : APPEND_MEND_BYTES;
+      const plain = mend === undefined ? APPEND_BYTES : APPEND_RECOVERY_BYTES;
       const bytes = startOffset === undefined ? plain : APPEND_START_BYTES;
       const { head, at } = beginHead(route, APPEND_REQUEST, bytes);
       writeU64(head, at, message.term);
@@ -84,8 +84,8 @@ export function encodeRaft(
         writeU64(head, at + 52, mend.index);
       }
       if (startOffset !== undefined) {
-        writeU64(head, at + APPEND_MEND_BYTES, startOffset);
-        writeU64(head, at + APPEND_MEND_BYTES + 8, keptFrom ?? 0);
+        writeU64(head, at + APPEND_RECOVERY_BYTES, startOffset);
+        writeU64(head, at + APPEND_RECOVERY_BYTES + 8, keptFrom ?? 0);
       }
       const parts = [sealHead(head)];
       for (const entry of entries) parts.push(entry.frame);
@@ -243,7 +243,8 @@ function decodeAppendRequest(
 ): RaftMessage | string {
   const length = headLength - at;
   const hasStart = length === APPEND_START_BYTES;
-  if (!hasStart && length !== APPEND_MEND_BYTES && length !== APPEND_BYTES) return "append-request";
+  if (!hasStart && length !== APPEND_RECOVERY_BYTES && length !== APPEND_BYTES)
+    return "append-request";
   const term = readU64(frame, at) as Term;
   const prevIndex = readU64(frame, at + 8) as LogIndex;
   const prevTerm = readU64(frame, at + 16) as Term;
@@ -251,7 +252,7 @@ function decodeAppendRequest(
   const round = readU64(frame, at + 32);
   if (!isCount(term) || !isCount(prevIndex) || !isCount(prevTerm)) return "append-request";
   if (!isCount(commitIndex) || !isCount(round)) return "append-request";
-  const mend = length === APPEND_BYTES ? undefined : decodeMend(frame, at, hasStart);
+  const mend = length === APPEND_BYTES ? undefined : decodeRecoveryTarget(frame, at, hasStart);
   if (mend === null) return "append-request";
   const entries: Entry[] = [];
   const count = readU32(frame, at + 40);
@@ -268,15 +269,15 @@ function decodeAppendRequest(
   const kind = "append-request";
   const request = { kind, term, prevIndex, prevTerm, commitIndex, round, entries } as const;
   if (!hasStart) return mend === undefined ? request : { ...request, mend };
-  const startOffset = readU64(frame, at + APPEND_MEND_BYTES) as Offset;
-  const keptFrom = readU64(frame, at + APPEND_MEND_BYTES + 8) as LogIndex;
+  const startOffset = readU64(frame, at + APPEND_RECOVERY_BYTES) as Offset;
+  const keptFrom = readU64(frame, at + APPEND_RECOVERY_BYTES + 8) as LogIndex;
   if (!isCount(startOffset) || !isCount(keptFrom)) return "append-request";
   const trimmed = keptFrom === 0 ? { startOffset } : { startOffset, keptFrom };
   return mend === undefined ? { ...request, ...trimmed } : { ...request, mend, ...trimmed };
 }
 
 /** Undefined if the fields are 0 because the receiver has lost nothing. */
-function decodeMend(
+function decodeRecoveryTarget(
   frame: FrozenBytes,
   at: number,
   mayLack: boolean,

@@ -100,11 +100,11 @@ export interface Hello {
 }
 
 /** Whether the receiver is a member in the sender's log, or is about to become one. */
-export type Claim = "none" | "member" | "wanted";
+export type MemberRelation = "none" | "member" | "wanted";
 
 export interface HelloClusterInfo extends ClusterInfo {
-  /** Whether the receiver belongs to the sender's cluster; see Claim. */
-  readonly claim: Claim;
+  /** Whether the receiver belongs to the sender's cluster; see MemberRelation. */
+  readonly claim: MemberRelation;
 }
 
 /** Behind the feature bits. COMPAT 0.1a: it ignores that place. */

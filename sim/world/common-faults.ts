@@ -2,7 +2,7 @@
 // and ends it after its time. sim/cluster/faults.ts adds those that need a node of Cairn.
 
 import type { NodeId } from "../../src/base/ids.ts";
-import type { PlannedMishap, Target } from "../plan/plan.ts";
+import type { PlannedFault, Target } from "../plan/plan.ts";
 import type { SimServer } from "./server.ts";
 import type { SimNetwork } from "./sim-network.ts";
 import type { Timeline } from "./timeline.ts";
@@ -23,23 +23,23 @@ const KINDS = [
   "unanswered",
   "wall-step",
 ] as const;
-export type CommonMishap = Extract<PlannedMishap, { kind: (typeof KINDS)[number] }>;
-type NetworkMishap = Exclude<
-  CommonMishap,
+export type CommonFault = Extract<PlannedFault, { kind: (typeof KINDS)[number] }>;
+type NetworkFault = Exclude<
+  CommonFault,
   {
     kind: "pause" | "wall-step" | "frozen-wall" | "slow-disk" | "partition" | "one-way" | "storm";
   }
 >;
-type Lasting = PlannedMishap & { readonly forMs: number };
+type Lasting = PlannedFault & { readonly forMs: number };
 
 /** How long a busy process runs between two pauses: a few turns, and some fast disk operations. */
 const RUNNING_MICROS = 500;
 
-export function isCommon(fault: PlannedMishap): fault is CommonMishap {
+export function isCommon(fault: PlannedFault): fault is CommonFault {
   return isCommonKind(fault.kind);
 }
 
-export function isCommonKind(kind: PlannedMishap["kind"]): boolean {
+export function isCommonKind(kind: PlannedFault["kind"]): boolean {
   return (KINDS as readonly string[]).includes(kind);
 }
 
@@ -49,7 +49,7 @@ export interface PathWitness {
   pathsMended(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void;
 }
 
-export class CommonMishaps {
+export class CommonFaults {
   readonly #timeline: Timeline;
   readonly #network: SimNetwork;
   readonly #servers: readonly SimServer[];
@@ -57,7 +57,7 @@ export class CommonMishaps {
   readonly #find: (target: Target) => SimServer;
   readonly #witness: PathWitness;
   /** Ends each fault that is in force. */
-  readonly #inForce = new Map<PlannedMishap, () => void>();
+  readonly #inForce = new Map<PlannedFault, () => void>();
 
   constructor(
     timeline: Timeline,
@@ -73,7 +73,7 @@ export class CommonMishaps {
     this.#witness = witness;
   }
 
-  begin(fault: CommonMishap): void {
+  begin(fault: CommonFault): void {
     switch (fault.kind) {
       case "pause":
         this.#pause(fault);
@@ -117,7 +117,7 @@ export class CommonMishaps {
     this.#inForce.clear();
   }
 
-  #pause(fault: Extract<PlannedMishap, { kind: "pause" }>): void {
+  #pause(fault: Extract<PlannedFault, { kind: "pause" }>): void {
     const server = this.#find(fault.node);
     const { runsEveryMs } = fault;
     let resume: (() => void) | null = server.pause();
@@ -133,7 +133,7 @@ export class CommonMishaps {
     this.#timeline.after(runsEveryMs * 1000, toggle);
   }
 
-  #slowDown(fault: Extract<PlannedMishap, { kind: "slow-disk" }>): void {
+  #slowDown(fault: Extract<PlannedFault, { kind: "slow-disk" }>): void {
     const { disk } = this.#find(fault.node);
     disk.slowdown = fault.times;
     disk.slowFiles = fault.files;
@@ -142,7 +142,7 @@ export class CommonMishaps {
     });
   }
 
-  #setWall(fault: Extract<PlannedMishap, { kind: "wall-step" | "frozen-wall" }>): void {
+  #setWall(fault: Extract<PlannedFault, { kind: "wall-step" | "frozen-wall" }>): void {
     const { wallClock } = this.#find(fault.node);
     if (fault.kind === "wall-step") {
       wallClock.step(fault.byMs);
@@ -152,7 +152,7 @@ export class CommonMishaps {
     this.endLater(fault, () => wallClock.thaw());
   }
 
-  #worsenNetwork(fault: NetworkMishap): void {
+  #worsenNetwork(fault: NetworkFault): void {
     const network = this.#network;
     switch (fault.kind) {
       case "pairs-cut":
@@ -190,7 +190,7 @@ export class CommonMishaps {
     }
   }
 
-  #clog(fault: Extract<PlannedMishap, { kind: "clog" }>): void {
+  #clog(fault: Extract<PlannedFault, { kind: "clog" }>): void {
     const { name } = this.#find(fault.node);
     const others = this.#servers.filter((server) => server.name !== name);
     const paths = others.flatMap((other) => [
@@ -203,7 +203,7 @@ export class CommonMishaps {
     });
   }
 
-  #cutPairs(fault: Extract<PlannedMishap, { kind: "pairs-cut" }>): void {
+  #cutPairs(fault: Extract<PlannedFault, { kind: "pairs-cut" }>): void {
     const pairs = fault.pairs.map(([one, other]) => {
       return [this.#find(one).name, this.#find(other).name] as const;
     });
@@ -221,7 +221,7 @@ export class CommonMishaps {
     });
   }
 
-  #cutOneWay(fault: Extract<PlannedMishap, { kind: "one-way" }>): void {
+  #cutOneWay(fault: Extract<PlannedFault, { kind: "one-way" }>): void {
     const from = this.#namesOf(fault.from);
     const to = this.#namesOf(fault.to).filter((there) => from.some((here) => here !== there));
     this.#cut(fault, from, to, false);

@@ -21,7 +21,7 @@ import type { Transfer } from "./transfer.ts";
  */
 const DECLINED_TIMEOUTS = 16;
 
-export class Handover {
+export class LeadershipTransfer {
   readonly #server: Server;
   readonly #peers: PeerTable;
   readonly #term: Term;

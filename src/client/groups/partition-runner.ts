@@ -1,4 +1,4 @@
-// A worker's work on one partition, for as long as it owns it. The lane admits records to its window
+// A worker's work on one partition, for as long as it owns it. The runner admits records to its window
 // when they are due, offers those that may run, and commits the finished prefix. At a stop or a
 // handover it briefly closes the gaps, and keeps a note about those that remain.
 
@@ -14,16 +14,16 @@ import type { GroupPartition } from "./member-ports.ts";
 import { OffsetNote } from "./offset-note.ts";
 import type { RetryTopics } from "./retry-topics.ts";
 
-export interface LanePorts extends WatchPorts {
+export interface PartitionRunnerPorts extends WatchPorts {
   readonly retries: RetryTopics | null;
   readonly rebalanceTimeoutMs: number;
   readonly stop: AbortSignal;
-  /** What all lanes of the worker hold. */
+  /** What all runners of the worker hold. */
   readonly held: { bytes: number; batches: number };
   hasFailed(): boolean;
   fail(error: unknown): void;
-  /** The lane may have a job to run, or has returned its batch. */
-  changed(lane: Lane): void;
+  /** The runner may have a job to run, or has returned its batch. */
+  changed(runner: PartitionRunner): void;
 }
 
 /** A window takes another batch while it is below both limits. */
@@ -36,12 +36,12 @@ const CLOSING_MS = 2000;
 /** A partition that waits longer than this for a retry is not read meanwhile. */
 const LONG_WAIT_MS = 1000;
 
-export class Lane {
+export class PartitionRunner {
   readonly place: GroupPartition;
   readonly crashes: CrashWatch;
   /** The calls of the handler that are running. */
   readonly calls: Set<HandlerCall> = new Set();
-  readonly #ports: LanePorts;
+  readonly #ports: PartitionRunnerPorts;
   readonly #note: OffsetNote;
   readonly #window = new JobWindow();
   readonly #ending = new AbortController();
@@ -61,7 +61,10 @@ export class Lane {
   #hasFinishedMore = false;
 
   /** The signals of a batch stay the same for as long as the member owns its partition. */
-  constructor({ place, lost, recalled, note, annotate }: LentBatch<LogRecord>, ports: LanePorts) {
+  constructor(
+    { place, lost, recalled, note, annotate }: LentBatch<LogRecord>,
+    ports: PartitionRunnerPorts,
+  ) {
     const { clock, stop } = ports;
     this.place = place;
     this.#ports = ports;
@@ -94,7 +97,7 @@ export class Lane {
   }
 
   get batch(): Omit<LentBatch<LogRecord>, "records"> {
-    assert(this.#batch !== null, "a lane with jobs has a batch");
+    assert(this.#batch !== null, "a runner with jobs has a batch");
     return this.#batch;
   }
 
@@ -135,13 +138,13 @@ export class Lane {
       this.#hasFinishedMore = true;
       this.crashes.finished(job);
     } else if (outcome === "again") this.#window.makeReady(job);
-    else assert(this.ending.aborted, "only a lane that ends leaves a record");
+    else assert(this.ending.aborted, "only a runner that ends leaves a record");
     this.#update();
     // Each crash would otherwise make another copy, and each copy has its own retries.
     if (outcome === "moved") this.#storeFinished();
   }
 
-  /** Ends early when the lane ends. */
+  /** Ends early when the runner ends. */
   async pause(ms: number): Promise<void> {
     const { clock } = this.#ports;
     // One timer of Node.js takes at most 24 days.
@@ -149,7 +152,7 @@ export class Lane {
       await untilAborted([this.ending], (wake) => clock.alarm(Math.ceil(end - clock.now()), wake));
   }
 
-  /** Waits for a promise that never rejects. Ends early when the lane ends, or after `timeoutMs`. */
+  /** Waits for a promise that never rejects. Ends early when the runner ends, or after `timeoutMs`. */
   until(promise: Promise<unknown>, timeoutMs?: number): Promise<void> {
     return untilAborted([this.ending], (wake) => {
       void promise.then(wake);
@@ -169,7 +172,9 @@ export class Lane {
       for (const record of records) {
         const isFinished = this.#note.isFinished(record.offset);
         const dueMs = dueAt ? dueAt(record) - clock.now() : 0;
-        const waitMs = isFinished ? 0 : Math.max(dueMs, this.crashes.beginProbation(record.offset));
+        const waitMs = isFinished
+          ? 0
+          : Math.max(dueMs, this.crashes.beginGracePeriod(record.offset));
         if (waitMs > LONG_WAIT_MS) this.batch.pause();
         if (waitMs > 0) {
           this.#passMarkersBefore(record.offset);
@@ -217,7 +222,7 @@ export class Lane {
     this.#storeFinished();
     // Calls go on during a handover, and one of them may still kill the process.
     if (this.#batch === null) this.#endWatch();
-    // The other lanes must end, too, before the worker looks for a job.
+    // The other runners must end, too, before the worker looks for a job.
     void Promise.resolve().then(() => this.#update());
   }
 
@@ -262,7 +267,7 @@ export class Lane {
 
   #release(): void {
     const { batch } = this;
-    assert(this.#window.size === 0 || this.ending.aborted, "a lane that goes on skips no record");
+    assert(this.#window.size === 0 || this.ending.aborted, "a runner that goes on skips no record");
     this.#batch = null;
     this.#count(-this.#bytes);
     this.#ports.held.batches--;

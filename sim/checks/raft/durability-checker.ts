@@ -10,7 +10,7 @@ import type { Vote } from "./vote.ts";
 
 type MessageOf<Kind extends RaftMessage["kind"]> = Extract<RaftMessage, { kind: Kind }>;
 
-export class Promises {
+export class DurabilityChecker {
   readonly #safety: Safety;
   readonly #durability: Durability;
   readonly #report: Report;
