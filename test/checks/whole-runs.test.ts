@@ -11,6 +11,8 @@ import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
 import { SimStore } from "../../sim/world/sim-store.ts";
 import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
+import { NEVER } from "../../src/base/ids.ts";
+import { ObjectSweep } from "../../src/node/offload/sweep.ts";
 import { Budget } from "../../src/service/memory/budget.ts";
 
 const { offer } = SimComputer.prototype;
@@ -26,6 +28,25 @@ const PLAN = {
   healAtMs: 1500,
   settleMs: 3000,
 };
+const OFFLOADING = {
+  store: {},
+  options: {
+    featureLevelMax: FEATURE_LEVEL_DEFAULT,
+    segmentBytesMax: 3072,
+    logSizes: { objectBytesMin: 1 },
+  },
+  operations: [
+    {
+      kind: "create-topic",
+      client: 0,
+      atMs: 900,
+      topic: 0,
+      offload: true,
+      localRetentionBytes: 1,
+    },
+    { ...APPENDS, kind: "topic-append", atMs: 900, topic: 0, partition: 0, times: 30 },
+  ],
+} satisfies Partial<PlanDraft>;
 const GOSSIP = { discovery: { expect: 3 }, healAtMs: 4000 };
 
 /** The nodes take such requests, and never answer them. */
@@ -84,25 +105,7 @@ test.each<[string, Partial<PlanDraft>, () => unknown]>([
   ],
   [
     "offload-done",
-    {
-      store: {},
-      options: {
-        featureLevelMax: FEATURE_LEVEL_DEFAULT,
-        segmentBytesMax: 3072,
-        logSizes: { objectBytesMin: 1 },
-      },
-      operations: [
-        {
-          kind: "create-topic",
-          client: 0,
-          atMs: 900,
-          topic: 0,
-          offload: true,
-          localRetentionBytes: 1,
-        },
-        { ...APPENDS, kind: "topic-append", atMs: 900, topic: 0, partition: 0, times: 30 },
-      ],
-    },
+    OFFLOADING,
     () => vi.spyOn(SimStore.prototype, "plug").mockReturnValue(undefined as never),
   ],
   [
@@ -119,4 +122,19 @@ test.each<[string, Partial<PlanDraft>, () => unknown]>([
   addBug();
   const { violation } = await runPlanAsync(planOf({ ...PLAN, ...draft }));
   expect(violation).toMatchObject({ property });
+});
+
+test("a dead object must be deleted if the grace was short before the first upload", async () => {
+  vi.spyOn(ObjectSweep.prototype, "round").mockImplementation(function* () {
+    yield* [];
+    return NEVER;
+  });
+  const operations = [
+    { kind: "change-settings", client: 0, atMs: 800, changes: { "offload-keep-ms": 1000 } },
+    ...OFFLOADING.operations,
+    { kind: "delete-topic", client: 0, atMs: 6000, topic: 0 },
+  ];
+  const plan = planOf({ ...PLAN, ...OFFLOADING, operations, healAtMs: 7000 });
+  const { violation } = await runPlanAsync(plan);
+  expect(JSON.stringify(violation)).toMatch(/offload-done.*it is not swept/);
 });

@@ -57,7 +57,12 @@ export class BoundedStore extends Outcome {
   }
 
   #findUndeleted({ name, diedIndex, isSwept }: ListedObject): Finding | null {
-    const keepMs = this.truth.topics.settingAt("offload-keep-ms", Infinity);
+    const { topics } = this.truth;
+    // Claims begin with the first object. A grace that is lowered later may take two hours to apply.
+    const keepMs = Math.max(
+      topics.settingAt("offload-keep-ms", topics.offload.objects[0]?.index ?? Infinity),
+      topics.settingAt("offload-keep-ms", Infinity),
+    );
     if (keepMs > KEEP_MS_MAX || !knowsAges(this.stage.plan)) return null;
     // A restored cluster forgets the objects of the former one, but does not delete them.
     if (isSwept && (this.#deleted.has(name) || mayFoundAgain(this.stage.plan))) return null;
