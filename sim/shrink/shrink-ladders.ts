@@ -269,7 +269,7 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
-const OPTIONAL_FIELDS = [
+const OPTIONAL_FIELDS = ["finalFault", 
   "rows",
   "recoversIdle",
   "hasTrials",

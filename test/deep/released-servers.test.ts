@@ -77,7 +77,10 @@ async function texts(records: AsyncIterable<LogRecord>): Promise<string[]> {
   return all;
 }
 
-for (const { commit, hasTopics, hasTransactions } of RELEASES) {
+/** Each release must be built first, so CI leaves the older ones to `test:deep`. */
+const isLastOnly = process.env["CAIRN_LAST_RELEASE_ONLY"] === "1";
+
+for (const { commit, featureLevel, hasTopics, hasTransactions } of isLastOnly ? RELEASES.slice(-1) : RELEASES) {
   const released = releasedMain(commit) ?? "";
   describe.skipIf(released === "")(`servers of ${commit}`, { timeout: 300_000 }, () => {
     const values = Array.from({ length: COUNT }, (_, nth) => `${nth}`.repeat(nth * 27));
@@ -157,7 +160,7 @@ for (const { commit, hasTopics, hasTransactions } of RELEASES) {
         // The last of the old servers leads the new ones.
         if (nth === 1) await appendOn(2);
       }
-      await until(async () => (await servers.status(2))?.featureLevel === AUTOMATIC_LEVEL_MAX);
+      await until(async () => (await servers.status(2))?.featureLevel === Math.max(featureLevel, AUTOMATIC_LEVEL_MAX));
       expect(await client.finishUpgrade()).toBe(FEATURE_LEVEL_MAX);
       await servers.stop(0);
       servers.wipe(0);
@@ -173,7 +176,7 @@ for (const { commit, hasTopics, hasTransactions } of RELEASES) {
   });
 }
 
-const previous = releasedMain("dcc0bcb8") ?? "";
+const previous = isLastOnly ? "" : (releasedMain("dcc0bcb8") ?? "");
 
 test.skipIf(previous === "")(
   "members can go back under load until the upgrade is finished",

@@ -5,11 +5,11 @@ import { repository } from "../e2e/program.ts";
 
 /** Oldest first. */
 export const RELEASES = [
-  { commit: "577f1d9", hasTopics: false, hasTransactions: false },
-  { commit: "e11d9379", hasTopics: true, hasTransactions: false },
-  { commit: "06bf934c", hasTopics: true, hasTransactions: true },
-  { commit: "dcc0bcb8", hasTopics: true, hasTransactions: true },
-  { commit: "35002eb1", hasTopics: true, hasTransactions: true },
+  { commit: "577f1d9", featureLevel: 0, hasTopics: false, hasTransactions: false },
+  { commit: "e11d9379", featureLevel: 0, hasTopics: true, hasTransactions: false },
+  { commit: "06bf934c", featureLevel: 2, hasTopics: true, hasTransactions: true },
+  { commit: "dcc0bcb8", featureLevel: 3, hasTopics: true, hasTransactions: true },
+  { commit: "35002eb1", featureLevel: 4, hasTopics: true, hasTransactions: true },
 ] as const;
 
 const LACKS_COMMIT = 2;

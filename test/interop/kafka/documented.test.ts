@@ -69,7 +69,7 @@ test("an agent without the listener does not load it, and keeps Kafka's configur
 
   const second = await run();
   await stop(second);
-  expect([first, second].map(({ output }) => /src\/(adapters\/)?kafka\//.test(output))).toEqual([
+  expect([first, second].map(({ output }) => /\/kafka-listener-/.test(output))).toEqual([
     true,
     false,
   ]);
