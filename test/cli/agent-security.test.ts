@@ -103,6 +103,19 @@ describe("an agent whose files change", () => {
     await until(() => used.length === 2);
   });
 
+  test("keeps its server certificate if the new one lacks the advertised host", async () => {
+    const before = security.serverTls;
+    await createNodeCertificate(authority, certs, "n1", ["other.example"], { renew: true });
+    await until(() =>
+      saidOf("server-certificates-not-reloaded").some(({ facts }) =>
+        `${facts["why"]}`.includes("does not name 127.0.0.1"),
+      ),
+    );
+    expect(security.serverTls).toBe(before);
+    await createNodeCertificate(authority, certs, "n1", ["127.0.0.1"], { renew: true });
+    await until(() => security.serverTls !== before);
+  });
+
   test("trusts two authorities while one is being replaced by the other", async () => {
     const next = path.join(folder, "next");
     await createAuthority(next, "Next CA");

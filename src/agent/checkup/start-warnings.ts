@@ -1,8 +1,6 @@
 // Finds the settings with which an agent starts, but from which its clients or its data will suffer. The
 // start logs them, `cairn agent --check` prints them, and the checkup reports them to the doctor.
 
-import { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { ProblemCode } from "../../base/problems.ts";
 import type { AgentConfig } from "../config/config.ts";
@@ -11,6 +9,7 @@ import { bracketed, isLoopback, isUnspecified, splitAddress } from "../config/me
 import { hostMemory, memoryShortfall } from "../config/memory-shares.ts";
 import { hasEnoughDescriptors } from "../descriptor-share.ts";
 import { expiryOf } from "../security/certificate-expiry.ts";
+import { hostsMissingIn } from "../security/certificate-hosts.ts";
 import type { OwnFiles } from "./own-files.ts";
 
 export interface Warning {
@@ -55,19 +54,4 @@ export function* allWarnings(config: AgentConfig, files: OwnFiles): Generator<Wa
     .flatMap(({ state, notAfter }) => (state === "valid" ? [] : notAfter))
     .sort();
   if (end !== undefined) yield { what: "certificate-ends", detail: end.slice(0, 10) };
-}
-
-function hostsMissingIn(cert: Buffer, { address, kafka }: AgentConfig): string[] {
-  const certificate = new X509Certificate(cert);
-  const listeners = kafka?.listeners.filter(({ hasTls }) => hasTls) ?? [];
-  const addresses = [address, ...listeners.map(({ advertised }) => advertised)];
-  return [...new Set(addresses.flatMap((each) => splitAddress(each)?.host ?? []))].filter(
-    (host) => {
-      if (isUnspecified(host)) return false;
-      // A certificate cannot name the zone of an IPv6 address.
-      return !(isIP(host) === 0
-        ? certificate.checkHost(host)
-        : certificate.checkIP(host.replace(/%.*/, "")));
-    },
-  );
 }

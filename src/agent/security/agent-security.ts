@@ -17,6 +17,7 @@ import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
 import { expiryOf } from "./certificate-expiry.ts";
+import { hostsMissingIn } from "./certificate-hosts.ts";
 import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";
 import { checkPeerCertificate, readTlsFiles, samePems, type TlsPems } from "./tls-files.ts";
 
@@ -128,6 +129,7 @@ export class AgentSecurity {
       const pems = readPems(this.#config, kind);
       const before = this.#pems[kind];
       if (pems === null || (before !== null && samePems(pems, before))) return null;
+      if (kind === "server" && before !== null) checkHostsStay(this.#config, files, before, pems);
       user.replaceCertificates(pems);
       this.#pems[kind] = pems;
       this.#warnings?.check();
@@ -174,6 +176,16 @@ export function readPems(config: AgentConfig, kind: Kind): TlsPems | null {
   const pems = readTlsFiles(files, (part) => `${kind}-tls-${part}-file`);
   if (kind === "peer") checkPeerCertificate(pems, files, config.nodeName);
   return pems;
+}
+
+/** Clients could no longer connect if a reload dropped a host that this agent advertises. */
+function checkHostsStay(config: AgentConfig, files: TlsFiles, old: TlsPems, next: TlsPems): void {
+  const missing = hostsMissingIn(old.cert, config);
+  const dropped = hostsMissingIn(next.cert, config).filter((host) => !missing.includes(host));
+  if (dropped.length === 0) return;
+  const what = `does not name ${dropped.join(", ")}, which this agent advertises`;
+  const remedy = "renew it with that host, or restart the agent to use it anyway";
+  throw new CommandError(`server-tls-cert-file: ${files.cert}: ${what}: ${remedy}`, EXIT.usage);
 }
 
 function describePems({ cert, ca }: TlsPems): string {
