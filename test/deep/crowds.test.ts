@@ -189,7 +189,7 @@ test("gRPC and Kafka: connections that a program leaks give way", async () => {
   // From another host, and without a byte, which is the cheapest way to fill the table.
   const leak = () => kept(connect({ host, port: kafka, localAddress: "127.0.0.2" }));
   await many(4200, () => once(leak(), "connect"));
-  await agent.says(/(more than 4096|too many) connections of clients/);
+  await agent.says(/connections have not logged in/);
   (await healthyClients()).close();
 });
 
