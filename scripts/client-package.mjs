@@ -1,7 +1,9 @@
 #!/usr/bin/env node
 // Writes the package `cairnlog-client` into a new folder: the built files that the client imports,
-// and only their dependencies. Usage: node scripts/client-package.mjs FOLDER
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+// and only their dependencies. With --pack in place of the folder, it writes the tarball here.
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import path from "node:path";
 import { build } from "./build.mjs";
 import { writeCommonJs } from "./commonjs.mjs";
@@ -44,6 +46,17 @@ function writePackage(folder) {
   cpSync(path.join(root, "LICENSE"), path.join(folder, "LICENSE"));
 }
 
+function writeTarball() {
+  const temporary = mkdtempSync(path.join(tmpdir(), "cairn-client-"));
+  try {
+    const folder = path.join(temporary, "package");
+    writePackage(folder);
+    execFileSync("npm", ["pack", "--loglevel=warn", folder], { stdio: "inherit" });
+  } finally {
+    rmSync(temporary, { recursive: true });
+  }
+}
+
 function filesIn(entry) {
   return typeof entry === "string"
     ? [path.normalize(entry)]
@@ -57,8 +70,9 @@ function importedBy(file, name) {
 }
 
 const [, , folder] = process.argv;
-if (folder === undefined) console.error("usage: node scripts/client-package.mjs FOLDER");
+if (folder === undefined) console.error("usage: node scripts/client-package.mjs FOLDER|--pack");
 if (folder !== undefined && (await build())) {
   await writeCommonJs();
-  writePackage(folder);
+  if (folder === "--pack") writeTarball();
+  else writePackage(folder);
 } else process.exitCode = 1;

@@ -64,3 +64,15 @@ test.each(["CONTRIBUTING.md", "sim/README.md", "src/kafka/README.md"])(
     expect(paths?.filter((name) => !existsSync(name))).toEqual([]);
   },
 );
+
+test("the README leads to every page of the manual", () => {
+  const readme = readFileSync("README.md", "utf8");
+  const manual = pages.filter((page) => page.startsWith("docs/"));
+  expect(manual.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+});
+
+test("other files name a section by its anchor, which can be checked", () => {
+  const byTitle = /docs\/[\w-]+\.md, "?[A-Z]|" in docs\/\w/;
+  const others = files.filter((file) => /^(src|deploy)\//.test(file));
+  expect(others.filter((file) => byTitle.test(readFileSync(file, "utf8")))).toEqual([]);
+});

@@ -108,7 +108,7 @@ export const AGENT_PROBLEMS = {
   ),
   "certificate-ends": fault(
     "its certificate or authority ends soon",
-    "find it with `cairn certs show`, and renew it (docs/security.md, Rotation)",
+    "find it with `cairn certs show`, and renew it (docs/security.md#rotation)",
   ),
   "clock-wrong": fault("its clock differs from most others", "synchronize the clocks with NTP"),
   "backup-overdue": fault(
@@ -214,11 +214,11 @@ export const AGENT_PROBLEMS = {
 const CLIENT_PROBLEMS = {
   "not-serving": fault("it does not serve", "read its log"),
   "no-leader": fault("it knows no leader", "start a majority of the voters, and check the network"),
-  "log-trouble": fault("its log needs attention", "see docs/operate.md, Troubleshooting"),
+  "log-trouble": fault("its log needs attention", "see docs/disks.md#disk-damage"),
   "offload-trouble": fault("offloading is held up", "see docs/offloading.md"),
   "clusters-differ": fault(
     "the members belong to different clusters",
-    "check the addresses, and see docs/operate.md, Cluster identity",
+    "check the addresses, and see docs/members.md#cluster-identity",
   ),
   "permission-denied": fault(
     "it denies this command",

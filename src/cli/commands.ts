@@ -2,7 +2,7 @@
 // command is loaded when it runs, so that `cairn --help` does not load gRPC.
 
 import type { Command as PlainCommand } from "commander";
-import { addHelpAll, addHelpAllCommands, Command } from "../terminal/help.ts";
+import { addHelpAll, addHelpByTask, Command, type Tasks } from "../terminal/help.ts";
 import {
   addEvent,
   addKeys,
@@ -39,8 +39,19 @@ import { withProgramName } from "./hints.ts";
 const EXIT_CODES =
   "Exit codes: 0 done, 1 failed, 64 wrong flags or configuration, 130 interrupted.";
 
-/** The commands that `cairn --help` explains. It only lists the others. */
-const EVERYDAY = ["agent", "dev", "produce", "consume", "topics", "groups", "top", "status"];
+/** The help shows the commands in this order. */
+const TASKS: Tasks = {
+  "Run nodes": ["dev", "agent", "demo"],
+  "Write and read": ["produce", "consume", "tail", "console"],
+  "Manage topics": ["topics", "groups", "transactions", "settings"],
+  "Check health": ["doctor", "status", "members", "top", "version"],
+  "Control access": ["access", "certs"],
+  "Keep data": ["backup", "restore", "recover", "offload", "log", "mirror"],
+  "Change members": ["admin", "upgrade"],
+  "Test and measure": ["sim", "bench"],
+  "Edit access files": ["acl", "users"],
+  "Use gossip": ["leave", "force-leave", "event", "query", "reachability", "rtt", "keys"],
+};
 
 export function createProgram(program: Program): PlainCommand {
   const root = new Command("cairn")
@@ -90,10 +101,11 @@ export function createProgram(program: Program): PlainCommand {
   addVersion(root, program);
   refuseIgnoredFlags(root);
   addHelpAllBelow(root);
-  addHelpAllCommands(root, EVERYDAY);
+  addHelpByTask(root, TASKS);
   return root.notes(`Example:
   cairn dev                    # three nodes on this machine, until Ctrl-C
-  cairn produce < README.md    # in another terminal
+  cairn topics create lines    # in another terminal
+  cairn produce --topic lines < README.md
 
 ${EXIT_CODES}`);
 }

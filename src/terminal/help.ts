@@ -1,4 +1,4 @@
-// `--help` fits on one screen and leaves out rare flags and commands; `--help-all` shows all.
+// `--help` fits on one screen and leaves out rare flags; `--help-all` shows all.
 
 import { Option, Command as PlainCommand } from "commander";
 
@@ -31,33 +31,35 @@ export function addHelpAll(command: PlainCommand, more = ""): PlainCommand {
     });
 }
 
-/** Adds --help-all to the program. --help explains the `everyday` commands and lists the others. */
-export function addHelpAllCommands(root: PlainCommand, everyday: readonly string[]): PlainCommand {
-  // One line per command. The help of a group lists its arguments.
-  const subcommandTerm = (command: PlainCommand) => command.name();
-  const isEveryday = (command: PlainCommand) => everyday.includes(command.name());
-  const others = root.commands.filter((command) => !isEveryday(command)).map(subcommandTerm);
-  const isWhole = () => root.getOptionValue("helpAll") === true;
+/** The names of commands, by the task that they serve. */
+export type Tasks = Readonly<Record<string, readonly string[]>>;
+
+/** Groups the program's help by task. --help names the commands, and --help-all explains each. */
+export function addHelpByTask(root: PlainCommand, tasks: Tasks): PlainCommand {
+  const formatHelp = (): string => {
+    const lines =
+      root.getOptionValue("helpAll") === true ? explainCommands(root, tasks) : listCommands(tasks);
+    return `Usage: ${root.name()} ${root.usage()}\n\n${root.description()}\n${lines.join("\n")}\n`;
+  };
   return root
-    .configureHelp({
-      subcommandTerm,
-      visibleCommands: ({ commands }) => commands.filter((each) => isWhole() || isEveryday(each)),
-      visibleOptions: () => [],
-    })
-    .addHelpText("after", () =>
-      isWhole() ? "" : `\nOthers, explained by --help-all:\n${wrapWords(others, "  ")}`,
-    )
+    .configureHelp({ formatHelp })
     .option("--help-all", "explain every command")
     .on("option:help-all", () => root.help());
 }
 
-/** Joins words into lines of at most 80 columns. */
-function wrapWords(words: readonly string[], indent: string): string {
-  const lines: string[] = [];
-  for (const word of words) {
-    const longer = `${lines.at(-1) ?? ""} ${word}`;
-    if (lines.length > 0 && indent.length + longer.length <= 80) lines[lines.length - 1] = longer;
-    else lines.push(word);
-  }
-  return lines.map((line) => `${indent}${line}`).join("\n");
+function listCommands(tasks: Tasks): string[] {
+  const width = Math.max(...Object.keys(tasks).map((task) => task.length));
+  const rows = Object.entries(tasks).map(
+    ([task, names]) => `  ${task.padEnd(width)}  ${names.join(", ")}`,
+  );
+  return ["", "Commands (--help-all explains each):", ...rows];
+}
+
+function explainCommands({ commands }: PlainCommand, tasks: Tasks): string[] {
+  const summaries = new Map(
+    commands.map((each) => [each.name(), each.summary() || each.description()]),
+  );
+  const width = Math.max(...commands.map((each) => each.name().length));
+  const explain = (name: string): string => `  ${name.padEnd(width)}  ${summaries.get(name)}`;
+  return Object.entries(tasks).flatMap(([task, names]) => ["", `${task}:`, ...names.map(explain)]);
 }

@@ -54,6 +54,17 @@ describe("help", () => {
     expect(help).toMatch(/^Example.*:\n {2}\S/m);
   });
 
+  test("lists each command under exactly one task", async () => {
+    const rows = [...(await helpOf(["--help"])).matchAll(/^ {2}[A-Z].* {2}(.+)$/gm)];
+    const listed = rows.flatMap(([, names = ""]) => names.split(", "));
+    expect(listed.sort()).toEqual(
+      paths
+        .filter((path) => path.length === 1)
+        .flat()
+        .sort(),
+    );
+  });
+
   test("names every command, and explains each in one line with --help-all", async () => {
     const [short, whole] = [await helpOf(["--help"]), await helpOf(["--help-all"])];
     for (const [name, ...below] of paths) {

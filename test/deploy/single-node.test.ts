@@ -1,4 +1,4 @@
-// The commands of docs/getting-started.md on three machines: one node serves, and grows
+// The commands of docs/deploy.md and docs/members.md on three machines: one node serves, and grows
 // to three. Its first node restarts meanwhile, and no record is lost.
 
 import { beforeAll, describe, expect, test } from "vitest";
@@ -7,7 +7,6 @@ import { type Running, useProgram } from "../e2e/program.ts";
 import { hasMachines, type Machine, useNetwork } from "./machines.ts";
 import { blocksOf } from "./page.ts";
 
-const PAGE = "docs/getting-started.md";
 useProgram();
 
 describe.skipIf(!hasMachines)("one node", () => {
@@ -34,7 +33,7 @@ describe.skipIf(!hasMachines)("one node", () => {
   });
 
   test("starts and takes records", async () => {
-    const [begin, use = ""] = blocksOf("Run one node", PAGE);
+    const [begin, use = ""] = blocksOf("Run one node");
     const { agents, others } = split(begin);
     on("n1").run(others.join("\n"));
     agent = on("n1").start(agents[0] ?? "");
@@ -45,7 +44,7 @@ describe.skipIf(!hasMachines)("one node", () => {
   });
 
   test("grows to three, though it restarts in between", async () => {
-    const [certificates = "", start, add = ""] = blocksOf("Grow to three", PAGE);
+    const [certificates = "", start, add = ""] = blocksOf("Grow to three", "docs/members.md");
     on("n1").run(certificates);
     for (const line of split(start).agents) {
       const name = /--node-name (\S+)/.exec(line)?.[1] ?? "";
@@ -61,7 +60,7 @@ describe.skipIf(!hasMachines)("one node", () => {
     on("n1").run(second);
     on("n1").run("pkill -TERM -x node");
     await agent.ended;
-    agent = on("n1").start(split(blocksOf("Run one node", PAGE)[0]).agents[0] ?? "");
+    agent = on("n1").start(split(blocksOf("Run one node")[0]).agents[0] ?? "");
     await agent.says(/"msg":"serving"/);
     on("n1").run(third);
     for (const address of ["10.0.0.1", "10.0.0.2", "10.0.0.3"]) expect(read(address)).toBe(records);

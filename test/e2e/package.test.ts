@@ -79,15 +79,34 @@ describe("the packed package", () => {
     expect(existsSync(join(packed, "dist", "sim", "tools", "page", "page.html"))).toBe(true);
   });
 
+  const pagesOfPackage = () =>
+    readdirSync(packed, { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".md"),
+    );
+  const textOf = (name: string) => readFileSync(join(packed, name), "utf8");
+  const isMissing = (name: string) => !existsSync(join(packed, name));
+
   test("has every file that its pages link to", () => {
-    const missing = readdirSync(join(packed, "docs"))
-      .filter((name) => name.endsWith(".md"))
-      .flatMap((name) => [
-        ...readFileSync(join(packed, "docs", name), "utf8").matchAll(/\]\(([^):#]+)[#)]/g),
-      ])
-      .map(([, link = ""]) => link)
-      .filter((link) => !existsSync(join(packed, "docs", link)));
-    expect(missing).toEqual([]);
+    const targets = pagesOfPackage().flatMap((page) => {
+      const links = textOf(page).match(/(?<=\]\()[^):#]+(?=[#)])/g) ?? [];
+      return links.map((link) => join(dirname(page), link));
+    });
+    expect(targets).toContain("docs/client.md");
+    expect(targets.filter(isMissing)).toEqual([]);
+  });
+
+  test("has every file that the manual names, unless it says that the repository has it", () => {
+    const paths =
+      /(?<=`|node )(?:bench|deploy|examples|proto|scenarios|scripts|sim|src|test)\/[\w./-]+/g;
+    const named = pagesOfPackage()
+      .filter((page) => /^(docs|README)/.test(page))
+      .map(textOf)
+      .filter((text) => !text.includes("Paths on this page are in the repository"))
+      .flatMap((text) => text.split("\n\n"))
+      .filter((paragraph) => !paragraph.includes("repository"))
+      .flatMap((paragraph) => paragraph.match(paths) ?? []);
+    expect(named).not.toEqual([]);
+    expect(named.filter(isMissing)).toEqual([]);
   });
 
   test("has no source maps, because it has no sources", () => {

@@ -95,7 +95,7 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
 test.each([
   ["getting-started", "Try it", /home.*checkout/s],
   ["offloading", "Switch it on", /6h/],
-  ["operate", "Settings of the cluster", /topic-retention-ms\W+7d/],
+  ["configuration", "Settings of the cluster", /topic-retention-ms\W+7d/],
 ])("the commands of %s under '%s' run", { timeout: 60_000 }, async (page, heading, printed) => {
   const cairn = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }`;
   const script = [cairn, ...blocksOf(heading, `docs/${page}.md`)].join("\n");

@@ -1,11 +1,19 @@
 // Both packages, packed and installed with npm into an empty project, under the tools that people use.
 
 import { execFile } from "node:child_process";
-import { lstatSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, expect, test } from "vitest";
 
+import { blocksOf } from "../deploy/page.ts";
 import { repository, useFolder } from "../e2e/program.ts";
 
 const folder = useFolder();
@@ -41,8 +49,9 @@ async function pack(source: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  await run(folder, process.execPath, `${repository}scripts/client-package.mjs`, "client");
-  [tarballs.small, tarballs.large] = [await pack(inside("client")), await pack(repository)];
+  const script = `${repository}scripts/client-package.mjs`;
+  tarballs.small = inside((await run(folder, process.execPath, script, "--pack")).trim());
+  tarballs.large = await pack(repository);
   mkdirSync(project);
   write("package.json", "{}");
   await run(project, "npm", ...INSTALL, ...Object.values(tarballs), ...TOOLS);
@@ -117,8 +126,10 @@ test("Jest loads the client, the test cluster and the simulator with its default
   await tool("esbuild", "service.ts", "--format=cjs", "--outfile=service.js");
   write(
     "service.test.js",
-    `test("cluster", async () => expect(await require("./service").main()).toBe("got 7"), 60_000);
+    `const { setTimeout: sleep } = require("node:timers/promises");
+    test("cluster", async () => expect(await require("./service").main()).toBe("got 7"), 60_000);
     test("simulator", () => require("cairnlog/sim").simulateApp({ seed: "1", faults: [] }, async ({ connect }) => {
+      await sleep(1000);
       expect((await connect().append([{ value: "a" }])).offset).toBe(0);
     }), 60_000);`,
   );
@@ -138,4 +149,15 @@ test.each([
     await run(project, rolldown, ...flags, "--no-codeSplitting", "--file", file);
   }
   expect(await run(project, process.execPath, file)).toBe("got 7\n");
+});
+
+test("the manual's command makes an ES module with esbuild", async () => {
+  write("app.ts", MAIN);
+  const command = blocksOf("Install", "docs/getting-started.md").find((block) =>
+    block.includes("esbuild"),
+  );
+  await run(project, "sh", "-ec", command ?? "false");
+  // Away from the project's node_modules.
+  renameSync(path.join(project, "app.mjs"), inside("app.mjs"));
+  expect(await run(project, process.execPath, inside("app.mjs"))).toBe("got 7\n");
 });

@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses nearly all its memory"
-          what_to_do: "Give it more memory, or lower its limits (docs/operate.md, Memory)."
+          what_to_do: "Give it more memory, or lower its limits (docs/configuration.md#memory)."
       - alert: CairnRestarting
         # The range keeps the alert on while the member is down again.
         expr: max_over_time(cairn_node_condition{job="cairn", condition="restarting"}[5m]) == 1

@@ -60,7 +60,7 @@ export class CopiedLog implements Duty {
 function describeWait(voters: string): string {
   return (
     `the data directory is a copy, and there is no leader: this node waits for ${voters}, which may ` +
-    'have records that the copy lacks. If a member is gone for good, see "Copied and moved ' +
-    'directories" in docs/operate.md'
+    "have records that the copy lacks. If a member is gone for good, see " +
+    "docs/members.md#copied-and-moved-directories"
   );
 }

@@ -38,6 +38,6 @@ export class ElectionWatch implements Duty {
 function describeWait(member: string): string {
   return (
     `the election waits for ${member}, which has entries that this node lacks. If ${member} ` +
-    'cannot lead, see "Rolled-back volumes" in docs/operate.md'
+    "cannot lead, see docs/members.md#rolled-back-volumes"
   );
 }
