@@ -33,7 +33,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 15 minutes and 30 GB",
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 20 minutes and 30 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
@@ -138,6 +138,7 @@ async function main(): Promise<void> {
     )
     .option("--segment-bytes <n>", "topics only: the size of segments (67108864)", positive)
     .option("--keys <n>", "topics only: the keys to compact (10000000)", positive)
+    .option("--entries <n>", "topics only: the history of single records (10000000)", positive)
     .option("--plot <file>", "topics and state: the SVG of the course (in the temporary folder)")
     .exitOverride();
   try {

@@ -22,6 +22,7 @@ import { encodeStateAt, State } from "../src/state/state.ts";
 import { Progress } from "../src/terminal/terminal.ts";
 import { type ArchiveSizes, filesIn, fill, MIB, mibOf, onCluster, settled } from "./archive/bed.ts";
 import { measureHistory, measureNewMember } from "./archive/copies.ts";
+import { measureManyEntries } from "./archive/entries.ts";
 import { measureManyKeys } from "./archive/keys.ts";
 import { measureOffloading } from "./archive/offload.ts";
 import { measureSteadyLoad } from "./archive/steady.ts";
@@ -56,14 +57,27 @@ export const TOPICS_PARTS: Readonly<Record<string, Part>> = {
   many: (_, quick) => measureMany(quick),
   steady: measureSteadyLoad,
   history: measureHistory,
+  entries: measureManyEntries,
   merged: measureMergedReads,
   member: measureNewMember,
   keys: measureManyKeys,
   offload: measureOffloading,
 };
 
-const USUAL = { minutes: 15, megabytes: 2048, keys: 10_000_000, segmentBytes: 64 * MIB };
-const QUICK = { minutes: 5, megabytes: 160, keys: 200_000, segmentBytes: 4 * MIB };
+const USUAL = {
+  minutes: 15,
+  megabytes: 2048,
+  keys: 10_000_000,
+  entries: 10_000_000,
+  segmentBytes: 64 * MIB,
+};
+const QUICK = {
+  minutes: 5,
+  megabytes: 160,
+  keys: 200_000,
+  entries: 200_000,
+  segmentBytes: 4 * MIB,
+};
 
 /** The parts about the archive wait for its rounds, which take minutes. A quick run must name them. */
 export async function runTopicsBench(

@@ -17,6 +17,8 @@ export interface ArchiveSizes {
   /** What a new member copies. The longer history has as much. */
   readonly megabytes: number;
   readonly keys: number;
+  /** The longer history of single records has this many. */
+  readonly entries: number;
   readonly segmentBytes: number;
   /** The SVG file for the plot. */
   readonly plot: string;

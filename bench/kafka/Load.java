@@ -3,6 +3,7 @@
 //
 //   create TOPIC PARTITIONS              the address of the leader of partition 0
 //   fill TOPIC RECORDS                   appends full batches
+//   singles TOPIC,TOPIC RECORDS BYTES    appends to the topics in turn, each record in a batch of its own
 //   delete TOPIC                         also closes the topic's clients
 //   fsync                                makes Apache Kafka fsync each append
 //   first TOPIC                          creates a topic on one node that is starting, and appends a record
@@ -68,6 +69,7 @@ public class Load {
       var answer = switch (in.next()) {
         case "create" -> create(in.next(), in.nextInt());
         case "fill" -> fill(in.next(), in.nextInt());
+        case "singles" -> singles(in.next().split(","), in.nextInt(), in.nextInt());
         case "delete" -> delete(in.next());
         case "fsync" -> fsync();
         case "first" -> first(in.next());
@@ -171,6 +173,26 @@ public class Load {
   String fill(String topic, int records) {
     try (var producer = newProducer(Map.of("linger.ms", 10_000, "batch.size", batchBytes(topic)))) {
       for (int n = 0; n < records; n++) producer.send(record(topic, n, RECORD_BYTES), (at, error) -> timed(System.nanoTime(), error));
+    }
+    return "done";
+  }
+
+  /** Only the last record of each topic waits for the replicas, because Kafka would take many minutes otherwise. */
+  String singles(String[] topics, int records, int bytes) throws Exception {
+    var all = valuesOf(bytes);
+    // A small window keeps the topics interleaved.
+    var free = new Semaphore(240);
+    try (var producer = newProducer(Map.of("linger.ms", 0, "batch.size", 0, "acks", "1", "enable.idempotence", false, "max.in.flight.requests.per.connection", 40))) {
+      for (int n = topics.length; n < records; n++) {
+        free.acquire();
+        producer.send(new ProducerRecord<>(topics[n % topics.length], 0, null, all[n % all.length]), (at, error) -> {
+          if (error != null) failure = error;
+          free.release();
+        });
+      }
+    }
+    try (var producer = newProducer(Map.of())) {
+      for (var topic : topics) producer.send(new ProducerRecord<>(topic, all[0])).get();
     }
     return "done";
   }

@@ -11,12 +11,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Row, readable, type Size } from "../row.ts";
 import { cairnBrokers, forAll, loneCairn } from "./brokers.ts";
 import { type Case, FIGURES, type Figure, NARROW, WIDE } from "./cases.ts";
+import { CairnAccess, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
 import { Report } from "./report.ts";
 import { JavaClient, System, securedKafka } from "./systems.ts";
 
 export const KAFKA_PARTS: readonly string[] = [
   ...[...NARROW, ...WIDE].map(({ name }) => name),
-  ...["memory", "failover", "start"],
+  ...["replay", "memory", "failover", "start"],
 ];
 
 export interface KafkaFlags {
@@ -32,11 +33,12 @@ export interface KafkaFlags {
 
 /** Kafka's rates rise for about four minutes of load. `warmUp` is in seconds. */
 const SIZES = {
-  quick: { warmUp: 0, rounds: 2, ms: 300, starts: 1, oldRecords: 40_000 },
-  usual: { warmUp: 360, rounds: 9, ms: 500, starts: 3, oldRecords: 250_000 },
-  long: { warmUp: 900, rounds: 31, ms: 1000, starts: 7, oldRecords: 1_000_000 },
+  quick: { warmUp: 0, rounds: 2, ms: 300, starts: 1, oldRecords: 40_000, singles: 150_000 },
+  usual: { warmUp: 360, rounds: 9, ms: 500, starts: 3, oldRecords: 250_000, singles: 600_000 },
+  long: { warmUp: 900, rounds: 31, ms: 1000, starts: 7, oldRecords: 1_000_000, singles: 600_000 },
 };
 const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
+const IDLE_MS = 60_000;
 const UNITS = { count: "", rate: "a second", median: "median ms", p99: "p99 ms", longest: "ms" };
 
 /** One system's part of a round. `cpuMs` is as in `System.cpuMs`. */
@@ -63,6 +65,9 @@ class Trial {
   readonly #client = new JavaClient();
   /** Cairn comes first. */
   #systems: System[] = [];
+  readonly #cairns = new Map<System["name"], CairnAccess>();
+  /** The archive files that had the single records before topics were deleted. */
+  #unmerged: readonly string[] = [];
   readonly #topics = new Set<string>();
 
   constructor(
@@ -81,10 +86,12 @@ class Trial {
     const [folder, client] = [this.#folder, this.#client];
     const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
     this.#systems.push(new System("Cairn", cairn, client, folder));
+    this.#cairns.set("Cairn", new CairnAccess(cairn.cluster, folder));
     if (against) {
       const [own, build] = [path.join(folder, "baseline"), path.resolve(against)];
       const baseline = await cairnBrokers(own, DEFAULT_ELECTION_TIMEOUT_MS, [], [], build);
       this.#systems.push(new System("Baseline", baseline, client, own));
+      this.#cairns.set("Baseline", new CairnAccess(baseline.cluster, own));
     } else if (alone !== true) {
       const kafka = await securedKafka(path.join(folder, "kafka"), folder, 3);
       this.#systems.push(new System("Kafka", kafka, client, folder));
@@ -95,17 +102,19 @@ class Trial {
     const [narrow = [], wide = []] = [NARROW, WIDE].map((cases) =>
       cases.filter(({ name }) => this.#parts.includes(name)),
     );
+    const hasReplays = this.#parts.includes("replay");
+    // These come first, so that the peak of memory is theirs. The merge runs during the warm-up.
+    if (hasReplays) await attempt("replay", () => this.#replayUnmerged());
     await this.#warm(narrow, warmUp);
     if (waitFor !== undefined) {
       progress(`warm; waiting for ${waitFor}`);
       while (!existsSync(waitFor)) await sleep(200);
     }
+    if (hasReplays) await attempt("replay", () => this.#replayMerged());
     for (const each of narrow) await attempt(each.name, () => this.#measure(each));
     for (const each of wide) await attempt(each.name, () => this.#measure(each));
-    if (this.#parts.includes("memory")) {
-      const pairs = this.#systems.map((system) => [system.megabytes()]);
-      this.report.add("memory of the largest node after the load", "MB", pairs);
-    }
+    if (this.#parts.includes("memory"))
+      this.#reportMemory("anonymous memory of the largest node after all loads", "RssAnon");
     if (this.#parts.includes("failover")) await attempt("failover", () => this.#failover());
     await this.#kill();
     if (this.#parts.includes("start")) await attempt("start", () => this.#starts());
@@ -118,7 +127,49 @@ class Trial {
   }
 
   async #kill(): Promise<void> {
+    for (const each of this.#cairns.values()) each.close();
     for (const { brokers } of this.#systems) await forAll(brokers, "kill");
+  }
+
+  #reportMemory(what: string, field: Parameters<System["mebibytes"]>[0]): void {
+    const pairs = this.#systems.map((system) => [system.mebibytes(field)]);
+    this.report.add(what, "MiB", pairs);
+  }
+
+  async #replayUnmerged(): Promise<void> {
+    const { singles, ms } = this.#options;
+    const [java, library] = replays("from segments");
+    // Cairn comes last, because it begins to archive two minutes after its first topic.
+    for (const system of this.#systems.toReversed()) {
+      progress(`appending ${singles} single records to ${system.name}`);
+      for (const topic of SINGLE_TOPICS) await system.ask(`create ${topic} 1`);
+      await system.ask(`singles ${SINGLE_TOPICS.join()} ${singles} ${SINGLE_BYTES}`);
+      progress("warm-up, replay");
+      for (const each of [java, library])
+        await this.#turn(system, each, (system.name === "Kafka" ? 20 : 6) * ms);
+    }
+    this.#topics.add(java.topic);
+    for (const each of [java, library]) await this.#measure(each);
+    for (const [name, cairn] of this.#cairns) {
+      if (cairn.files(".archive").length > 0)
+        progress(`${name} has archived some segments before their replays ended`);
+    }
+    this.#reportMemory("resident memory of the largest node, peak of this load", "VmHWM");
+    progress("idling, and waiting for the archive");
+    await sleep(IDLE_MS);
+    this.#reportMemory("resident memory a minute later", "VmRSS");
+    for (const cairn of this.#cairns.values()) await cairn.untilArchived();
+    for (const each of replays("from the archive")) await this.#measure(each);
+    this.#unmerged = [...this.#cairns.values()].flatMap((each) => each.files(".archive"));
+    // A file is merged once more than half of it is dead.
+    for (const system of this.#systems)
+      for (const topic of SINGLE_TOPICS.slice(2)) await system.ask(`delete ${topic}`);
+  }
+
+  async #replayMerged(): Promise<void> {
+    progress("waiting for the merge");
+    for (const cairn of this.#cairns.values()) await cairn.untilMerged(this.#unmerged);
+    for (const each of replays("after a merge")) await this.#measure(each);
   }
 
   /** Creates and fills the topics of a case, once. */
@@ -175,9 +226,12 @@ class Trial {
     progress(`measured ${each.name}`);
   }
 
-  async #turn(system: System, { command, topic, more }: Case, ms: number): Promise<Turn> {
+  async #turn(system: System, each: Case, ms: number): Promise<Turn> {
+    const { command, topic, more, usesLibrary } = each;
+    const library = usesLibrary === true ? this.#cairns.get(system.name) : undefined;
     const [began, before] = [performance.now(), system.cpuMs()];
-    const answer = await system.ask(`${command} ${topic} ${ms} ${more}`);
+    const answer = await (library?.consume(topic, ms) ??
+      system.ask(`${command} ${topic} ${ms} ${more}`));
     const seconds = (performance.now() - began) / 1000;
     const cpuMs = system.cpuMs().map((total, at) => total - (before[at] ?? 0));
     // Otherwise the kernel would write Kafka's records to the disk during Cairn's fsyncs.

@@ -82,10 +82,11 @@ export class System {
     return [cpuMsOf(this.#pids), ...threads.map((text) => Number.parseInt(text, 10) / 1e6)];
   }
 
-  /** The anonymous memory of the largest node. */
-  megabytes(): number {
+  /** The memory of the largest node: anonymous, resident, or resident at its peak. */
+  mebibytes(field: "RssAnon" | "VmRSS" | "VmHWM"): number {
     const texts = this.#pids.map((pid) => readFileSync(`/proc/${pid}/status`, "utf8"));
-    return Math.max(...texts.map((text) => Number(/RssAnon:\s*(\d+)/.exec(text)?.[1]) / 1024));
+    const line = new RegExp(`${field}:\\s*(\\d+)`);
+    return Math.max(...texts.map((text) => Number(line.exec(text)?.[1]) / 1024));
   }
 }
 

@@ -1,0 +1,78 @@
+// A history of records that were appended one at a time to six topics, and the replay of one of them.
+// Cairn keeps such records in segments for a minute or two, and then in the archive. A merge sorts
+// them by partition.
+
+import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { certificateFolder, type LocalCluster } from "../../src/cli/dev/local-cluster.ts";
+import { type CairnClient, connect } from "../../src/exports/cairn.ts";
+import { filesIn } from "../archive/bed.ts";
+import { readPems } from "../cluster-bed.ts";
+import type { Case } from "./cases.ts";
+
+export const SINGLE_BYTES = 200;
+export const SINGLE_TOPICS: readonly string[] = [..."abcdef"].map((name) => `single-${name}-1`);
+const WAIT_MS_MAX = 600_000;
+
+export function replays(source: string): readonly [java: Case, library: Case] {
+  const java: Case = {
+    name: "replay",
+    what: `replay of single appends ${source}`,
+    command: "consume",
+    topic: SINGLE_TOPICS[0] as string,
+    more: "",
+    figures: ["rate"],
+    per: SINGLE_BYTES,
+  };
+  return [java, { ...java, what: `${java.what}, Cairn's client`, usesLibrary: true }];
+}
+
+/** What the Java client cannot do with a cluster of Cairn. */
+export class CairnAccess {
+  readonly #directories: readonly string[];
+  readonly #client: CairnClient;
+
+  constructor(cluster: LocalCluster, folder: string) {
+    this.#directories = cluster.names.map((name) => path.join(folder, name));
+    this.#client = connect({
+      addresses: cluster.names.map((name) => cluster.addressOf(name)),
+      credentials: readPems(certificateFolder(folder)),
+    });
+  }
+
+  /** As `consume` of Load.java. Returns the count and the rate. */
+  async consume(topic: string, ms: number): Promise<number[]> {
+    const began = performance.now();
+    let count = 0;
+    do {
+      for await (const _ of this.#client.topic(topic).read()) count++;
+    } while (performance.now() - began < ms);
+    return [count, (1000 * count) / (performance.now() - began)];
+  }
+
+  /** The paths of all members' files with this ending. */
+  files(ending: string): string[] {
+    return this.#directories.flatMap((directory) =>
+      filesIn(directory)
+        .filter(({ name }) => name.endsWith(ending))
+        .map(({ name }) => path.join(directory, name)),
+    );
+  }
+
+  untilArchived(): Promise<void> {
+    return until("archived", () => this.files(".store").length === this.#directories.length);
+  }
+
+  untilMerged(files: readonly string[]): Promise<void> {
+    return until("merged", () => !this.files(".archive").some((file) => files.includes(file)));
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+}
+
+async function until(what: string, isDone: () => boolean): Promise<void> {
+  for (const end = performance.now() + WAIT_MS_MAX; !isDone(); await sleep(500))
+    if (performance.now() > end) throw new Error(`the records were not ${what}`);
+}
