@@ -52,7 +52,11 @@ export function drawConfiguration(prng: Prng): Pick<PlanDraft, "options" | "netw
 const SECTOR_BYTES = 512;
 
 /** These sizes cause thousands of reads if they are small. */
-const COSTLY_SIZES: ReadonlySet<string> = new Set(["blocksMax", "compactReadBytes"]);
+const COSTLY_SIZES: ReadonlySet<string> = new Set([
+  "blocksMax",
+  "compactReadBytes",
+  "entryOverheadBytes",
+]);
 
 /** Most plans have small sizes, each of them in most of these plans. */
 export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options): Options {
@@ -76,6 +80,7 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     groupBytesMax: [1000, 3000],
     largeGroupBytes: [500],
     slackMin: [1, 16],
+    entryOverheadBytes: [100, 1200],
     surplusSealsMax: [0],
     applyBytesMax: [1, 1500],
     digestReadBytes: [1500],

@@ -36,6 +36,7 @@ import { settingWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
+import { IdleMemory } from "./idle-memory.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
@@ -69,6 +70,9 @@ export async function runAgent(
   version: string,
 ): Promise<void> {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
+  // Cached entries live long, so V8 would create all entries in its old generation. Those of reads
+  // would then stay, with their buffers, until a full collection.
+  setFlagsFromString("--no-allocation-site-pretenuring");
   maybeUseNativeCrc32c();
   const config = loadAgentConfig(flags, process.env);
   // Before anything is created. It is checked again once no other process can fill the directory.
@@ -174,9 +178,12 @@ class Agent {
     });
     this.#telemetry = telemetry;
     watch.poll(telemetry);
+    const idle = new IdleMemory(config.electionTimeoutMs);
     this.#watching = new SharedInterval(WATCH_EVERY_MS, () => {
       watch.poll(telemetry);
-      this.#checkup?.beat();
+      if (this.#checkup === null) return;
+      this.#checkup.beat();
+      idle.poll(this.#node.host.status()?.commitIndex ?? 0);
     });
     const { backup } = config;
     this.#backups = backup === null ? null : new AgentBackups(config, backup, telemetry);

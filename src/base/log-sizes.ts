@@ -29,6 +29,7 @@ export const LOG_SIZE_NAMES = [
   "largeGroupBytes",
   // resident-tail.ts
   "slackMin",
+  "entryOverheadBytes",
   // catalogue.ts
   "surplusSealsMax",
   // src/node/replica/applier.ts and digests.ts

@@ -206,6 +206,9 @@ export function bodyOf(entry: Entry): FrozenBytes {
   ) as FrozenBytes;
 }
 
+/** About what the objects of a decoded entry take in V8's heap, besides the bytes of its frame. */
+export const ENTRY_OBJECT_BYTES = 400;
+
 /** A complete entry. The frame contains the same header, and neither changes again. */
 export interface Entry extends EntryHead {
   /** Header and body: the same bytes on disk, between nodes and at readers. */

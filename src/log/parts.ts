@@ -96,7 +96,7 @@ function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogCo
     hardState,
     termRuns,
     bounds: new Bounds(start, end, missing === null ? null : segments.first.before),
-    resident: new ResidentTail((end.index + 1) as LogIndex, options.sizes?.slackMin),
+    resident: new ResidentTail((end.index + 1) as LogIndex, options.sizes),
     corruptEntries: new CorruptEntries(directory.corruptEntries),
     space,
     mutex: new Mutex(),

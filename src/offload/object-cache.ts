@@ -4,6 +4,7 @@
 
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { after, type Instant, millis } from "../base/ids.ts";
+import { ENTRY_OBJECT_BYTES } from "../entries/entry.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
 import {
   type Block,
@@ -18,8 +19,6 @@ import { corruptObject, withOffsets } from "./object-reads.ts";
 /** A block has at most this many bytes unless one frame is larger, and so has the request of a seek. */
 export const BLOCK_BYTES: number = 1024 * 1024;
 export const CACHE_BYTES: number = 64 * BLOCK_BYTES;
-/** The memory of a decoded entry, besides its frame. */
-const ENTRY_BYTES = 300;
 /** Without any read for this long, all readers count as gone. */
 const IDLE = millis(300_000);
 
@@ -120,7 +119,7 @@ export class ObjectCache {
         this.#loads.fail(now, [key], withOffsets(fault, block));
       } else {
         blocks.set(key, records);
-        cost += ENTRY_BYTES * records.entries.length;
+        cost += ENTRY_OBJECT_BYTES * records.entries.length;
       }
     }
     if (blocks.size === 0) return;

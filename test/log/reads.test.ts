@@ -331,3 +331,12 @@ test("the resident tail keeps what is not durable, and the newest of the rest", 
   tail.truncate(2000 as LogIndex);
   expect([tail.firstIndex, tail.count, tail.bytes]).toEqual([2000, 0, 0]);
 });
+
+test("the resident tail charges each entry its overhead", () => {
+  const tail = new ResidentTail(1 as LogIndex, { entryOverheadBytes: 10_000 });
+  for (const entry of entriesAfter(LOG_START, 1, 30)) tail.append(entry);
+  tail.evict(30 as LogIndex, 55_000);
+  expect(tail.count).toBe(5);
+  tail.truncate(1 as LogIndex);
+  expect(tail.bytes).toBe(0);
+});

@@ -4,6 +4,7 @@
 import type { GrpcServerOptions } from "../../adapters/grpc/grpc-server.ts";
 import type { RestServerOptions } from "../../adapters/rest/rest-server.ts";
 import { type Micros, millis, type NodeId } from "../../base/ids.ts";
+import { ENTRY_OBJECT_BYTES } from "../../entries/entry.ts";
 import { BATCH_BYTES_MAX } from "../../entries/topics.ts";
 import type { NodeOptions } from "../../node/protocol.ts";
 import { uncommittedBytesMaxOf } from "../../node/replica/reserve.ts";
@@ -69,6 +70,8 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     workBytes: 8 * MIB,
     cacheBytesMax: config.memory.entryCacheBytes,
     logSizes: {
+      // The heap grows to three times its live objects between two collections.
+      entryOverheadBytes: 3 * ENTRY_OBJECT_BYTES,
       keysBytesMax: config.memory.compactionBytes,
       objectCacheBytes: config.memory.objectCacheBytes,
     },

@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Offset, WallMs } from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
 import type { Entry } from "../../entries/entry.ts";
 import { bisect } from "./tables.ts";
 
@@ -14,7 +15,7 @@ const SLACK_MIN = 1024;
 
 export class ResidentTail {
   #entries: (Entry | null)[] = [];
-  /** PERF: the frame size of each entry, so that eviction does not have to read the entry. */
+  /** PERF: the cost of each entry, so that eviction does not have to read the entry. */
   #sizes: number[] = [];
   /** Place of the first resident entry in the array; those before it are evicted. */
   #head = 0;
@@ -23,9 +24,12 @@ export class ResidentTail {
   /** Entries that set log time back, ascending; those before the first resident one are ignored. */
   #setsBack: LogIndex[] = [];
   readonly #slackMin: number;
+  /** What an entry costs besides its frame. Only the host knows that. */
+  readonly #overheadBytes: number;
 
-  constructor(nextIndex: LogIndex, slackMin = SLACK_MIN) {
-    this.#slackMin = slackMin;
+  constructor(nextIndex: LogIndex, sizes: LogSizes = {}) {
+    this.#slackMin = sizes.slackMin ?? SLACK_MIN;
+    this.#overheadBytes = sizes.entryOverheadBytes ?? 0;
     this.#nextIndex = nextIndex;
   }
 
@@ -38,7 +42,7 @@ export class ResidentTail {
     return this.#entries.length - this.#head;
   }
 
-  /** Frame bytes in memory. */
+  /** What the entries cost: their frames and their overhead. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -46,9 +50,10 @@ export class ResidentTail {
   append(entry: Entry): void {
     assert(entry.index === this.#nextIndex, "resident tail has a gap", entry.index);
     this.#entries.push(entry);
-    this.#sizes.push(entry.frame.length);
+    const bytes = entry.frame.length + this.#overheadBytes;
+    this.#sizes.push(bytes);
     this.#nextIndex = (entry.index + 1) as LogIndex;
-    this.#bytes += entry.frame.length;
+    this.#bytes += bytes;
     if (entry.kind === "clock") this.#setsBack.push(entry.index);
   }
 

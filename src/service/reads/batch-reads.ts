@@ -105,9 +105,8 @@ export class BatchReads {
       const batches = this.batchesOf(answer, bytesMax);
       if (batches.kind === "fault") return batches.fault;
       from = offsetAfter(batches) ?? from;
-      const stalled = sink.write(batches);
-      if (stalled !== null) await stalled;
-      return null;
+      // With `await`, the entries would stay in memory while the client is slow.
+      return sink.write(batches)?.then(() => null) ?? null;
     };
     while (!caller.isGone) {
       if (endOffset !== null && from >= endOffset) return null;
