@@ -20,6 +20,9 @@ export interface FileRange {
   readonly length: number;
 }
 
+/** Reading a gap of this size costs about as much as one more call, so a disk may read across it. */
+export const READ_GAP_BYTES: number = 16 * 1024;
+
 export type DiskOperation =
   /** Creates an empty file. EEXIST if it exists. */
   | { readonly kind: "create"; readonly opId: OpId; readonly file: string }

@@ -22,8 +22,10 @@ import {
   type Codecs,
   encodeKafkaBody,
   filterKafkaBody,
+  KAFKA_PREFIX_BYTES,
   type KafkaRecord,
   kafkaPrefix,
+  putKafkaPrefix,
   readKafkaHead,
   readKafkaRecords,
   writeKafkaHead,
@@ -31,6 +33,7 @@ import {
 import {
   CREATED_MS_MAX,
   decodeBatch,
+  encodeBatch,
   isTombstone,
   KAFKA_PRODUCER_MIN,
   type ReadBatch,
@@ -221,6 +224,24 @@ export function kafkaBatchOf(
   return [kafkaPrefix(body, offset, entry.term), body];
 }
 
+/** What `kafkaBatchOf` gives for each of these entries of Kafka's codec, copied into one array. */
+export function concatKafkaBatches(entries: readonly Entry[]): Uint8Array {
+  let end = FRAME_HEADER_BYTES;
+  for (const { bodyLength } of entries) end += KAFKA_PREFIX_BYTES + bodyLength;
+  const bytes = allocateInSlab(end);
+  // PERF: a view of each body would cost more than its copy. So whole frames are copied, the last
+  // one first, and what precedes a body then overwrites its header.
+  for (let nth = entries.length - 1; nth >= 0; nth--) {
+    const entry = entries[nth] as Entry;
+    const { frame, bodyLength, term } = entry;
+    const { offset } = entry.partition ?? entry;
+    bytes.set(frame, end - frame.length);
+    end -= KAFKA_PREFIX_BYTES + bodyLength;
+    putKafkaPrefix(bytes, end, bodyLength, offset, term, entry.remainsCrc ?? entry.bodyCrc);
+  }
+  return bytes.subarray(end);
+}
+
 /** The entry for a reader of Cairn's API; null if its body is malformed. */
 export function cairnBatchOf(entry: Entry, codecs: Codecs): ReadBatch | null {
   const { timestamp, codec } = entry;
@@ -235,5 +256,5 @@ export function cairnBatchOf(entry: Entry, codecs: Codecs): ReadBatch | null {
     timestamp,
   );
   for (const record of records) record.timestampDelta = timeOf(record, timestamp) - timestampMs;
-  return { offset, count, timestampMs, codec: 0, body: withRecords(records) };
+  return { offset, count, timestampMs, codec: 0, body: encodeBatch(records, 0, allocateInSlab) };
 }

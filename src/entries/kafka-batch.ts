@@ -146,12 +146,23 @@ export function kafkaPrefix(
   bodyCrc: number = crc32c(body),
 ): Uint8Array {
   const prefix = allocateInSlab(KAFKA_PREFIX_BYTES);
-  writeU64(prefix, 0, baseOffset);
-  writeU32(prefix, 8, KAFKA_PREFIX_BYTES - LENGTH_END + body.length);
-  writeU32(prefix, 12, leaderEpoch);
-  prefix[16] = MAGIC;
-  writeU32(prefix, 17, bodyCrc);
+  putKafkaPrefix(prefix, 0, body.length, baseOffset, leaderEpoch, bodyCrc);
   return prefix;
+}
+
+export function putKafkaPrefix(
+  bytes: Uint8Array,
+  at: number,
+  bodyLength: number,
+  baseOffset: number,
+  leaderEpoch: number,
+  bodyCrc: number,
+): void {
+  writeU64(bytes, at, baseOffset);
+  writeU32(bytes, at + 8, KAFKA_PREFIX_BYTES - LENGTH_END + bodyLength);
+  writeU32(bytes, at + 12, leaderEpoch);
+  bytes[at + 16] = MAGIC;
+  writeU32(bytes, at + 17, bodyCrc);
 }
 
 /**
@@ -278,14 +289,14 @@ export function filterKafkaBody(
   return filtered;
 }
 
-/** Builds an uncompressed body in one allocation. `head` overrides what follows from the records. */
+/** Builds an uncompressed body that is short-lived (slab.ts). `head` overrides what follows from the records. */
 export function encodeKafkaBody(
   records: readonly KafkaRecord[],
   baseTimestamp: number,
   head: Partial<KafkaHead> = {},
 ): Uint8Array {
   const lengths = records.map(recordLength);
-  const body = new Uint8Array(
+  const body = allocateInSlab(
     lengths.reduce((sum, length) => sum + fieldLength(length), KAFKA_HEAD_BYTES),
   );
   let at = KAFKA_HEAD_BYTES;

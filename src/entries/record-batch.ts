@@ -173,7 +173,11 @@ export function withRecords(views: readonly RecordView[]): Uint8Array {
 }
 
 /** Encodes a batch after `room` zero bytes, in one allocation. */
-export function encodeBatch(records: readonly (NewRecord | RecordView)[], room = 0): Uint8Array {
+export function encodeBatch(
+  records: readonly (NewRecord | RecordView)[],
+  room = 0,
+  allocate = (length: number): Uint8Array => new Uint8Array(length),
+): Uint8Array {
   let valuesLength = 0;
   let tableLength = 0;
   // PERF: `entries()` would allocate a pair for each record.
@@ -184,7 +188,7 @@ export function encodeBatch(records: readonly (NewRecord | RecordView)[], room =
     tableLength += 1 + varintLength(length) + length;
   }
   const total = room + tableLength + 1 + varintLength(valuesLength) + valuesLength;
-  const bytes = new Uint8Array(total);
+  const bytes = allocate(total);
   let at = room;
   for (let ordinal = 0; ordinal < records.length; ordinal++) {
     const record = records[ordinal] as NewRecord | RecordView;

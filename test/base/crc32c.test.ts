@@ -3,7 +3,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { viewOf } from "../../src/base/encoding/bytes.ts";
+import { crc32c, crc32cOfView } from "../../src/base/encoding/crc32c.ts";
 
 function slowCrc32c(bytes: Uint8Array): number {
   let crc = 0xffffffff;
@@ -40,4 +41,14 @@ describe("crc32c", () => {
       }),
     );
   });
+});
+
+test("a view gives the same checksum, in two parts of any length", () => {
+  fc.assert(
+    fc.property(anyBytes, fc.nat(), (bytes, number) => {
+      const [view, cut] = [viewOf(bytes), number % (bytes.length + 1)];
+      const first = crc32cOfView(bytes, view, 0, 0, cut);
+      expect(crc32cOfView(bytes, view, first, cut, bytes.length)).toBe(slowCrc32c(bytes));
+    }),
+  );
 });

@@ -9,6 +9,7 @@ import { draftIn } from "../../src/entries/control.ts";
 import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
 import {
   cairnBatchOf,
+  concatKafkaBatches,
   kafkaBatchOf,
   kafkaDraft,
   recordsIn,
@@ -101,6 +102,20 @@ test("records keep their nulls, headers and times from Kafka's format to Cairn's
       const entry = produced(bodyFor(records, isPacked)) as Entry;
       expect(consumed(entry)).toEqual(records);
       expect(consumed(mirrored(entry), true)).toEqual(records);
+    }),
+  );
+});
+
+test("batches that are copied together have the same bytes as one by one", () => {
+  fc.assert(
+    fc.property(fc.array(fc.tuple(batches, fc.boolean()), { maxLength: 4 }), (all) => {
+      const entries = all.map(([records, isCompacted]) => {
+        const entry = produced(bodyFor(records, false)) as Entry;
+        const remains = bodyFor(records.slice(0, 1), true);
+        return isCompacted ? entryIn(compactedFrame(entry.frame, 0, remains)) : entry;
+      });
+      const singly = entries.flatMap((entry) => kafkaBatchOf(entry, gzip) ?? []);
+      expect([...concatKafkaBatches(entries)]).toEqual([...concat(singly)]);
     }),
   );
 });

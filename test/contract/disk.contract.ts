@@ -230,6 +230,22 @@ export function diskContract(name: string, make: () => Promise<DiskUnderTest>): 
       },
     );
 
+    test("reads in a row get their own bytes, and none passes a write", async () => {
+      await desk.done({ kind: "create", file: "a" });
+      const reads = [10, 20].flatMap((first) => {
+        const bytes = bytesOf(first, first + 1, first + 2, first + 3);
+        desk.submit({ kind: "write-at", file: "a", position: START, parts: [bytes] });
+        return [2, 0, 3, 1, 9].map((at) => ({
+          id: desk.submit({ kind: "read-at", file: "a", position: at as Position, length: 2 }),
+          expected: [...bytes.subarray(at, at + 2)],
+        }));
+      });
+      for (const { id, expected } of reads) {
+        const result = await desk.resultOf(id);
+        expect(result.kind === "read" && [...result.bytes]).toEqual(expected);
+      }
+    });
+
     test("no operation completes inside submit", async () => {
       const orders: Order[] = [
         { kind: "list" },

@@ -60,6 +60,9 @@ diskContract("FileDisk with one open file at a time", () => makeDisk("file", { o
 diskContract("FileDisk that waits for each small write", () =>
   makeDisk("file", { directAfter: 0 }),
 );
+diskContract("FileDisk that never waits on its own thread", () =>
+  makeDisk("file", { directAfter: Infinity }),
+);
 
 async function makeNetwork(
   certificatesOf: (name: string) => Promise<PeerCertificates | null>,

@@ -3,6 +3,7 @@
 import { expect, test, vi } from "vitest";
 import { type Instant, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { ENTRY_OBJECT_BYTES } from "../../src/entries/entry.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
 import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
@@ -53,10 +54,13 @@ async function setUp(room = readRoom()) {
     };
     return { reads, fetch, id: () => sessionId };
   };
-  const append = async (key: string, count = 1) => {
+  const append = async (key: string, count = 1, length = 1) => {
     const { topic: name, partition: index } = placeOf(key);
-    const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
-    const body = encodeKafkaBody([record], 0);
+    const record = { timestampDelta: 0, key: null, value: null, headers: [] };
+    const body = encodeKafkaBody(
+      Array.from({ length }, (_, offsetDelta) => ({ ...record, offsetDelta })),
+      0,
+    );
     const partitionData = [{ index, records: [kafkaPrefix(body, 0, -1), body] }];
     for (let left = count; left > 0; left--)
       await ask(Produce, { acks: -1, topicData: [{ name, partitionData }] });
@@ -227,4 +231,23 @@ test.each([1, 2, 3])("seed %i: a consumer that seeks and pauses misses nothing",
     }
   }
   expect(positions).toEqual(ends);
+});
+
+test("many short batches are read ahead, and are charged for their objects", async () => {
+  const room = readRoom();
+  const { connect, append } = await setUp(room);
+  await append("a0", 600);
+  const { fetch, reads } = connect();
+  // This limit holds 300 frames, whose batches fill less than half of it.
+  for (let nth = 0; nth < 2; nth++) await fetch({ a0: 0 }, {}, 300 * 143);
+  await connect().fetch({ b0: 0 });
+  expect(readRoom().aheadBytes - room.aheadBytes).toBe(300 * (143 + ENTRY_OBJECT_BYTES));
+  reads.close();
+  expect(room.aheadBytes).toBe(readRoom().aheadBytes);
+});
+
+test("short and long batches keep their order", async () => {
+  const { connect, append } = await setUp();
+  for (const length of [1, 300, 1]) await append("a0", 2, length);
+  expect(await connect().fetch({ a0: 0 })).toEqual({ a0: "[0,1,2,302,602,603] of 0-604" });
 });

@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { Cache } from "../../src/log/reads/caches.ts";
-import { FileTable, findById } from "../../src/log/reads/tables.ts";
+import { BlockCache, type BlockFile, Cache } from "../../src/log/reads/caches.ts";
+import { FileTable, findById, itemsOf } from "../../src/log/reads/tables.ts";
 
 test("a cache keeps its size, and a value that is in use", () => {
   const cache = new Cache<number, number>(4);
@@ -32,4 +32,36 @@ test("a search by id finds exactly the items of a table, whatever was searched b
         );
     }),
   );
+});
+
+test("only a long scan reads ahead, and never beyond its table", () => {
+  const layout = { headerBytes: 0, slotBytes: 1, blockSlots: 3, decode: () => 0 };
+  const aheads: number[] = [];
+  const table = new FileTable(layout, 4, 14, function* (_, ahead) {
+    yield* [];
+    aheads.push(ahead);
+    return new DataView(new ArrayBuffer(3));
+  });
+  expect(itemsOf(table).next([]).value).toHaveLength(14);
+  expect(aheads).toEqual([0, 0, 2, 1, 0]);
+});
+
+test.each([
+  ["as far as it is asked", 100, [0, 1, 2, 3, 4, 5], [1, 2, 3, 4]],
+  ["up to a corrupt block", 100, [0, 1, 2, 9, 4, 5], [1, 2]],
+  ["up to the end of the file", 100, [0, 1], [1]],
+  ["no more than it holds", 2, [0, 1, 2, 3, 4, 5], [1, 2]],
+])("a cache reads ahead %s", (_, blocksMax, content, cached) => {
+  const cache = new BlockCache(blocksMax);
+  const file: BlockFile = {
+    blockBytes: 1,
+    keyOf: String,
+    *read(position, length) {
+      yield* [];
+      return Uint8Array.from(content).subarray(position, position + length);
+    },
+    isIntact: (block, number) => block[0] === number,
+  };
+  cache.readAhead(file, 1, 3).next([]);
+  expect([..."012345"].flatMap((key) => cache.get(key)?.getUint8(0) ?? [])).toEqual(cached);
 });

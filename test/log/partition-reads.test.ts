@@ -374,3 +374,16 @@ describe("a topic file", () => {
     expect(driver.refused).toMatchObject({ kind: "damaged", damage: { file } });
   });
 });
+
+test("a partition with many blocks of rows is read whole, also if a late block is corrupt", () => {
+  const options = { ...OPTIONS, segmentBytesMax: 1_000_000, indexEntriesMax: 4000 };
+  const entries = topicsAfter(LOG_START, 1, 4100);
+  const image = sealed(options, entries).disk.killImage();
+  const table = image.get(topicFilesIn(image)[0] as string) as Uint8Array;
+  expect(table.length).toBeGreaterThan(14 * 4096);
+  for (const isCorrupt of [false, true]) {
+    if (isCorrupt) table.fill(7, 5 * 4096 + 100, 5 * 4096 + 200);
+    const driver = reopened(image, options);
+    for (const id of PARTITIONS) expectSame(driver.entriesOf(id, 0), ofPartition(id, entries));
+  }
+});

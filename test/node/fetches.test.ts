@@ -344,3 +344,54 @@ test("records do not wait for all other partitions of a slow disk", () => {
     { parts: [entries, entries, []].map((each) => ({ result: { entries: each } })) },
   ]);
 });
+
+/** Fetches the nine records of `default` so many times. */
+function askParts(count: number, bytesMax: number, id = requestId): void {
+  const topic = { name: "default", partition: 0 };
+  const parts = Array(count).fill({ topic, from: 0, bytesMax: 100_000, wait: true });
+  fetches.request(NOW, { kind: "fetch-partitions", requestId: id, parts, bytesMax });
+}
+
+/** Answers all reads that have begun, the last one first. Returns their number. */
+function giveWave(frameBytes = 900): number {
+  const entries = [{ ...entry(0, 9, 1), bodyLength: frameBytes - 96 }];
+  const wave = log.reads.splice(0).reverse();
+  for (const read of wave) read.then({ kind: "entries", readId: 0, entries }, NOW);
+  return wave.length;
+}
+
+/** For each answer, the number of its parts with records. */
+const servedCounts = () =>
+  (output.take()?.answers ?? []).map((answer) =>
+    answer.kind === "fetched-partitions"
+      ? answer.parts.filter(({ result }) => "entries" in result && result.entries.length > 0).length
+      : answer.kind,
+  );
+
+test("partitions are read side by side, but only as many as the answer has room for", () => {
+  askParts(100, 31 * 900);
+  expect(Array.from({ length: 8 }, () => giveWave())).toEqual([1, 1, 2, 4, 8, 12, 3, 0]);
+  expect(servedCounts()).toEqual([31]);
+});
+
+test("an answer keeps its limit if later partitions have larger records", () => {
+  askParts(100, 10_000);
+  expect([900, 900, 900, 3000, 3000].map(giveWave)).toEqual([1, 1, 2, 4, 0]);
+  expect(servedCounts()).toEqual([6]);
+});
+
+test("many fetches together add only a few reads to one each", () => {
+  for (let id = 0; id < 10; id++) askParts(50, 1e6, id as RequestId);
+  while (log.reads.length > 0) expect(giveWave()).toBeLessThan(10 + 12);
+  expect(servedCounts()).toEqual(Array(10).fill(50));
+});
+
+test("a fetch that is refused during a wave is answered once, and frees the wave's places", () => {
+  for (let round = 0; round < 3; round++) {
+    askParts(100, 1e6);
+    for (let wave = 0; wave < 4; wave++) giveWave();
+    fetches.refuseAll({ code: "cancelled" });
+    expect([giveWave(), giveWave()]).toEqual([8, 0]);
+    expect(servedCounts()).toEqual(["fault"]);
+  }
+});

@@ -69,6 +69,11 @@ interface WaitingWrite {
   sync: Sync | null;
 }
 
+/** A message to a thread costs about as much as so many trips through the pool. */
+const THREAD_RANGES_MIN = 4;
+/** From so many ranges on, the thread is worth it even if this one may wait for the disk. */
+const DIRECT_RANGES_MAX = 256;
+
 const DONE: DiskResult = { kind: "done" };
 const SILENT: Telemetry = { notice: () => undefined };
 /** No file has this name, so it is the queue of operations on the directory itself. */
@@ -84,6 +89,8 @@ export class FileDisk implements Disk {
   readonly #tails = new Map<string, Promise<void>>();
   /** The last operation submitted for a file, if it is a write that has not begun. */
   readonly #waiting = new Map<string, WaitingWrite>();
+  /** The last operations submitted for a file, if they are reads that have not begun. */
+  readonly #waitingReads = new Map<string, Read[]>();
   readonly #direct: DirectWrites;
   readonly #directReads: DirectReads;
   readonly #readThread = new ReadThread();
@@ -206,13 +213,20 @@ export class FileDisk implements Disk {
   /** Performs an operation after all earlier ones on its files. */
   #enqueue(operation: DiskOperation): void {
     if (operation.kind === "sync" && this.#maybeJoin(operation)) return;
+    if (operation.kind === "read-at" && this.#maybeJoinRead(operation)) return;
     const files = filesOf(operation);
     const waiting: WaitingWrite = { sync: null };
-    for (const file of files) this.#waiting.delete(file);
+    for (const file of files) {
+      this.#waiting.delete(file);
+      this.#waitingReads.delete(file);
+    }
     if (operation.kind === "write-at") this.#waiting.set(operation.file, waiting);
     const queues = files.length === 0 ? [DIRECTORY] : files;
     const before = queues.map((queue) => this.#tails.get(queue));
-    const run = this.#run(operation, before, waiting);
+    const run =
+      operation.kind === "read-at"
+        ? this.#runReads(operation, before[0])
+        : this.#run(operation, before, waiting);
     for (const queue of queues) this.#tails.set(queue, run);
     void run.then(() => {
       for (const queue of queues) {
@@ -241,6 +255,37 @@ export class FileDisk implements Disk {
     this.#waiting.delete(sync.file);
     waiting.sync = sync;
     return true;
+  }
+
+  #maybeJoinRead(read: Read): boolean {
+    const reads = this.#waitingReads.get(read.file);
+    reads?.push(read);
+    return reads !== undefined;
+  }
+
+  /** Performs a read, and those that join it before it begins. */
+  async #runReads(first: Read, earlier: Promise<void> | undefined): Promise<void> {
+    const { file } = first;
+    const reads = [first];
+    this.#waitingReads.set(file, reads);
+    await earlier;
+    if (this.#waitingReads.get(file) === reads) this.#waitingReads.delete(file);
+    const ranges = reads.map(rangesOf);
+    const count = ranges.reduce((sum, { length }) => sum + length, 0);
+    let results: Uint8Array[] = [];
+    if (count >= (this.#directReads.isAllowed ? DIRECT_RANGES_MAX : THREAD_RANGES_MIN)) {
+      // If the file cannot be opened, each read finds that out below.
+      results = await this.#files
+        .with(file, ({ fd }) => this.#readThread.read(fd, ranges))
+        .catch(() => []);
+    }
+    for (const [nth, read] of reads.entries()) {
+      const bytes = results[nth];
+      this.#complete(
+        read,
+        bytes === undefined ? await this.#performed(read) : { kind: "read", bytes: freeze(bytes) },
+      );
+    }
   }
 
   /**
@@ -340,12 +385,7 @@ export class FileDisk implements Disk {
         });
       case "read-at":
         return this.#files.with(operation.file, async ({ fd }) => {
-          const bytes = await readEach(
-            fd,
-            rangesOf(operation),
-            this.#directReads,
-            this.#readThread,
-          );
+          const bytes = await readEach(fd, rangesOf(operation), this.#directReads);
           return { kind: "read", bytes: freeze(bytes) };
         });
       case "sync":

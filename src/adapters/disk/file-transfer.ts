@@ -5,10 +5,10 @@
 import { read, readSync, writev } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import type { FileRange } from "../../base/disk.ts";
+import { type FileRange, READ_GAP_BYTES } from "../../base/disk.ts";
+import type { Position } from "../../base/ids.ts";
 import { joinedIfSmall } from "../small-parts.ts";
 import type { DirectReads } from "./direct-io.ts";
-import type { ReadThread } from "./read-thread.ts";
 
 const readAsync = promisify(read);
 const writevAsync = promisify(writev);
@@ -46,8 +46,6 @@ export async function readFully(fd: number, position: number, length: number): P
 
 /** Ranges read at the same time by the thread pool. */
 const AT_ONCE = 16;
-/** A message to a thread costs about as much as so many trips through the pool. */
-const THREAD_RANGES_MIN = 8;
 /** After reading on the event loop's thread for this long, other work has its turn. */
 const TURN_MS = 0.5;
 
@@ -81,20 +79,41 @@ export function readNow(
   }
 }
 
-/**
- * The bytes of many ranges, one after another, in one buffer; up to the file's end. Small ranges
- * are read directly while that is quick.
- */
+/** The bytes of many ranges, one after another, in one buffer; up to the file's end. */
 export async function readEach(
   fd: number,
   ranges: readonly FileRange[],
   direct: DirectReads,
-  thread: ReadThread,
 ): Promise<Uint8Array> {
-  if (ranges.length >= THREAD_RANGES_MIN && !direct.isAllowed) {
-    const read = await thread.read(fd, ranges);
-    if (read !== null) return read;
+  const spans: { readonly position: Position; length: number }[] = [];
+  let total = 0;
+  const starts = ranges.map(({ position, length }) => {
+    const last = spans.at(-1);
+    const gap = last === undefined ? -1 : position - last.position - last.length;
+    const isNear = last !== undefined && length > 0 && gap >= 0 && gap <= READ_GAP_BYTES;
+    if (isNear) last.length += gap + length;
+    else spans.push({ position, length });
+    total += isNear ? gap + length : length;
+    return total - length;
+  });
+  const bytes = await readSpans(fd, spans, direct);
+  if (spans.length === ranges.length) return bytes;
+  let kept = 0;
+  for (let nth = 0; (starts[nth] ?? Infinity) < bytes.length; nth++) {
+    const start = starts[nth] as number;
+    const end = Math.min(start + (ranges[nth] as FileRange).length, bytes.length);
+    bytes.copyWithin(kept, start, end);
+    kept += end - start;
   }
+  return bytes.slice(0, kept);
+}
+
+/** As `readEach`, with one call for each range. Small ones are read directly while that is quick. */
+async function readSpans(
+  fd: number,
+  ranges: readonly FileRange[],
+  direct: DirectReads,
+): Promise<Uint8Array> {
   let bytes = 0;
   const places = ranges.map(({ position, length }) => {
     const at = bytes;

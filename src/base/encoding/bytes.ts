@@ -54,7 +54,10 @@ export function writeU64(bytes: Uint8Array, at: number, value: number): void {
  * a peer with `isCount`.
  */
 export function getU64(view: DataView, at: number): number {
-  return view.getUint32(at) * TWO_32 + view.getUint32(at + 4);
+  const high = view.getUint32(at);
+  const low = view.getUint32(at + 4);
+  // PERF: V8 takes the product for a double, and would then box every field that it is stored in.
+  return high === 0 ? low : high * TWO_32 + low;
 }
 
 /** As DataView.getUint32, but without a DataView. */

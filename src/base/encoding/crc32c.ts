@@ -105,11 +105,27 @@ export function crc32c(bytes: Uint8Array, before = 0, start = 0, end = bytes.len
   return ~crc >>> 0;
 }
 
-/**
- * As crc32c, for a caller that has a view of the bytes already. The length is a multiple of 16.
- */
-export function crc32cOfView(view: DataView, before: number, start: number, end: number): number {
-  return ~longRemainder(~before, view, start, end) >>> 0;
+/** As crc32c, for a caller that has a view of `bytes` already. */
+export function crc32cOfView(
+  bytes: Uint8Array,
+  view: DataView,
+  before: number,
+  start: number,
+  end: number,
+): number {
+  if (end - start >= NATIVE_BYTES) return crc32c(bytes, before, start, end);
+  let at = end - ((end - start) % SLICES);
+  let crc = longRemainder(~before, view, start, at);
+  for (; at + 4 <= end; at += 4) {
+    const word = crc ^ view.getInt32(at, true);
+    crc =
+      (T3[word & 0xff] as number) ^
+      (T2[(word >>> 8) & 0xff] as number) ^
+      (T1[(word >>> 16) & 0xff] as number) ^
+      (T0[word >>> 24] as number);
+  }
+  for (; at < end; at++) crc = (crc >>> 8) ^ (T0[(crc ^ view.getUint8(at)) & 0xff] as number);
+  return ~crc >>> 0;
 }
 
 /** The state of the checksum after the bytes from `start` to `end`, a multiple of 16. */

@@ -11,7 +11,7 @@ import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flo
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
 import type { LogOptions } from "../protocol.ts";
-import { BlockCache, Cache } from "../reads/caches.ts";
+import { BlockCache, type BlockFile, Cache } from "../reads/caches.ts";
 import {
   FileTable,
   findById,
@@ -188,11 +188,15 @@ export class FileReader {
     first: number,
     count: number,
   ): FileTable<Item> {
-    return new FileTable(layout, first, count, (number) => this.#blockOf(file, number));
+    return new FileTable(layout, first, count, (number, ahead) =>
+      this.#blockOf(file, number, ahead),
+    );
   }
 
-  *#blockOf(file: ArchiveFile, number: number): Flow<DataView> {
-    const key = `${file.id} ${number}`;
+  *#blockOf(file: ArchiveFile, number: number, ahead: number): Flow<DataView> {
+    const key = blockKey(file, number);
+    if (ahead > 0 && this.#blocks.get(key) === undefined && !this.unsaved.has(file.id))
+      yield* this.#blocks.readAhead(blocksOf(file), number, ahead);
     return this.#blocks.get(key) ?? this.#blocks.add(key, yield* this.readBlock(file, number));
   }
 
@@ -263,9 +267,10 @@ export class FileReader {
   *verifyRun(file: ArchiveFile, run: Run): Flow<boolean> {
     this.#begun = null;
     const { bytes, frames } = yield* this.#framesOf(file, run);
+    const view = viewOf(bytes);
     let isIntact = true;
     for (const { head, at } of frames) {
-      if (isBodyWhole(bytes, at, head)) continue;
+      if (isBodyWhole(bytes, at, head, view)) continue;
       const place = {
         index: head.index,
         position: (run.position + at) as Position,
@@ -299,6 +304,20 @@ export class FileReader {
     const isBodyOnly = header.kind === "head" && isEntryAt(header.head, index, bytes.length);
     throw this.noteDamage(file, position, isBodyOnly ? header.head : null);
   }
+}
+
+function blockKey({ id }: ArchiveFile, number: number): string {
+  return `${id} ${number}`;
+}
+
+function blocksOf(file: ArchiveFile): BlockFile {
+  return {
+    blockBytes: BLOCK_BYTES,
+    keyOf: (number) => blockKey(file, number),
+    read: (position, length) =>
+      readOrNone(tableFile(file.id), position, Math.min(length, tableBytesOf(file) - position)),
+    isIntact: (block, number) => isBlockOf(block, file, number),
+  };
 }
 
 /** A write that the disk put in the wrong place leaves intact frames of other entries. */

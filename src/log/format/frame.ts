@@ -203,8 +203,8 @@ function isWhole(value: number): boolean {
 
 /** CRC-32C of the header at `at`, without the checksum's own four bytes. */
 function headerCrc(bytes: Uint8Array, at: number, view: DataView): number {
-  const first = crc32c(bytes, crc32c(bytes, 0, at, at + 8), at + 12, at + 16);
-  return crc32cOfView(view, first, at + 16, at + FRAME_HEADER_BYTES);
+  const first = crc32cOfView(bytes, view, 0, at, at + 8);
+  return crc32cOfView(bytes, view, first, at + 12, at + FRAME_HEADER_BYTES);
 }
 
 /**
@@ -221,7 +221,7 @@ export function decodeFrame(
   if (decoded.kind !== "head") return decoded;
   const end = at + decoded.length;
   if (end > bytes.length) return { kind: "incomplete", needs: decoded.length };
-  const isBelieved = limits.isBodyUnverified || isBodyWhole(bytes, at, decoded.head);
+  const isBelieved = limits.isBodyUnverified || isBodyWhole(bytes, at, decoded.head, view);
   if (!isBelieved) return malformed("body checksum does not match");
   const frame = freeze(bytes.subarray(at, end));
   const { kind } = decoded.head;
@@ -239,10 +239,18 @@ export function decodeFrame(
 }
 
 /** Whether the body after the header at `at` matches its checksum. All its bytes must be there. */
-export function isBodyWhole(bytes: Uint8Array, at: number, head: EntryHead): boolean {
+export function isBodyWhole(
+  bytes: Uint8Array,
+  at: number,
+  head: EntryHead,
+  view: DataView = viewOf(bytes),
+): boolean {
   if (isEmptied(head)) return true;
   const start = at + FRAME_HEADER_BYTES;
-  return crc32c(bytes, 0, start, start + head.bodyLength) === (head.remainsCrc ?? head.bodyCrc);
+  return (
+    crc32cOfView(bytes, view, 0, start, start + head.bodyLength) ===
+    (head.remainsCrc ?? head.bodyCrc)
+  );
 }
 
 /** Written out: spreading a head takes V8 a microsecond, which is most of the time of decoding. */

@@ -1,8 +1,8 @@
 // Finds and reads the entries of one partition, which may lie far apart in several files. The files
 // are either segments (topic-lookup.ts) or archive files (archive/reads.ts). Only the bytes of the
-// partition's entries are read, and small gaps between them.
+// partition's entries come back from the disk, and tiny gaps between them.
 
-import type { FileRange } from "../../base/disk.ts";
+import { type FileRange, READ_GAP_BYTES } from "../../base/disk.ts";
 import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
@@ -12,10 +12,12 @@ import type { Flow } from "../flow.ts";
 import { decodeFrame, type FrameLimits } from "../format/frame.ts";
 import { type Part, type Row, scan, search, type Table } from "./tables.ts";
 
-/** A gap of this size costs about as much to read as one more range. */
-const GAP_BYTES = 16 * 1024;
-/** Most bytes read from the disk for one request, gaps included, unless one entry is longer. */
-const SPAN_BYTES_MAX = 4 * 1024 * 1024;
+/** Padding and a marker do not end a range. Longer gaps would stay in memory with the entries. */
+const GAP_BYTES = 160;
+/** Most frame bytes of one answer, unless one entry is longer. */
+const FRAME_BYTES_MAX = 4 * 1024 * 1024;
+/** Most bytes that the disk reads for them, with the gaps that it reads across. */
+const SPAN_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Gives access to one kind of file. */
 export interface RowSource<File, Item extends Row = Row> {
@@ -111,7 +113,7 @@ export class RowRead<File> {
   constructor(source: RowSource<File>, bytesMax: number, sizes: LogSizes = {}) {
     this.#source = source;
     this.#gapBytes = sizes.gapBytes ?? GAP_BYTES;
-    this.#frameBytesLeft = Math.min(bytesMax, SPAN_BYTES_MAX);
+    this.#frameBytesLeft = Math.min(bytesMax, FRAME_BYTES_MAX);
     this.#diskBytesLeft = sizes.spanBytesMax ?? SPAN_BYTES_MAX;
   }
 
@@ -183,14 +185,15 @@ export class RowBatch<File> {
     return this.#ranges as [FileRange, ...FileRange[]];
   }
 
-  /** How many more bytes the operation reads with this row. */
-  costOf(row: Row): number {
-    return this.#isNear(row) ? row.position + row.length - this.#end : row.length;
+  /** How many more bytes the disk reads with this row. */
+  costOf({ position, length }: Row): number {
+    const gap = position - this.#end;
+    return gap <= READ_GAP_BYTES ? gap + length : length;
   }
 
   add(row: Row): void {
     const { position, length } = row;
-    const cost = this.costOf(row);
+    const cost = this.#isNear(row) ? position + length - this.#end : length;
     const last = this.#ranges.at(-1);
     if (last !== undefined && this.#isNear(row)) last.length += cost;
     else this.#ranges.push({ position, length });

@@ -51,21 +51,22 @@ export interface SlotLayout<Item> {
   readonly decode: (view: DataView, at: number) => Item;
 }
 
+/** Returns a block. If that needs the disk, the `ahead` blocks after it may be read and cached, too. */
+export type BlockSource = (number: number, ahead: number) => Flow<DataView>;
+
+/** A scan that has gone through a whole block reads up to this many more with each operation. */
+const BLOCKS_AHEAD_MAX = 31;
+
 /** Consecutive slots of a file. */
 export class FileTable<Item> {
   readonly count: number;
   readonly #layout: SlotLayout<Item>;
   readonly #firstSlot: number;
-  readonly #blockOf: (number: number) => Flow<DataView>;
+  readonly #blockOf: BlockSource;
   /** The page that was used last. Most searches and scans go on in it. */
   lastPage: Page<Item> | null = null;
 
-  constructor(
-    layout: SlotLayout<Item>,
-    firstSlot: number,
-    count: number,
-    blockOf: (number: number) => Flow<DataView>,
-  ) {
+  constructor(layout: SlotLayout<Item>, firstSlot: number, count: number, blockOf: BlockSource) {
     this.count = count;
     this.#layout = layout;
     this.#firstSlot = firstSlot;
@@ -73,12 +74,13 @@ export class FileTable<Item> {
   }
 
   /** The items that share a block with the nth. */
-  *pageOf(nth: number): Flow<Page<Item>> {
+  *pageOf(nth: number, blocksAhead = 0): Flow<Page<Item>> {
     const last = this.lastPage;
     if (last !== null && nth >= last.first && nth < last.first + last.count) return last;
     const { headerBytes, slotBytes, blockSlots, decode } = this.#layout;
     const number = Math.floor((this.#firstSlot + nth) / blockSlots);
-    const view = yield* this.#blockOf(number);
+    const lastNumber = Math.floor((this.#firstSlot + this.count - 1) / blockSlots);
+    const view = yield* this.#blockOf(number, Math.min(blocksAhead, lastNumber - number));
     // Negative if the table begins in the middle of the block.
     const base = number * blockSlots - this.#firstSlot;
     const first = Math.max(base, 0);
@@ -99,8 +101,9 @@ export function* scan<Item>(
   nth: number,
   visit: (item: Item) => boolean,
 ): Flow<Item | null> {
-  for (let next = nth; next < table.count; ) {
-    const page = table instanceof FileTable ? yield* table.pageOf(next) : table;
+  for (let next = nth, pages = 0; next < table.count; pages++) {
+    const ahead = pages < 2 ? 0 : BLOCKS_AHEAD_MAX;
+    const page = table instanceof FileTable ? yield* table.pageOf(next, ahead) : table;
     for (const end = page.first + page.count; next < end; next++) {
       const item = page.at(next);
       if (!visit(item)) return item;

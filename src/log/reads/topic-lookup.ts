@@ -3,6 +3,7 @@
 // reader has both rebuilt from the store.
 
 import { assert } from "../../base/assert.ts";
+import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -25,16 +26,23 @@ import {
   type TopicFileHeader,
 } from "../format/topic-file.ts";
 import type { Segment } from "../segment.ts";
-import { BlockCache } from "./caches.ts";
+import { BlockCache, type BlockFile } from "./caches.ts";
 import { frameLimitsOf, type ReadContext } from "./context.ts";
 import type { RowBatch, RowSource } from "./rows.ts";
 import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
-import { type Extent, FileTable, findById, itemsOf, type Part } from "./tables.ts";
+import {
+  type BlockSource,
+  type Extent,
+  FileTable,
+  findById,
+  itemsOf,
+  type Part,
+} from "./tables.ts";
 
 interface TopicFile {
   readonly header: TopicFileHeader;
   readonly partitions: FileTable<FiledPartition>;
-  readonly blockOf: (number: number) => Flow<DataView>;
+  readonly blockOf: BlockSource;
 }
 
 export class TopicLookup implements RowSource<Segment> {
@@ -115,28 +123,47 @@ export class TopicLookup implements RowSource<Segment> {
   *#open(segment: Segment): Flow<TopicFile> {
     const known = this.#files.get(segment);
     if (known !== undefined) return known;
-    const salt = saltOf(segment);
-    const header = decodeTopicHeader(yield* readBlock(segment, 0, salt));
+    const blocks = blocksOf(segment);
+    const header = decodeTopicHeader(yield* readBlock(blocks, segment, 0));
     if (header === null) throw unusable(segment, "is of another version");
-    const blockOf = (number: number) => this.#block(segment, number, salt);
+    const blockOf: BlockSource = (number, ahead) => this.#block(blocks, segment, number, ahead);
     const partitions = new FileTable(PARTITION_SLOTS, partitionSlot(0), header.partitions, blockOf);
     const file = { header, partitions, blockOf };
     this.#files.set(segment, file);
     return file;
   }
 
-  *#block(segment: Segment, number: number, salt: number): Flow<DataView> {
-    const key = `${segment.topicName} ${number}`;
-    return this.#blocks.get(key) ?? this.#blocks.add(key, yield* readBlock(segment, number, salt));
+  *#block(file: BlockFile, segment: Segment, number: number, ahead: number): Flow<DataView> {
+    const key = file.keyOf(number);
+    if (ahead > 0 && this.#blocks.get(key) === undefined)
+      yield* this.#blocks.readAhead(file, number, ahead);
+    return this.#blocks.get(key) ?? this.#blocks.add(key, yield* readBlock(file, segment, number));
   }
 }
 
-function* readBlock(segment: Segment, number: number, salt: number): Flow<Uint8Array> {
-  if (!segment.hasTopicFile) throw unusable(segment, "is missing");
-  const position = (number * TOPIC_BLOCK_BYTES) as Position;
+function blocksOf(segment: Segment): BlockFile {
+  const salt = saltOf(segment);
   const file = segment.topicName;
-  const result = yield* attempt({ kind: "read-at", file, position, length: TOPIC_BLOCK_BYTES });
-  if (result.kind === "read" && isTopicBlock(result.bytes, number, salt)) return result.bytes;
+  return {
+    blockBytes: TOPIC_BLOCK_BYTES,
+    keyOf: (number) => `${file} ${number}`,
+    *read(position, length) {
+      if (!segment.hasTopicFile) throw unusable(segment, "is missing");
+      const result = yield* attempt({
+        kind: "read-at",
+        file,
+        position: position as Position,
+        length,
+      });
+      return result.kind === "read" ? result.bytes : EMPTY_BYTES;
+    },
+    isIntact: (block, number) => isTopicBlock(block, number, salt),
+  };
+}
+
+function* readBlock(file: BlockFile, segment: Segment, number: number): Flow<Uint8Array> {
+  const block = yield* file.read(number * TOPIC_BLOCK_BYTES, TOPIC_BLOCK_BYTES);
+  if (file.isIntact(block, number)) return block;
   throw unusable(segment, "cannot be read, or describes something else");
 }
 

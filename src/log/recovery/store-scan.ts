@@ -172,7 +172,7 @@ export class StoreScan {
             this.#cutShort(decoded.length, ends);
             return;
           }
-          at += this.#takeFrame(decoded.head, bytes, at);
+          at += this.#takeFrame(decoded.head, bytes, at, view);
           break;
         case "incomplete":
           this.#cutShort(decoded.needs, ends);
@@ -198,8 +198,8 @@ export class StoreScan {
   }
 
   /** Takes the complete frame at `at`. Returns how far to move on; 0 if the frame ends the scan. */
-  #takeFrame(head: EntryHead, bytes: Uint8Array, at: number): number {
-    if (!isBodyWhole(bytes, at, head)) {
+  #takeFrame(head: EntryHead, bytes: Uint8Array, at: number, view: DataView): number {
+    if (!isBodyWhole(bytes, at, head, view)) {
       if (head.kind !== "marker" && this.#options.mayBeCorrupt?.(head) === true) {
         return this.#takeHead(head, true);
       }
@@ -344,7 +344,7 @@ export function wholeFrames(bytes: Uint8Array): WholeBytes {
     if (decoded.kind === "incomplete") return { length, needs: decoded.needs };
     if (decoded.kind !== "head") return { length, needs: 0 };
     if (length + decoded.length > bytes.length) return { length, needs: decoded.length };
-    if (!isBodyWhole(bytes, length, decoded.head)) return { length, needs: 0 };
+    if (!isBodyWhole(bytes, length, decoded.head, view)) return { length, needs: 0 };
     length += paddedLength(decoded.length);
   }
   return { length, needs: 0 };

@@ -1,8 +1,9 @@
 // Clients' reads of committed records from this node's own log. A fetch names any number of
 // partitions, and is answered once: as soon as one of them has records or a fault.
 //
-// A partition at its end costs nothing until an entry for it is committed. The others are read one
-// after the other, each with the bytes that the earlier ones have left.
+// A partition at its end costs nothing until an entry for it is committed. Of the others, the first
+// is read alone. It shows how large records are, and so how many partitions the rest of the answer has
+// room for. Those are read side by side, in waves that double, which the disk takes with one trip each.
 
 import type { Fault } from "../../base/faults.ts";
 import {
@@ -31,6 +32,8 @@ export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 
 /** An answer has records of at most this many partitions, which bounds the work of a turn. */
 const READS_MAX = 512;
+/** All fetches together begin a further read of a wave only below this many. The log takes 16. */
+const SIDE_BY_SIDE_MAX = 12;
 /** On a slow disk, records that were found wait this long for those of further partitions. */
 const GATHER = millis(100);
 /** While unanswered fetches hold more than this together, each is answered with what it has. */
@@ -50,6 +53,10 @@ interface Fetch {
   /** The frame bytes in `results`, and the number of partitions that they are from. */
   bytes: number;
   reads: number;
+  /** The offsets that those bytes span. */
+  records: number;
+  /** The reads of the current wave that have not ended. */
+  pending: number;
   /** When those must leave. */
   dueAt: Instant;
   /** "cancelled" during a read: it gets what the log finds, but does not wait. */
@@ -61,6 +68,12 @@ interface Slot {
   readonly fetch: Fetch;
   readonly nth: number;
   readonly scan: PartitionScan;
+}
+
+interface PlannedRead {
+  readonly slot: Slot;
+  readonly found: FoundPartition;
+  readonly bytesMax: number;
 }
 
 export const FETCHES_FULL = { code: "overloaded", what: "fetches", retryAfterMs: 100 } as const;
@@ -79,6 +92,7 @@ export class Fetches {
   /** Fetches with a partition that the current commit has changed. */
   readonly #woken = new Set<Fetch>();
   #gatheredBytes = 0;
+  #pendingReads = 0;
 
   constructor(
     source: FetchSource,
@@ -134,12 +148,14 @@ export class Fetches {
         results: [],
         bytes: 0,
         reads: 0,
+        records: 0,
+        pending: 0,
         dueAt: NEVER,
         phase: "waiting",
       };
     }
     this.#kept.delete(kept.request.requestId);
-    return Object.assign(kept, { request, reads: 0, phase: "waiting" });
+    return Object.assign(kept, { request, reads: 0, records: 0, phase: "waiting" });
   }
 
   /** Called for each committed entry, before `advanced`. */
@@ -184,7 +200,7 @@ export class Fetches {
     this.#woken.clear();
   }
 
-  /** Goes through the ready partitions until one needs the log, and answers after the last. */
+  /** Goes through the ready partitions until it has a wave of reads, and answers after the last. */
   #serve(now: Instant, fetch: Fetch): void {
     const { request, reads, bytes } = fetch;
     const isFull =
@@ -193,6 +209,9 @@ export class Fetches {
         reads >= READS_MAX ||
         now >= fetch.dueAt ||
         this.#gatheredBytes - bytes > GATHERED_BYTES_MAX);
+    const wave: PlannedRead[] = [];
+    const waveMax = Math.min(reads, READS_MAX - reads, SIDE_BY_SIDE_MAX - this.#pendingReads);
+    let bytesLeft = request.bytesMax - bytes;
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
       if (isFull && request.isKept === true) break;
@@ -203,17 +222,34 @@ export class Fetches {
         const { startOffset, endOffset } = found;
         this.#settle(slot, { entries: [], startOffset, endOffset });
       } else {
-        if (fetch.phase === "waiting") fetch.phase = "reading";
-        const bytesMax = Math.min(slot.scan.part.bytesMax, request.bytesMax - bytes);
-        slot.scan.read(now, found, bytesMax, (read, later) => this.#hasRead(later, slot, read));
-        return;
+        const { scan } = slot;
+        const recordBytes = fetch.records === 0 ? Infinity : bytes / fetch.records;
+        const expected = Math.min(
+          scan.part.bytesMax,
+          Math.ceil(recordBytes * scan.unreadOf(found)),
+        );
+        // An offloaded block counts its bytes as delivered, so they must be sure of their room.
+        const isAlone = scan.blockState === "held";
+        if (wave.length > 0 && (isAlone || expected > bytesLeft)) break;
+        wave.push({ slot, found, bytesMax: Math.min(scan.part.bytesMax, bytesLeft) });
+        bytesLeft -= expected;
+        if (isAlone || wave.length >= waveMax) break;
       }
     }
-    if (fetch.deferred.size > 0 && this.#loadDeferred(now, fetch) && !isFull)
+    if (wave.length > 0) this.#read(now, fetch, wave);
+    else if (fetch.deferred.size > 0 && this.#loadDeferred(now, fetch) && !isFull)
       this.#serve(now, fetch);
     else if (fetch.results.length > 0 || fetch.slots.length === 0) this.#answer(fetch);
     else if (fetch.phase === "cancelled") this.#refuse(fetch, { code: "cancelled" });
     else fetch.phase = "waiting";
+  }
+
+  #read(now: Instant, fetch: Fetch, wave: readonly PlannedRead[]): void {
+    if (fetch.phase === "waiting") fetch.phase = "reading";
+    fetch.pending = wave.length;
+    this.#pendingReads += wave.length;
+    for (const { slot, found, bytesMax } of wave)
+      slot.scan.read(now, found, bytesMax, (read, later) => this.#hasRead(later, slot, read));
   }
 
   #look(now: Instant, slot: Slot, found: FoundPartition | Fault, demand: Demand): ScanResult {
@@ -244,6 +280,8 @@ export class Fetches {
 
   #hasRead(now: Instant, slot: Slot, result: ScanResult): void {
     const { fetch } = slot;
+    fetch.pending--;
+    this.#pendingReads--;
     // It may have been refused meanwhile, because this node stops.
     if (fetch.phase === "answered") return;
     const entries = typeof result === "object" && "entries" in result ? result.entries : [];
@@ -251,6 +289,7 @@ export class Fetches {
       const isUnpacked = fetch.request.convertsKafka === true && entry.codec === KAFKA_CODEC;
       const bytes = FRAME_HEADER_BYTES + (isUnpacked ? unpackedLengthOf(entry) : entry.bodyLength);
       fetch.bytes += bytes;
+      fetch.records += (entry.partition ?? entry).count;
       this.#gatheredBytes += bytes;
     }
     // Hidden entries were read, too.
@@ -258,7 +297,7 @@ export class Fetches {
     if (hasRead && ++fetch.reads === 1) fetch.dueAt = after(now, GATHER);
     // Only the first entry of an answer may exceed its limit.
     if (fetch.reads <= 1 || fetch.bytes <= fetch.request.bytesMax) this.#settle(slot, result);
-    this.#serve(now, fetch);
+    if (fetch.pending === 0) this.#serve(now, fetch);
   }
 
   #settle(slot: Slot, result: ScanResult): void {

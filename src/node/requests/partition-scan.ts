@@ -75,6 +75,11 @@ export class PartitionScan {
     return this.#blockState;
   }
 
+  /** How many offsets are left to read; Infinity during a search by time. */
+  unreadOf({ endOffset }: FoundPartition): number {
+    return this.#from === null ? Infinity : endOffset - this.#from;
+  }
+
   /** The partition as it is now; or why it cannot be read. */
   find(): FoundPartition | Fault {
     const { topic } = this.part;

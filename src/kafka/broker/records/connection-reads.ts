@@ -8,6 +8,7 @@
 // leadership and offsets as any other does.
 
 import { after, type Instant, millis, type RequestId } from "../../../base/ids.ts";
+import { ENTRY_OBJECT_BYTES } from "../../../entries/entry.ts";
 import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Caller } from "../../../service/caller.ts";
@@ -56,7 +57,7 @@ export class ConnectionReads {
   #waitId: RequestId | null = null;
   #waitParts: readonly FetchPart[] = [];
   #plan: Plan | null = null;
-  #ahead: (Plan & { readonly early: Promise<ReadEarly[]> }) | null = null;
+  #ahead: { readonly early: Promise<ReadEarly[]>; chargedBytes: number } | null = null;
 
   constructor(context: Context, room: ReadRoom) {
     this.#context = context;
@@ -88,7 +89,16 @@ export class ConnectionReads {
     if (plan === null || plan.bytesMax > this.#room.aheadBytes) return;
     this.#room.aheadBytes -= plan.bytesMax;
     const answer = this.#context.service.node.ask(null, { kind: "fetch-partitions", ...plan });
-    this.#ahead = { ...plan, early: answer.then((read) => earlyOf(plan, read)) };
+    const early: Promise<ReadEarly[]> = answer.then((read) => {
+      const found = earlyOf(plan, read);
+      if (this.#ahead?.early !== early) return found;
+      // Small entries take several times their bytes. The room may now be overdrawn for a moment.
+      const bytes = memoryOf(found);
+      this.#room.aheadBytes -= bytes - this.#ahead.chargedBytes;
+      this.#ahead.chargedBytes = bytes;
+      return found;
+    });
+    this.#ahead = { early, chargedBytes: plan.bytesMax };
   }
 
   /** The part at this place of the last wait. Passing it again spares the node its work. */
@@ -131,9 +141,14 @@ export class ConnectionReads {
   }
 
   #dropAhead(): void {
-    this.#room.aheadBytes += this.#ahead?.bytesMax ?? 0;
+    this.#room.aheadBytes += this.#ahead?.chargedBytes ?? 0;
     this.#ahead = this.#plan = null;
   }
+}
+
+function memoryOf(early: readonly ReadEarly[]): number {
+  const entries = early.reduce((sum, { result }) => sum + result.entries.length, 0);
+  return sizeOf(early, "kafka", 0).memoryBytes + entries * ENTRY_OBJECT_BYTES;
 }
 
 /** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's room. */

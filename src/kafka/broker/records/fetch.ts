@@ -1,11 +1,16 @@
-// Fetch. The node reads all partitions in one request, and batches of Kafka's producers go out as
+// Fetch. The node reads all partitions in one request, and large batches of Kafka's producers go out as
 // views of their entries. The handler sees and answers all partitions, also in a session (fetch-session.ts).
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { type Entry, KAFKA_CODEC, spanOf } from "../../../entries/entry.ts";
-import { kafkaBatchOf, recordsIn, unpackedLengthOf } from "../../../entries/entry-records.ts";
-import { encodeKafkaBody, kafkaPrefix } from "../../../entries/kafka-batch.ts";
+import {
+  concatKafkaBatches,
+  kafkaBatchOf,
+  recordsIn,
+  unpackedLengthOf,
+} from "../../../entries/entry-records.ts";
+import { encodeKafkaBody, KAFKA_PREFIX_BYTES, kafkaPrefix } from "../../../entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { AbortedRange } from "../../../entries/transactions.ts";
 import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
@@ -55,6 +60,10 @@ interface Reading {
 
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
+/** Shorter batches are copied together, which costs less than two views for each. */
+const SHORT_BATCH_BYTES = 2048;
+/** So many batches are worth reading ahead, however few bytes they have. */
+const MANY_BATCHES = 256;
 
 async function fetchRecords(
   request: RequestOf<typeof Fetch>,
@@ -101,6 +110,9 @@ class LongPoll {
   readonly #readings: readonly Reading[];
   readonly #bytesMax: number;
   #bytes = 0;
+  #batches = 0;
+  /** Short batches of the partition that is being taken. They follow its `records`. */
+  #short: Entry[] = [];
   /** A partition has failed, or has more records than fit: waiting is of no use. */
   #isComplete = false;
   /** Clients repeat a fetch at once after this error, so it waits like an empty response. */
@@ -175,6 +187,7 @@ class LongPoll {
   /** What a consumer that is behind will ask for next. Clients put served partitions last. */
   #plan(): Plan | null {
     const isLarge =
+      this.#batches >= MANY_BATCHES ||
       2 * this.#bytes >= this.#bytesMax ||
       this.#readings.some(({ bytesLeft, bytesMax }) => 2 * bytesLeft <= bytesMax);
     // The next Fetch waits for this read, so it must not need the object store.
@@ -310,6 +323,7 @@ class LongPoll {
       for (const range of result.aborted ?? [])
         reading.aborted?.set(`${range.producerId} ${range.firstOffset}`, range);
       result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
+      this.#copyShort(reading);
       reading.next = result.nextOffset ?? reading.next;
     }
     if (reading.next < endOffset && hasUnread(reading) && this.#bytes > 0) this.#isComplete = true;
@@ -329,20 +343,34 @@ class LongPoll {
       const isUnpacked = entry.codec !== 0 && entry.codec !== KAFKA_CODEC;
       const left = Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes);
       if (isUnpacked && this.#bytes > 0 && unpackedLengthOf(entry) > left) return false;
-      const batch = kafkaBatchOf(entry, packing, isCompactedTopic);
-      if (batch === null) {
-        if (reading.records.length === 0) this.#fail(reading, ERROR.corruptMessage);
-        return false;
+      let bytes = KAFKA_PREFIX_BYTES + entry.bodyLength;
+      if (entry.codec === KAFKA_CODEC && bytes < SHORT_BATCH_BYTES) {
+        if (this.#bytes > 0 && bytes > left) return false;
+        this.#short.push(entry);
+      } else {
+        this.#copyShort(reading);
+        const batch = kafkaBatchOf(entry, packing, isCompactedTopic);
+        if (batch === null) {
+          if (reading.records.length === 0) this.#fail(reading, ERROR.corruptMessage);
+          return false;
+        }
+        bytes = batch[0].length + batch[1].length;
+        if (this.#bytes > 0 && bytes > left) return false;
+        reading.records.push(...batch);
       }
-      const bytes = batch[0].length + batch[1].length;
-      if (this.#bytes > 0 && bytes > left) return false;
-      reading.records.push(...batch);
+      this.#batches++;
       reading.bytesLeft -= bytes;
       this.#bytes += bytes;
     }
     reading.next = offset + count;
     reading.nextEpoch = entry.term;
     return true;
+  }
+
+  #copyShort({ records }: Reading): void {
+    if (this.#short.length === 0) return;
+    records.push(concatKafkaBatches(this.#short));
+    this.#short = [];
   }
 
   #fail(reading: Reading, errorCode: number): void {
