@@ -23,8 +23,9 @@ async function setUp(room = readRoom()) {
   const allowed = ["topic/a", "topic/b"];
   const { service, run } = loneService(allowed);
   const ask = directClient(service, run);
+  const configs = [{ name: "max.message.bytes", value: "9000" }];
   const create = (name: string) =>
-    ask(CreateTopics, { topics: [{ name, numPartitions: 3, replicationFactor: -1 }] });
+    ask(CreateTopics, { topics: [{ name, numPartitions: 3, replicationFactor: -1, configs }] });
   for (const name of "ab") await create(name);
   const clock = { at: 1, now: () => clock.at as Instant };
   const connect = () => {

@@ -49,7 +49,7 @@ function replay(cluster: Cluster, shares: number[][], end: number, isKept = true
 }
 
 /** A block has 5 records, and the cache 10 blocks. */
-const TIGHT = { objectBlockBytes: 2700, objectCacheBytes: 41_000 };
+const TIGHT = { objectBlockBytes: 2700, objectCacheBytes: 46_000 };
 
 test.each([
   ["a stream of 24 partitions", [range(0, 24)], true, 1.1],
