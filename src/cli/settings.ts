@@ -15,11 +15,13 @@ import type { OutputFlags } from "./hints.ts";
 
 /** Reads arguments of the form NAME=VALUE. The value `default` undoes a setting. */
 export function changesOf(pairs: readonly string[]): SettingChanges {
-  const given = pairs.map((pair) => {
-    const [, name, value] = /^([^=]+)=(.*)$/.exec(pair) ?? [];
+  const given = new Map<string, string | null>();
+  for (const pair of new Set(pairs)) {
+    const [, name, value = ""] = /^([^=]+)=(.*)$/.exec(pair) ?? [];
     if (name === undefined) throw new CommandError(`expected NAME=VALUE, got ${pair}`, EXIT.usage);
-    return [name, value === "default" ? null : value];
-  });
+    if (given.has(name)) throw new CommandError(`${name} can be given only once`, EXIT.usage);
+    given.set(name, value === "default" ? null : value);
+  }
   const changes = parseSettings(Object.fromEntries(given));
   if (typeof changes === "string") throw new CommandError(changes, EXIT.usage);
   return changes;
