@@ -226,31 +226,34 @@ test("a node catches up if its last entry becomes corrupt while it opens its log
   expect([report.violation, report.excuse, losses.disks]).toEqual([null, null, []]);
 });
 
-test("a node that cannot read the entry before a truncation recovers after a restart", () => {
-  const notices: string[] = [];
-  const three = { kind: "append", times: 3, everyMs: 5 } as const;
-  const plan = planOf({
-    format: 1,
-    seed: "3",
-    nodes: 3,
-    options: { segmentBytesMax: 8192, cacheBytesMax: 0 },
-    operations: [
-      { ...three, client: 0, atMs: 600, times: 1, bytes: 20 },
-      { kind: "trim", client: 10, atMs: 800, keep: 0 },
-      { ...three, client: 1, atMs: 1500, bytes: 700 },
-      { ...three, client: 2, atMs: 2400, bytes: 20 },
-    ],
-    mishaps: [
-      { kind: "rollback", node: 2, ageMs: 300, atMs: 850, downMs: 20 },
-      { kind: "crash", node: 1, how: "process", atMs: 550, downMs: 400 },
-      { kind: "lost-write", node: 0, how: "phantom", nth: 3, atMs: 1499 },
-      { kind: "crash", node: 2, how: "process", atMs: 1740, downMs: 400 },
-      { kind: "partition", side: [0], atMs: 2350, forMs: 400 },
-    ],
-    healAtMs: 3200,
-    bounded: false,
-  });
-  const report = runPlan(plan, [{ noticed: (_, { what }) => void notices.push(what) }]);
-  expect(notices).toContain("disk-poisoned");
-  expect([report.violation, report.excuse]).toEqual([null, null]);
-});
+test("a node that cannot read the entry before a truncation recovers after a restart", () =>
+  trySeeds("3", (seed) => {
+    const notices: string[] = [];
+    const three = { kind: "append", times: 3, everyMs: 5 } as const;
+    const plan = planOf({
+      format: 1,
+      seed,
+      nodes: 3,
+      options: { segmentBytesMax: 8192, cacheBytesMax: 0 },
+      operations: [
+        { ...three, client: 0, atMs: 600, times: 1, bytes: 20 },
+        { kind: "trim", client: 10, atMs: 800, keep: 0 },
+        { kind: "transfer", client: 10, atMs: 1300, to: 0 },
+        { ...three, client: 1, atMs: 1500, bytes: 700 },
+        { ...three, client: 1, atMs: 2360, bytes: 20 },
+      ],
+      mishaps: [
+        { kind: "rollback", node: 2, ageMs: 300, atMs: 850, downMs: 20 },
+        { kind: "crash", node: 1, how: "process", atMs: 550, downMs: 400 },
+        { kind: "lost-write", node: 0, how: "phantom", nth: 3, atMs: 1499 },
+        { kind: "crash", node: 2, how: "process", atMs: 1740, downMs: 400 },
+        { kind: "partition", side: [0], atMs: 2350, forMs: 800 },
+      ],
+      healAtMs: 3200,
+      bounded: false,
+    });
+    const report = runPlan(plan, [{ noticed: (_, { what }) => void notices.push(what) }]);
+    expect(report.violation).toBeNull();
+    situation(() => expect(notices).toContain("disk-poisoned"));
+    expect(report.excuse).toBeNull();
+  }));
