@@ -269,7 +269,8 @@ function moved(row: Row, placeOf: (target: Target) => Target | null): Row[] {
   return [changed];
 }
 
-const OPTIONAL_FIELDS = ["finalFault", 
+const OPTIONAL_FIELDS = [
+  "finalFault",
   "rows",
   "recoversIdle",
   "hasTrials",

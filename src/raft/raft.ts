@@ -588,7 +588,13 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   #askVoters(copy: Copy): void {
     const { logEnd, term } = this.#server;
     const { lastIndex, lastTerm } = logEnd;
-    const request = { kind: "copy-request", term, loss: copy.recoveryNonce, lastIndex, lastTerm } as const;
+    const request = {
+      kind: "copy-request",
+      term,
+      loss: copy.recoveryNonce,
+      lastIndex,
+      lastTerm,
+    } as const;
     for (const voter of copy.addressees(logEnd)) this.#server.sendWhenDurable(voter, request);
     this.#countAnswers(copy);
   }

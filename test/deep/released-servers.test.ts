@@ -80,7 +80,9 @@ async function texts(records: AsyncIterable<LogRecord>): Promise<string[]> {
 /** Each release must be built first, so CI leaves the older ones to `test:deep`. */
 const isLastOnly = process.env["CAIRN_LAST_RELEASE_ONLY"] === "1";
 
-for (const { commit, featureLevel, hasTopics, hasTransactions } of isLastOnly ? RELEASES.slice(-1) : RELEASES) {
+for (const { commit, featureLevel, hasTopics, hasTransactions } of isLastOnly
+  ? RELEASES.slice(-1)
+  : RELEASES) {
   const released = releasedMain(commit) ?? "";
   describe.skipIf(released === "")(`servers of ${commit}`, { timeout: 300_000 }, () => {
     const values = Array.from({ length: COUNT }, (_, nth) => `${nth}`.repeat(nth * 27));
@@ -160,7 +162,10 @@ for (const { commit, featureLevel, hasTopics, hasTransactions } of isLastOnly ? 
         // The last of the old servers leads the new ones.
         if (nth === 1) await appendOn(2);
       }
-      await until(async () => (await servers.status(2))?.featureLevel === Math.max(featureLevel, AUTOMATIC_LEVEL_MAX));
+      await until(
+        async () =>
+          (await servers.status(2))?.featureLevel === Math.max(featureLevel, AUTOMATIC_LEVEL_MAX),
+      );
       expect(await client.finishUpgrade()).toBe(FEATURE_LEVEL_MAX);
       await servers.stop(0);
       servers.wipe(0);
