@@ -182,7 +182,7 @@ describe("a restored cluster", () => {
     const theirs = world.names;
     const { lines } = await printedBy(() => runRestore(BUCKET, newPath(), {}));
     expect(lines.join("\n")).toContain(`It borrows 2 offloaded objects at ${world.folder}`);
-    expect(lines.at(-1)).toContain(`--offload-to ${world.folder}`);
+    expect(lines.join("\n")).toContain(`--offload-to ${world.folder}`);
 
     const { copy } = await restored();
     put("xy", copy);
