@@ -28,6 +28,8 @@ export class DiskSpace {
   #waits = () => {};
   /** The snapshot whose frames found no room, for as long as the log needs it or a later one. */
   stalledSnapshot: LogIndex | null = null;
+  /** The records that have been written into the room of the reserve since it was released. */
+  recordBytesInReserve = 0;
 
   /** With `reserveBytes` 0 there is no reserve. */
   constructor(reserveBytes: number, isReserved: boolean) {
@@ -169,6 +171,7 @@ export class DiskSpace {
       );
       yield* perform({ kind: "sync-dir" });
       this.#isReserved = true;
+      this.recordBytesInReserve = 0;
     } catch (thrown) {
       if (!isFull(thrown)) throw thrown;
       yield* removeReserve();

@@ -57,6 +57,8 @@ export interface LogOptions {
   readonly segmentAgeMsMax?: number;
   /** Disk space reserved for checkpoints and a clean stop on a full disk; absent: none. */
   readonly reserveBytes?: number;
+  /** The part of the reserve that records may use; absent: all of it. */
+  readonly reserveRecordBytes?: number;
   /** Headroom for entries without records (headroom.ts); absent: free space is never measured. */
   readonly workBytes?: number | undefined;
   /** Frame bytes that may wait for the disk before the log reports that it is congested. */

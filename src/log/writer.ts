@@ -88,6 +88,8 @@ interface Group {
   readonly end: Position;
   /** Frame bytes. */
   readonly bytes: number;
+  /** Those of records that use the room of the reserve. */
+  readonly bytesInReserve: number;
   /** The writes that this group completes, and how many entries of the first were taken before. */
   readonly done: readonly PendingWrite[];
   readonly takenBefore: number;
@@ -341,6 +343,7 @@ export class LogWriter {
       this.#groupBytes = group.bytes;
       this.#backlogBytes -= group.bytes;
       this.#parts.headroom.noteWritten(group.bytes);
+      this.#parts.space.recordBytesInReserve += group.bytesInReserve;
     }
     if (group.completes !== null) this.#bounds.persistedId = group.completes;
     else if (group.isHeldBack) yield* this.#restoreReserve();
@@ -404,12 +407,22 @@ export class LogWriter {
 
   /**
    * The last waiting entry that may use the reserve: a trim or a prioritized entry, with the rest
-   * of its write, because a write is acknowledged only as a whole.
+   * of its write, because a write is acknowledged only as a whole. The records before it must fit
+   * into their part of the reserve. Otherwise one trim after another would let records through,
+   * until no byte is left for the work that frees the trimmed files.
    */
   #urgentIndex(): LogIndex {
+    const { options, space } = this.#parts;
     const isUrgent = (entry: Entry) => makesRoom(entry) || entry.index <= this.#urgentThrough;
-    const write = this.#queue.findLast(({ entries }) => entries.some(isUrgent));
-    return write?.entries.at(-1)?.index ?? NO_INDEX;
+    let room =
+      (options.reserveRecordBytes ?? Number.POSITIVE_INFINITY) - space.recordBytesInReserve;
+    let index = NO_INDEX;
+    for (const { entries, taken } of this.#queue) {
+      for (const entry of entries.slice(taken)) room -= recordBytesOf(entry);
+      if (room < 0) break;
+      if (entries.some(isUrgent)) index = entries.at(-1)?.index ?? index;
+    }
+    return index;
   }
 
   /** Puts the writes of a group that could not be written back to the front of the queue. */
@@ -431,6 +444,7 @@ export class LogWriter {
     const takenBefore = this.#queue[0]?.taken ?? 0;
     const first = (segment.lastIndex + 1) as LogIndex;
     let bytes = 0;
+    let bytesInReserve = 0;
     let at = start + FRAME_HEADER_BYTES;
     let last: Entry | null = null;
     let count = 0;
@@ -448,6 +462,7 @@ export class LogWriter {
         segment.append(entry, at as Position);
         frames.push(entry.frame);
         bytes += entry.frame.length;
+        if (upTo !== null) bytesInReserve += recordBytesOf(entry);
         if (length > entry.frame.length) frames.push(paddingOf(length - entry.frame.length));
         at += length;
         last = entry;
@@ -458,7 +473,18 @@ export class LogWriter {
       this.#queue.shift();
     }
     const end = at as Position;
-    const group = { segment, first, start, end, bytes, done, takenBefore, completes, isHeldBack };
+    const group = {
+      segment,
+      first,
+      start,
+      end,
+      bytes,
+      bytesInReserve,
+      done,
+      takenBefore,
+      completes,
+      isHeldBack,
+    };
     if (last === null) return Object.assign(group, { operations: [], point: this.#bounds.written });
     const marker = this.#marker(segment, start, count);
     segment.end = end;
@@ -612,4 +638,8 @@ function* pointBefore(segment: Segment, from: LogIndex): Flow<LogPoint> {
   if (decoded.kind === "head" && decoded.head.index === index) return pointAfter(decoded.head);
   const what = `entry ${index} cannot be read back`;
   throw new DiskError({ code: "damaged", file: segment.store, position, what });
+}
+
+function recordBytesOf({ kind, partition, frame }: Entry): number {
+  return kind === "records" || partition !== undefined ? frame.length : 0;
 }

@@ -453,6 +453,20 @@ describe("after the reserve was released", () => {
     expect(driver.log.status().startIndex).toBe(32);
   });
 
+  test("a series of trims lets no more records through than their part of the reserve", () => {
+    const entries = entriesAfter(LOG_START, 1, 70);
+    const reserveRecordBytes = entries[30].frame.length + entries[32].frame.length;
+    const driver = openedLog({ ...RESERVED, preallocateBytes: 0, reserveRecordBytes });
+    driver.write({ entries: entries.slice(0, 30) });
+    driver.disk.room = 0;
+    for (let at = 30; at < 70; at += 2)
+      driver.write({ entries: [entries[at], { ...entries[at + 1], kind: "trim" }] }).retry();
+    expect(driver.log.status()).toMatchObject({ durableIndex: 34, room: "full" });
+    driver.disk.room = PLENTY;
+    for (let tries = 0; tries < 60 && driver.log.deadline !== NEVER; tries++) driver.retry();
+    expect(driver.log.status()).toMatchObject({ durableIndex: 70, isReserved: true });
+  });
+
   test("records wait until there is room for another reserve, and a trim does not", () => {
     const { driver, trim } = spent();
     expect(driver.log.status().room).toBe("full");

@@ -8,7 +8,7 @@ import { startsIn } from "../../state/starts.ts";
 import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
 import type { NodeOptions } from "../protocol.ts";
 import { mayRepair } from "../repair/repairable.ts";
-import { reserveBytesOf } from "./reserve.ts";
+import { reserveBytesOf, reserveEntriesBytesOf } from "./reserve.ts";
 
 /**
  * A log that is trimmed by age has this many segments within the limit, so that records stay no
@@ -38,6 +38,7 @@ export function logOptionsOf(
     cacheBytesMax: options.cacheBytesMax,
     backlogBytesMax: options.backlogBytesMax,
     reserveBytes: reserveBytesOf(options),
+    reserveRecordBytes: reserveEntriesBytesOf(options),
     workBytes: options.workBytes,
     incomingBytesMax: incomingBytesMax(options.snapshotPartBytes),
     sizes: options.logSizes,

@@ -10,24 +10,25 @@ type Sizes = Pick<
   "segmentBytesMax" | "indexEntriesMax" | "reserveEntriesBytes" | "uncommittedBytesMax"
 >;
 
-/** For a small checkpoint, a manifest, a seal and the header of a segment. */
-const RESERVE_BYTES_LEAST = 4096;
+/** For a small checkpoint, with a manifest. */
+const CHECKPOINT_BYTES = 4096;
 /** Header and seal of a segment, one sector each. */
 const SECTORS_BYTES = 1024;
 
-function entriesBytesOf({ reserveEntriesBytes, segmentBytesMax }: Sizes): number {
+export function reserveEntriesBytesOf({ reserveEntriesBytes, segmentBytesMax }: Sizes): number {
   return reserveEntriesBytes ?? Math.floor(segmentBytesMax / 16);
 }
 
 /**
  * What a full disk needs for a trim: the entries before it, the files of the segments that
- * they begin, a checkpoint and a manifest.
+ * they begin, and a checkpoint for each of those.
  */
 export function reserveBytesOf(sizes: Sizes): number {
-  const entriesBytes = entriesBytesOf(sizes);
-  const segments = 1 + Math.ceil(entriesBytes / sizes.segmentBytesMax);
+  const entriesBytes = reserveEntriesBytesOf(sizes);
+  // Large and small entries in turn leave the segments half empty.
+  const rolls = Math.max(1, Math.ceil((2 * entriesBytes) / sizes.segmentBytesMax));
   const filesBytes = sizes.indexEntriesMax * INDEX_SLOT_BYTES + SECTORS_BYTES;
-  return RESERVE_BYTES_LEAST + segments * filesBytes + entriesBytes;
+  return rolls * CHECKPOINT_BYTES + (1 + rolls) * filesBytes + entriesBytes;
 }
 
 /**
@@ -35,6 +36,6 @@ export function reserveBytesOf(sizes: Sizes): number {
  * and padding, and for additional entries of leaders and operators.
  */
 export function uncommittedBytesMaxOf(sizes: Sizes): number {
-  const entriesBytes = entriesBytesOf(sizes);
+  const entriesBytes = reserveEntriesBytesOf(sizes);
   return Math.min(sizes.uncommittedBytesMax, entriesBytes - Math.floor(entriesBytes / 8));
 }
