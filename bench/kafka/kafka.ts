@@ -141,9 +141,11 @@ class Trial {
     const [java, library] = replays("from segments");
     // Cairn comes last, because it begins to archive two minutes after its first topic.
     for (const system of this.#systems.toReversed()) {
-      progress(`appending ${singles} single records to ${system.name}`);
-      for (const topic of SINGLE_TOPICS) await system.ask(`create ${topic} 1`);
-      await system.ask(`singles ${SINGLE_TOPICS.join()} ${singles} ${SINGLE_BYTES}`);
+      const topics = singleTopicsOf(system);
+      const records = (singles * topics.length) / SINGLE_TOPICS.length;
+      for (const topic of topics) await system.ask(`create ${topic} 1`);
+      progress(`appending ${records} single records to ${system.name}`);
+      await system.ask(`singles ${topics.join()} ${records} ${SINGLE_BYTES}`);
       progress("warm-up, replay");
       for (const each of [java, library])
         await this.#turn(system, each, (system.name === "Kafka" ? 20 : 6) * ms);
@@ -163,7 +165,7 @@ class Trial {
     this.#unmerged = [...this.#cairns.values()].flatMap((each) => each.files(".archive"));
     // A file is merged once more than half of it is dead.
     for (const system of this.#systems)
-      for (const topic of SINGLE_TOPICS.slice(2)) await system.ask(`delete ${topic}`);
+      for (const topic of singleTopicsOf(system).slice(2)) await system.ask(`delete ${topic}`);
   }
 
   async #replayMerged(): Promise<void> {
@@ -284,6 +286,11 @@ class Trial {
     }
     this.report.add("one node, from the command to the first acknowledgement", "ms", pairs);
   }
+}
+
+/** Kafka has files for each partition, so the other topics would only make the benchmark longer. */
+function singleTopicsOf({ name }: System): readonly string[] {
+  return name === "Kafka" ? SINGLE_TOPICS.slice(0, 1) : SINGLE_TOPICS;
 }
 
 /** The times of `Turn.cpuMs`, for each unit of work. */
