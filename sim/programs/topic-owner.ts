@@ -135,9 +135,12 @@ export class TopicOwner {
 
   /** The run fails unless each step succeeds in the end, so no refusal may outlast the faults. */
   async #comeBack(client: CairnClient): Promise<void> {
+    // A full disk may refuse a large record for good.
+    const hasRoom = this.#environment.stage.nodes.every(({ disk }) => !disk.isBounded);
+    const bytes = this.#isRaised && hasRoom ? this.#planned.bytes : 16;
     for (const step of [
       () => this.#look(client, [...this.#offsets]),
-      () => this.#append(client, 16),
+      () => this.#append(client, bytes),
       () => this.#allowed("a read", this.#readAll(client)),
     ])
       while (!(await step())) await sleep(RETRY_MS);

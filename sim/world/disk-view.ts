@@ -17,6 +17,8 @@ export interface DiskView {
   readonly hasMisread: boolean;
   /** Operations have been submitted and are not complete. */
   readonly isBusy: boolean;
+  /** The disk is small, or other programs have filled it. */
+  readonly isBounded?: boolean;
   /**
    * Whether the file exists. After a power loss, a file whose name the disk had confirmed and lost
    * counts as existing until a node starts.

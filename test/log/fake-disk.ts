@@ -73,6 +73,8 @@ export class FakeDisk {
   failure: PlannedFailure | null = null;
   /** Bytes by which files may still grow; a write beyond is done in part and refused. */
   room = Number.MAX_SAFE_INTEGER;
+  /** Without room, overwriting fails too. */
+  isCopyOnWrite = false;
   /** Operations performed so far, for transcripts. */
   readonly performed: DiskOperation[] = [];
 
@@ -207,6 +209,7 @@ export class FakeDisk {
       let at = position;
       for (const part of parts) {
         const before = inode.visible.length;
+        if (this.isCopyOnWrite && this.room <= 0) return NO_ROOM;
         const bytes = part.slice(0, Math.max(0, before + this.room - at));
         this.room -= Math.max(0, at + bytes.length - before);
         inode.visible = written(inode.visible, at, bytes, inode.mapped);

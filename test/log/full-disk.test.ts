@@ -311,6 +311,17 @@ describe("the reserve", () => {
     expect(driver.rooms.at(0)).toBe("full");
   });
 
+  test("is released for the zeros over a failed write on a copy-on-write disk", () => {
+    const driver = openedLog({ ...RESERVED, preallocateBytes: 0 });
+    const [record, trim] = entriesAfter(LOG_START, 1, 2);
+    driver.disk.isCopyOnWrite = true;
+    driver.disk.room = 50;
+    driver.write({ entries: [record] }).retry();
+    expect(driver.log.status()).toMatchObject({ durableIndex: 0, isReserved: true });
+    driver.write({ entries: [{ ...trim, kind: "trim" }] });
+    expect(driver.log.status()).toMatchObject({ durableIndex: 2, isReserved: false });
+  });
+
   test("is released to open a directory on a full disk", () => {
     const driver = openedLog(RESERVED);
     const entries = entriesAfter(LOG_START, 1, 10);

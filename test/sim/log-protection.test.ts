@@ -287,9 +287,9 @@ class Trimmer implements Observer {
 }
 
 test.each([
-  ["everywhere", 3, 2048, 100_000],
-  ["in a cluster of one", 1, 8192, 85_000],
-  ["in a cluster of one whose next segment has no room for zeros ahead", 1, 8192, 95_000],
+  ["everywhere", 3, 2048, 116_000],
+  ["in a cluster of one", 1, 8192, 101_000],
+  ["in a cluster of one whose next segment has no room for zeros ahead", 1, 8192, 111_000],
 ])("disks that are full %s are trimmed and serve again", (_, nodes, ahead, capacityBytes) => {
   const [observer, trimmer] = [new Appending(), new Trimmer()];
   const options = { preallocateBytes: ahead, indexEntriesMax: 64 };

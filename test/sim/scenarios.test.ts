@@ -136,6 +136,7 @@ class Archives implements Observer {
 class Dangers implements Observer {
   readonly library = new LibraryAnswers();
   readonly archives = new Archives();
+  readonly hungNodes = new Set<string>();
   /** Turns of a node that led while another led a later term, with a tail of its own. */
   staleTails = 0;
   /** Turns of a leader whose commit was ahead of its own disk. */
@@ -266,6 +267,7 @@ class Dangers implements Observer {
 
   noticed({ name }: Computer, { what, facts }: Notice): void {
     if (what === "cluster-founded") this.founded++;
+    if (facts["condition"] === "disk-hung") this.hungNodes.add(name);
     if (what.startsWith("peer-link-") && String(facts["why"]).includes("another cluster"))
       this.strangers.add(name);
     if (what === "snapshot-received") this.snapshots++;
@@ -477,6 +479,16 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   },
   "machine-needs-a-lost-entry": ({ archives }) => {
     archives.expectInOrder("n2 machine-waits", "n2 snapshot-received");
+  },
+  "copy-on-write-majority-is-trimmed": ({ archives }, { marks }) => {
+    archives.expectInOrder("disk-full");
+    expect(marks["log-trimmed"]).toBeGreaterThan(0);
+  },
+  "every-disk-hangs-and-returns": ({ hungNodes }) => {
+    expect(hungNodes.size).toBe(3);
+  },
+  "reader-leaves-while-memory-is-held": ({ library }) => {
+    expect(library.readFrom.length).toBeGreaterThan(0);
   },
   "full-majority-is-trimmed": ({ archives }, { counts, marks }) => {
     archives.expectInOrder("disk-full", "became-leader");

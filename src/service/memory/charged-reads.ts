@@ -2,6 +2,7 @@
 // One that waits for records, or gets few, holds none until its answer. Only the answer shows how
 // much it needs: if that is not free, the answer is dropped, and the fetch queues and reads again.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type RequestId } from "../../base/ids.ts";
 import { type Entry, FRAME_HEADER_BYTES, KAFKA_CODEC } from "../../entries/entry.ts";
@@ -117,7 +118,10 @@ export class ChargedReads {
   }
 
   #queue(fetch: Omit<Queued, "share" | "readId" | "reservedUntil">): void {
-    const share = new Share(() => this.#maybeRead(queued));
+    const share = new Share(() => {
+      assert(this.#queued.has(fetch.request.requestId), "a fetch that has ended gets no memory");
+      this.#maybeRead(queued);
+    });
     const queued: Queued = { ...fetch, share, readId: null, reservedUntil: NEVER };
     this.#queued.set(fetch.request.requestId, queued);
     if (fetch.responses.isGathering) this.#fail(queued, NO_MEMORY);
