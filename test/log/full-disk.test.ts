@@ -318,7 +318,7 @@ describe("the reserve", () => {
     driver.disk.room = 50;
     driver.write({ entries: [record] }).retry();
     expect(driver.log.status()).toMatchObject({ durableIndex: 0, isReserved: true });
-    driver.write({ entries: [{ ...trim, kind: "trim" }] });
+    driver.write({ entries: [{ ...trim, kind: "trim" }] }).retry();
     expect(driver.log.status()).toMatchObject({ durableIndex: 2, isReserved: false });
   });
 
