@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
+import { listedSpanOf } from "../../src/entries/abort-list.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
 import type { Outcome } from "../../src/entries/transactions.ts";
 import { archivedFrames } from "../../src/offline/archived-frames.ts";
@@ -228,7 +229,12 @@ test("the state forgets the ranges, and records whose list is lost are trimmed",
   expect(trimsWithout()).toEqual([]);
   const lists = heads.filter(({ kind }) => kind === "abort-list");
   expect(lists.length).toBeGreaterThan(8);
-  for (const list of lists.filter(({ partition }) => partition?.id === lists[0]?.partition?.id)) {
+  // Compaction may remove all batches of a list, which is then not needed.
+  const plain = lists.filter(
+    (list) => state.topics.placeOf(listedSpanOf(list).id).topic === "plain",
+  );
+  expect(plain.length).toBeGreaterThan(1);
+  for (const list of plain) {
     const { offset = 0, count = 0 } = list.partition ?? {};
     expect(trimsWithout(list)).toEqual([offset + count]);
   }
