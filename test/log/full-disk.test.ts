@@ -313,7 +313,7 @@ describe("the reserve", () => {
 
   test("is released for the zeros over a failed write on a copy-on-write disk", () => {
     const driver = openedLog({ ...RESERVED, preallocateBytes: 0 });
-    const [record, trim] = entriesAfter(LOG_START, 1, 2);
+    const [record, trim] = entriesAfter(LOG_START, 1, 2) as [Entry, Entry];
     driver.disk.isCopyOnWrite = true;
     driver.disk.room = 50;
     driver.write({ entries: [record] }).retry();
@@ -466,12 +466,13 @@ describe("after the reserve was released", () => {
 
   test("a series of trims lets no more records through than their part of the reserve", () => {
     const entries = entriesAfter(LOG_START, 1, 70);
-    const reserveRecordBytes = entries[30].frame.length + entries[32].frame.length;
+    const entry = (at: number) => entries[at] as Entry;
+    const reserveRecordBytes = entry(30).frame.length + entry(32).frame.length;
     const driver = openedLog({ ...RESERVED, preallocateBytes: 0, reserveRecordBytes });
     driver.write({ entries: entries.slice(0, 30) });
     driver.disk.room = 0;
     for (let at = 30; at < 70; at += 2)
-      driver.write({ entries: [entries[at], { ...entries[at + 1], kind: "trim" }] }).retry();
+      driver.write({ entries: [entry(at), { ...entry(at + 1), kind: "trim" }] }).retry();
     expect(driver.log.status()).toMatchObject({ durableIndex: 34, room: "full" });
     driver.disk.room = PLENTY;
     for (let tries = 0; tries < 60 && driver.log.deadline !== NEVER; tries++) driver.retry();

@@ -230,9 +230,10 @@ test("the state forgets the ranges, and records whose list is lost are trimmed",
   const lists = heads.filter(({ kind }) => kind === "abort-list");
   expect(lists.length).toBeGreaterThan(8);
   // Compaction may remove all batches of a list, which is then not needed.
-  const plain = lists.filter(
-    (list) => state.topics.placeOf(listedSpanOf(list).id).topic === "plain",
-  );
+  const plain = lists.filter((list) => {
+    const span = listedSpanOf(list);
+    return span !== null && state.topics.placeOf(span.id)?.topic === "plain";
+  });
   expect(plain.length).toBeGreaterThan(1);
   for (const list of plain) {
     const { offset = 0, count = 0 } = list.partition ?? {};
