@@ -14,17 +14,21 @@ const LOWEST = 20_000;
 const HIGHEST = 32_000;
 const TRIES = 200;
 
-/** `count` different ports on which nothing listens at `host`. */
+/** Ports are tried in order, because an earlier caller may not listen on its ports yet. */
+let next = randomInt(LOWEST, HIGHEST);
+
+/** `count` ports on which nothing listens at `host`, and which no recent call has returned. */
 export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<number[]> {
-  const found = new Set<number>();
-  for (let tries = 0; found.size < count && tries < TRIES; tries++) {
-    const port = randomInt(LOWEST, HIGHEST);
-    if (!found.has(port) && (await isFree(port, host))) found.add(port);
+  const found: number[] = [];
+  for (let tries = 0; found.length < count && tries < TRIES; tries++) {
+    const port = next;
+    next = port + 1 < HIGHEST ? port + 1 : LOWEST;
+    if (await isFree(port, host)) found.push(port);
   }
-  if (found.size < count) {
+  if (found.length < count) {
     throw new Failure(`no free ports on ${host} between ${LOWEST} and ${HIGHEST}`);
   }
-  return [...found];
+  return found;
 }
 
 export function isFree(port: number, host: string): Promise<boolean> {

@@ -2,7 +2,7 @@
 
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { findFreePorts, isFree } from "../../../src/adapters/sockets/free-ports.ts";
+import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { encodeKafkaBody } from "../../../src/entries/kafka-batch.ts";
 import { Produce } from "../../../src/kafka/protocol/record-apis.ts";
 import { CreateTopics, DescribeConfigs } from "../../../src/kafka/protocol/topic-apis.ts";
@@ -23,10 +23,8 @@ async function stop({ child, ended }: Running): Promise<void> {
 
 test.skipIf(kafkajs === null)("the example runs against cairn dev --kafka", async () => {
   const port = await until(async () => {
-    const [first = 0] = await findFreePorts(1);
-    return (
-      (await isFree(first + 1, "127.0.0.1")) && (await isFree(first + 2, "127.0.0.1")) && first
-    );
+    const [first = 0, , third] = await findFreePorts(3);
+    return third === first + 2 && first;
   });
   const dev = start(["dev", "--kafka", `${port}`], { cwd });
   await dev.says(/Kafka brokers/);
