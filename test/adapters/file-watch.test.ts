@@ -143,3 +143,14 @@ describe("a watched file", () => {
     await again;
   });
 });
+
+test("a watch that is closed during a check reports nothing", async () => {
+  const file = newFile("a");
+  const { watch, reported } = await watchOf([file]);
+  writeFileSync(file, "changed");
+  await watch.poll();
+  const check = watch.poll();
+  watch.close();
+  await check;
+  expect(reported).toEqual([2]);
+});

@@ -17,6 +17,7 @@ export class FileWatch {
   #reported: string | null = null;
   #seen: string | null = null;
   #isPolling = false;
+  #isClosed = false;
 
   /**
    * `changed` is called once the files are the same in two checks in a row, one call at a time. The
@@ -43,7 +44,7 @@ export class FileWatch {
       // They may still be written, or only one of a pair is replaced: the next check will show.
       const isSettled = now === this.#seen;
       this.#seen = now;
-      if (!isSettled || now === this.#reported) return;
+      if (this.#isClosed || !isSettled || now === this.#reported) return;
       this.#reported = now;
       if (!(await this.#changed())) this.#reported = null;
     } finally {
@@ -51,7 +52,9 @@ export class FileWatch {
     }
   }
 
+  /** A check that is in progress reports nothing. */
   close(): void {
+    this.#isClosed = true;
     this.#interval.stop();
   }
 }
