@@ -260,9 +260,9 @@ export class GroundTruth extends Checker implements Durability {
 
   noticed(node: Computer, { what, facts }: Notice): void {
     if (what === "copy-caught-up") this.#losses.caughtUp(node.name, this.diskOf(node.name));
-    if (what !== "peer-message-dropped") return;
+    if (what !== "peer-reply-ignored") return;
     const speaker = this.stage.nodes.find(({ raft }) => raft?.self === facts.from)?.raft;
-    if (speaker != null) this.safety.drops(node, speaker, String(facts.why));
+    if (speaker != null) this.safety.drops(node, speaker);
   }
 
   operationSubmitted(node: Computer): void {

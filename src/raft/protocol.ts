@@ -518,7 +518,7 @@ export interface RaftStatus {
   readonly transferTo: MemberId | null;
   /** Only at a leader. Includes removed members that are still being notified. */
   readonly peers: readonly PeerStatus[];
-  /** Ignored messages that no correct member of this cluster sends. */
+  /** Ignored messages: invalid ones, and replies from servers that are not members. */
   readonly dropped: number;
   /** Why the last of them was ignored. */
   readonly lastDropped: string | null;

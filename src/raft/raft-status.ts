@@ -4,6 +4,9 @@ import type { RaftStatus } from "./protocol.ts";
 import type { ServerRole } from "./requests.ts";
 import type { Server } from "./server.ts";
 
+/** The only reason to drop a valid message: a reply can arrive after its sender was removed. */
+export const NOT_A_MEMBER = "the sender is not a member";
+
 /** Ignored messages: see RaftStatus. */
 export interface Dropped {
   readonly dropped: number;

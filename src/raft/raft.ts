@@ -47,7 +47,7 @@ import type {
   RaftStatus,
   Role,
 } from "./protocol.ts";
-import { statusOf } from "./raft-status.ts";
+import { NOT_A_MEMBER, statusOf } from "./raft-status.ts";
 import {
   keepReads,
   readReplied,
@@ -436,7 +436,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     if (message.kind === "copy-reply") return null;
     const isRemovedPeer = this.#role.kind === "leader" && this.#role.tracks(from);
     const mayReply = isRemovedPeer || from === this.leader;
-    return mayReply && message.term <= this.term ? null : "the sender is not a member";
+    return mayReply && message.term <= this.term ? null : NOT_A_MEMBER;
   }
 
   /** Returns what is wrong with the message if no correct server would send it in this state. */

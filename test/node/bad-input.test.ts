@@ -149,3 +149,14 @@ describe("a node whose peer sends impossible messages", () => {
     expect(bench.host.raft()).toMatchObject({ dropped: 61, term: 3 });
   });
 });
+
+test("a late reply from a server that is not a member is ignored without a warning", async () => {
+  const bench = new Bench();
+  bench.host.start();
+  await bench.settle();
+  const link = await bench.linkFromB();
+  bench.notices.length = 0;
+  await bench.say(link, { kind: "vote-reply", term: 7 as Term, granted: false, preVote: false });
+  expect(bench.notices).toMatchObject([{ level: "debug", what: "peer-reply-ignored" }]);
+  expect(bench.host.raft()).toMatchObject({ term: 0 });
+});

@@ -6,6 +6,7 @@ import type { LogIndex, MemberId, NodeId, Offset, Term } from "../../../src/base
 import { type Membership, NO_MEMBERS, nameOf } from "../../../src/entries/cluster-members.ts";
 import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import { NOT_A_MEMBER } from "../../../src/raft/raft-status.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Property, Report } from "../violation.ts";
 import { CommittedLog } from "./committed-log.ts";
@@ -34,9 +35,6 @@ interface Watched {
   /** What a restart must bring back, because it was durable when the node went down. */
   mustHave: { readonly index: LogIndex; readonly term: Term } | null;
 }
-
-/** The reason that Raft gives for a message from a node that is no member (src/raft/raft.ts). */
-const NOT_A_MEMBER = "the sender is not a member";
 
 interface Leadership {
   readonly node: NodeId;
@@ -307,10 +305,10 @@ export class Safety {
   }
 
   /** A node ignores a message of `speaker`, its leader, as if the sender were not a member. */
-  drops({ name, raft }: Pick<Computer, "name" | "raft">, speaker: RaftStatus, why: string): void {
-    if (why !== NOT_A_MEMBER || raft?.leader !== speaker.self || raft.term !== speaker.term) return;
+  drops({ name, raft }: Pick<Computer, "name" | "raft">, speaker: RaftStatus): void {
+    if (raft?.leader !== speaker.self || raft.term !== speaker.term) return;
     const first = `${name} follows ${speaker.self} in term ${raft.term}`;
-    this.#found("peers-make-sense", name, first, `it ignores a message of this leader: ${why}`);
+    this.#found("peers-make-sense", name, first, "it ignores a reply of this leader");
   }
 
   // ---- elections ----

@@ -7,6 +7,7 @@ import { nameOf } from "../../entries/cluster-members.ts";
 import type { Founding } from "../../entries/founding.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RaftEvent, RaftMessage, Send } from "../../raft/protocol.ts";
+import { NOT_A_MEMBER } from "../../raft/raft-status.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Bootstrap } from "../membership/bootstrap.ts";
@@ -167,14 +168,16 @@ export class Peers implements Duty {
     if (event !== null) this.#consult(now, from, event);
   }
 
-  /** Raft drops messages that no correct peer sends; the link counts them. */
+  /** Passes a message to Raft, and reports it if Raft drops it. */
   #consult(now: Instant, from: MemberId, event: RaftEvent): void {
     const raft = this.#replica.raft;
     const before = raft?.dropped;
     this.#replica.consult(now, event);
     if (raft === null || raft.dropped === before) return;
     this.#context.duties.wake();
-    this.#links.dropped(now, from, raft.lastDropped ?? "for no reason");
+    const why = raft.lastDropped ?? "for no reason";
+    if (why === NOT_A_MEMBER) this.#context.output.notice("debug", "peer-reply-ignored", { from });
+    else this.#links.dropped(now, from, why);
     if (raft.hasDiverged) this.diverged(from, raft.term);
   }
 
