@@ -67,7 +67,10 @@ describe.skipIf(isExcused)("the console", () => {
 
   test("says that a plot has no data yet", async () => {
     const { page, sees } = await open();
+    // The server keeps the series, and may have points from earlier tests.
+    await page.route(/api\/throughput/, (route) => route.fulfill({ json: [] }));
     await sees("No data yet");
+    await page.unrouteAll({ behavior: "wait" });
     await page.getByText("No data yet").waitFor({ state: "detached" });
   });
 
