@@ -95,8 +95,8 @@ class Check {
     }
     const lastIndex = this.#point?.index ?? 0;
     for (const [index] of this.#checkpoints) {
-      if (index >= (bases[0] ?? 1) && index <= lastIndex) continue;
-      if (index === (bases[0] ?? 1) - 1) continue;
+      // Checkpoints before the first segment are kept for a restore to their time.
+      if (index <= lastIndex || index < (bases[0] ?? 1)) continue;
       const what = "the checkpoint's entry is not in the log";
       this.#find("note", checkpointFile(index as LogIndex), 0, what);
     }

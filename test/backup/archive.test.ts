@@ -401,6 +401,17 @@ describe("a restore to an archived time", () => {
   });
 });
 
+test("verify says nothing about the checkpoints that are kept for a restore", async () => {
+  node.put("orders", ...MANY);
+  node.churn();
+  const directory = node.copyTo(newPath());
+  const { findings, firstIndex } = await withLogFiles(directory, "", checkLog);
+  const isCheckpoint = (name: string) => name.endsWith(".checkpoint");
+  const [oldest = ""] = readdirSync(directory).filter(isCheckpoint).sort();
+  expect(Number.parseInt(oldest, 10)).toBeLessThan(firstIndex - 1);
+  expect(findings.filter(({ file }) => isCheckpoint(file))).toEqual([]);
+});
+
 function fileWith(directory: string, text: string): string | undefined {
   const files = readdirSync(directory).map((name) => path.join(directory, name));
   return files.find((file) => file.endsWith(".archive") && readFileSync(file).includes(text));
