@@ -43,15 +43,15 @@ export interface Single<Value> extends Field<Value> {
 
 const VARINT = 0;
 const DELIMITED = 2;
-const NO_BYTES: Buffer = Buffer.alloc(0);
 
 function single<Value>(
   number: number,
   absent: Value,
   read: (reader: MessageReader, before: Value) => Value,
   toWire: (value: Value) => Wire,
+  wireType: number = typeof toWire(absent) === "number" ? VARINT : DELIMITED,
 ): Single<Value> {
-  const tag = number * 8 + (typeof toWire(absent) === "number" ? VARINT : DELIMITED);
+  const tag = number * 8 + wireType;
   const parts = (value: Value): readonly Part[] => {
     const wire = toWire(value);
     const isDefault = typeof wire === "number" ? wire === 0 : wire.length === 0;
@@ -119,7 +119,8 @@ export function nested<Message>(number: number, type: MessageCodec<Message>): Si
     reader.close(fields);
     return message;
   };
-  return single(number, type.empty, read, type.encode);
+  // Nothing may be encoded while modules load: the simulator's page has no Buffer.
+  return single(number, type.empty, read, type.encode, DELIMITED);
 }
 
 /** Null when absent; a default is sent and read as a value. */
@@ -228,7 +229,7 @@ const MAP_ENTRY: MessageCodec<{ readonly key: string; readonly value: string }> 
 export const NO_RESULT: {
   encode(result: unknown): Buffer;
   decode(bytes: Uint8Array): undefined;
-} = { encode: () => NO_BYTES, decode: () => undefined };
+} = { encode: () => Buffer.alloc(0), decode: () => undefined };
 
 /** A codec for another shape of the same message. `fromWire` may also refuse the message. */
 export function reshaped<Message, Shape>(

@@ -17,6 +17,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { runInNewContext } from "node:vm";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
@@ -73,10 +74,21 @@ async function run(name: string, source: string): Promise<string> {
 }
 
 describe("the packed package", () => {
-  test("has the pages that its messages name, and the page of the simulator", () => {
+  test("has the pages that its messages name", () => {
     const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
     expect(readdirSync(join(packed, "docs"))).toEqual(expect.arrayContaining(pages));
-    expect(existsSync(join(packed, "dist", "sim", "tools", "page", "page.html"))).toBe(true);
+  });
+
+  test("has the simulator's page, whose engine runs without the globals of Node.js", () => {
+    const page = readFileSync(join(packed, "dist", "sim", "tools", "page", "page.html"), "utf8");
+    const engine = /id="engine"[^>]*>(.*?)<\/script>/s.exec(page)?.[1];
+    const source = { kind: "playground", seed: "1", nodes: 3 };
+    const data = JSON.stringify({ id: 1, source, actions: [], openUntilMs: 1000 });
+    const results: unknown[] = [];
+    const postMessage = (result: unknown) => results.push(result);
+    const globals = { TextEncoder, TextDecoder, AbortController, structuredClone, postMessage };
+    runInNewContext(`${engine};onmessage({ data: ${data} })`, globals, { displayErrors: false });
+    expect(results).toMatchObject([{ timeline: expect.anything() }]);
   });
 
   const pagesOfPackage = () =>
