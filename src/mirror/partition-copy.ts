@@ -26,7 +26,7 @@ import { batchesOf } from "./batches.ts";
 import type { Origins } from "./origins.ts";
 import type { Positions } from "./positions.ts";
 import type { Session } from "./session.ts";
-import { MirrorError, nullIf } from "./side.ts";
+import { MirrorError, nullIf, type Side } from "./side.ts";
 
 /** A busy partition stores its last record after this many batches, an idle one at once. */
 const STORE_EVERY = 100;
@@ -142,9 +142,29 @@ export class PartitionCopy {
     if (!isNew || this.#pair.to.partitions[this.#partition]?.endOffset === 0) return;
     const first = `/first/${await this.#hashAt(this.#base)}`;
     const twin = this.#session.known.find(({ name }) => name.endsWith(first));
-    if (twin === undefined || twin.timestampMs < this.#pair.to.createdMs) return;
+    if (twin === undefined || twin.timestampMs < this.#pair.to.createdMs)
+      return this.#checkSharedHistory();
     const name = twin.name.slice("mirror/".length, -first.length).split("/topic/")[0];
     throw restoredError(this.#topic, `the target has its records from the mirror ${name}`);
+  }
+
+  /** Rejects if one cluster was restored from the other's backup: both have the same records. */
+  async #checkSharedHistory(): Promise<void> {
+    const { target } = this.#session;
+    const { startOffset = 0, endOffset = 0 } = this.#pair.to.partitions[this.#partition] ?? {};
+    const from = Math.max(this.#base, startOffset);
+    if (from >= endOffset) return;
+    const read = await target.call(() =>
+      this.#read({ from, limit: 1 }, target).next().catch(nullIf("permission-denied")),
+    );
+    if (read === null) {
+      const what = `partition ${this.#partition} has records that the mirror may not read`;
+      this.#notice("target-not-empty", `target: ${what}; any that the source has too are repeated`);
+    }
+    if (!read?.value || this.#hashOf(read.value) !== (await this.#hashAt(read.value.offset)))
+      return;
+    const what = "it has the source's records from a backup, and the mirror would repeat them";
+    throw new MirrorError("target", "shared-history", `${what}; ${startAgain(this.#topic)}`);
   }
 
   async #stream(follow: boolean, signal: AbortSignal): Promise<void> {
@@ -233,8 +253,8 @@ export class PartitionCopy {
     });
   }
 
-  #read(options: ReadOptions): AsyncGenerator<ReadRecord, void> {
-    const { client } = this.#session.source;
+  #read(options: ReadOptions, side: Side = this.#session.source): AsyncGenerator<ReadRecord, void> {
+    const { client } = side;
     if (this.#topic === DEFAULT_TOPIC) return client.read(options);
     return client.topic(this.#topic).read({ ...options, partition: this.#partition });
   }

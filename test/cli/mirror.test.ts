@@ -113,6 +113,26 @@ test("a source that was restored with a new id is not copied again", async () =>
   expect(target.cluster.texts).toEqual(["a", "b", "c", "x"]);
 });
 
+test("a target that was restored from the source's backup does not get its records again", async () => {
+  await append("a", "b");
+  target.cluster.restoreFrom(source.cluster);
+  await append("c");
+  await expect(run()).rejects.toThrow(/records from a backup.*--begin OFFSET/);
+  await run({ name: "second", begin: 2 });
+  expect(target.cluster.texts).toEqual(["a", "b", "c"]);
+});
+
+test("a mirror that may not read the records of its target warns of them", async () => {
+  const allows = (_: string, object: string, action: string) =>
+    action !== "consume" || object.includes("cursor/");
+  target = await startSide("c", { authorizer: { allows } });
+  await target.client.append([{ value: "own" }]);
+  await append("a");
+  const { notices, ended } = start({});
+  await ended;
+  expect([notices, target.cluster.texts]).toEqual([["default target-not-empty"], ["own", "a"]]);
+});
+
 test("a source that ends before the target's records was restored by hand", async () => {
   source.cluster.founding = null;
   await append("a", "b", "c");

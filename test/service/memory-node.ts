@@ -102,6 +102,12 @@ export class MemoryCluster {
     this.#replay(this.entries.splice(0).slice(0, count));
   }
 
+  /** Takes the log of another cluster, as a restore from its backup would. */
+  restoreFrom(other: MemoryCluster): void {
+    this.entries.length = 0;
+    this.#replay(other.entries);
+  }
+
   /** As after an hour's silence, and ten thousand other producers. */
   forgetProducers(): void {
     this.#replay(
