@@ -1,6 +1,6 @@
 // The development cluster: the commands that it prints are run as printed, by a shell, with npx.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 
@@ -166,6 +166,12 @@ describe("consume", () => {
     // A closed pipe is met by the next write.
     await cairn(["produce"], { ...options, input: "one more\n" });
     expect(await head.ended).toMatchObject({ code: 0, stdout: "first\n", stderr: "" });
+  });
+
+  test("writes all certificates although nobody reads their names", async () => {
+    const command = `node ${path.relative(folder, mainFile)} certs cluster a b --dir piped | true`;
+    expect(await new Running("sh", ["-c", command], options).ended).toMatchObject({ stderr: "" });
+    expect(existsSync(path.join(folder, "piped", "b.pem"))).toBe(true);
   });
 
   test("prints JSON that has every byte", async () => {

@@ -16,7 +16,7 @@ import {
 } from "../../agent/security/certificate-files.ts";
 import { authorityOf, signerOf } from "../../base/authority-names.ts";
 import { PEER_SUFFIX } from "../../entries/cluster-members.ts";
-import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { CommandError, describeError, EXIT, OutputClosed } from "../../terminal/exit.ts";
 import { paint, printResult } from "../../terminal/terminal.ts";
 import { readBytes, whyUnreadable } from "../../terminal/text-file.ts";
 import {
@@ -150,8 +150,13 @@ function daysOf(flag: string, text: string | undefined, otherwise: number): numb
   return days;
 }
 
+/** `certs cluster` must write its other files even if nobody reads the output any more. */
 function print(flags: CertsFlags, files: { cert: string; key: string }): Promise<void> {
-  return printResult(flags, files, [files.cert, `${files.key}  (keep it secret)`]);
+  return printResult(flags, files, [files.cert, `${files.key}  (keep it secret)`]).catch(
+    (error) => {
+      if (!(error instanceof OutputClosed)) throw error;
+    },
+  );
 }
 
 interface Shown extends Expiry {
