@@ -145,6 +145,40 @@ test("a group stands right at the retry that waits, so that nothing counts as ov
     expect(await client.group("g").committed("g.retry-2s.jobs")).toEqual([2]);
   }));
 
+test("a running worker notices that the source of a waiting retry was created again", () =>
+  run(async ({ connect }) => {
+    const [client, warned] = [connect(), warnings()];
+    await fill(client, 1, 1);
+    const seen: string[] = [];
+    const handle = (record: TopicRecord, { attempt }: Delivery) =>
+      attempt === 1 ? fail() : seen.push(record.text());
+    const signal = AbortSignal.timeout(10_000);
+    const working = client.group("g").work("jobs", handle, { ...LATER, signal });
+    await sleep(500);
+    await client.deleteTopic("jobs");
+    await client.createTopic("jobs");
+    await client.topic("jobs").append([{ value: "new" }]);
+    await working;
+    expect([seen, warned]).toEqual([["new"], ["CAIRN_RETRY_TOPIC"]]);
+    expect((await deadLetters(client)).map(({ value }) => value)).toEqual(["0"]);
+  }));
+
+test.each(["dead", "g.retry-2s.jobs"])("a running worker creates %s again", (name) =>
+  run(async ({ connect }) => {
+    const client = connect();
+    await fill(client, 1, 1);
+    const signal = AbortSignal.timeout(15_000);
+    const working = client.group("g").work("jobs", fail, { ...LATER, signal });
+    await sleep(4000);
+    const { settings } = await client.describeTopic(name);
+    await client.deleteTopic(name);
+    await client.topic("jobs").append([{ value: "later" }]);
+    await working;
+    expect((await deadLetters(client)).at(-1)?.value).toBe("later");
+    expect((await client.describeTopic(name)).settings).toEqual(settings);
+  }),
+);
+
 test("a retry of a deleted topic is not taken for a record of the new one", () =>
   run(async ({ connect }) => {
     const [client, warned] = [connect(), warnings()];

@@ -7,7 +7,7 @@ import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
-import type { Topics } from "../topics.ts";
+import type { CreateTopicOptions, Topics } from "../topics.ts";
 import { causesText, errorText, stackText } from "./error-texts.ts";
 import type { LentBatch } from "./group-member.ts";
 import { counterOf } from "./letter-progress.ts";
@@ -87,6 +87,8 @@ interface Move {
   readonly copy: RecordInput;
   /** Replaces a copy that is too large. */
   readonly shorter?: RecordInput;
+  /** How to create the topic again if it was deleted. */
+  readonly creation?: CreateTopicOptions;
   /** Tried before a plain append. False if the worker cannot run transactions. */
   readonly appendAtomically?: (copy: RecordInput) => Promise<boolean>;
 }
@@ -96,10 +98,11 @@ export async function moveRecord(
   { topics, time }: GroupClient,
   { lost, recalled }: Ownership,
   stop: AbortSignal,
-  { name, original, error, copy, shorter = copy, appendAtomically }: Move,
+  { name, original, error, copy, shorter = copy, creation, appendAtomically }: Move,
 ): Promise<boolean> {
   const { topic, partition, record } = original;
   let sent = copy;
+  let mayCreate = true;
   let mayRaise = true;
   do {
     try {
@@ -111,6 +114,12 @@ export async function moveRecord(
     } catch (failure) {
       if (lost.aborted) return false;
       if (!(failure instanceof CairnError)) throw failure;
+      if (mayCreate && (failure.code === "unknown-topic" || failure.code === "topic-deleted")) {
+        mayCreate = false;
+        // If this fails, the next append reports the missing topic.
+        await topics.create(name, { ...creation, ifMissing: true, signal: lost }).catch(() => null);
+        continue;
+      }
       const isFinal = remedyOf(failure) === "give-up" && !ABORTED.has(failure.code);
       if (mayRaise && isFinal) {
         mayRaise = false;

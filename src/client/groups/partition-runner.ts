@@ -181,6 +181,7 @@ export class PartitionRunner {
           this.#update();
           await this.pause(waitMs);
         }
+        if (dueAt && retries) await this.until(retries.checkSource(this.place.topic));
         const counted = this.crashes.begin();
         if (counted !== null) await this.until(counted);
         if (this.#state !== "open") break;

@@ -34,9 +34,13 @@ const POLL_EVERY_MS = 60_000;
 const TRANSACTION_TIMEOUT_MS = 10_000;
 /** How long one reading of the log's time is used for new batches. */
 const READING_MS = 5000;
+/** While retries are due, their source is looked up this often. */
+const SOURCE_CHECK_MS = 1000;
 const RETRY_PAUSE_MS = 500;
 
 interface KnownTopic extends RetryTopic {
+  readonly id: number;
+  readonly partitions: number;
   /** Retries from before this log time belong to an earlier topic with the source's name. */
   readonly sourceSinceMs: number;
 }
@@ -48,6 +52,8 @@ export class RetryTopics {
   readonly #delaysMs: readonly number[];
   readonly #stop: AbortSignal;
   readonly #byName = new Map<string, KnownTopic>();
+  /** By the name of the retry topic. `at` is on the member's clock. */
+  readonly #sourceChecks = new Map<string, { at: number; done: Promise<void> }>();
   /** Whether a retry and its offset are written in one transaction. Order by key commits only prefixes. */
   #isAtomic: boolean;
   /** At `at` on the member's clock, the log's time was at least `logMs`. */
@@ -79,7 +85,7 @@ export class RetryTopics {
         const name = retryTopicName(this.#group, delayMs, source);
         if (this.#byName.has(name)) continue;
         await topics.create(name, { partitions, settings: SETTINGS, ifMissing: true, signal });
-        this.#byName.set(name, { owner: ownerOf(this.#group), source, delayMs, sourceSinceMs: 0 });
+        this.#discover(sources, [await topics.describe(name, { signal })]);
       }
     }
     // An empty transaction shows a missing right now. Other errors matter only to a real move.
@@ -147,7 +153,23 @@ export class RetryTopics {
       error,
       copy,
       appendAtomically,
+      creation: { partitions: this.#byName.get(name)?.partitions ?? 1, settings: SETTINGS },
     });
+  }
+
+  /** Before a retry runs: finds out whether its source was created again meanwhile. Never rejects. */
+  checkSource(name: string): Promise<void> {
+    const [known, last] = [this.#byName.get(name) as KnownTopic, this.#sourceChecks.get(name)];
+    const at = this.#clock.now();
+    if (last !== undefined && at < last.at + SOURCE_CHECK_MS) return last.done;
+    const done = this.#client.topics.describe(known.source, { signal: this.#stop }).then(
+      ({ id, createdMs }) => {
+        if (id > known.id) this.#byName.set(name, { ...known, sourceSinceMs: createdMs });
+      },
+      () => undefined,
+    );
+    this.#sourceChecks.set(name, { at, done });
+    return done;
   }
 
   /** Undefined for any other topic. A record that no worker has postponed keeps its own place. */
@@ -205,7 +227,12 @@ export class RetryTopics {
       const parsed = parseRetryTopic(topic.name);
       if (parsed?.owner !== owner || !sources.includes(parsed.source)) continue;
       const newer = all.find(({ name, id }) => name === parsed.source && id > topic.id);
-      this.#byName.set(topic.name, { ...parsed, sourceSinceMs: newer?.createdMs ?? 0 });
+      this.#byName.set(topic.name, {
+        ...parsed,
+        id: topic.id,
+        partitions: topic.partitions.length,
+        sourceSinceMs: newer?.createdMs ?? 0,
+      });
       found.push(topic);
     }
     return found;
