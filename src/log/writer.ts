@@ -409,16 +409,20 @@ export class LogWriter {
    * The last waiting entry that may use the reserve: a trim or a prioritized entry, with the rest
    * of its write, because a write is acknowledged only as a whole. The records before it must fit
    * into their part of the reserve. Otherwise one trim after another would let records through,
-   * until no byte is left for the work that frees the trimmed files.
+   * until no byte is left for the work that frees the trimmed files. A batch that is larger than
+   * that whole part could wait for ever, so one such batch is tried, as the last.
    */
   #urgentIndex(): LogIndex {
     const { options, space } = this.#parts;
     const isUrgent = (entry: Entry) => makesRoom(entry) || entry.index <= this.#urgentThrough;
-    let room =
-      (options.reserveRecordBytes ?? Number.POSITIVE_INFINITY) - space.recordBytesInReserve;
+    const share = options.reserveRecordBytes ?? Number.POSITIVE_INFINITY;
+    let room = Math.max(0, share - space.recordBytesInReserve);
     let index = NO_INDEX;
     for (const { entries, taken } of this.#queue) {
-      for (const entry of entries.slice(taken)) room -= recordBytesOf(entry);
+      for (const entry of entries.slice(taken)) {
+        const bytes = recordBytesOf(entry);
+        room = bytes > share && room > 0 ? 0 : room - bytes;
+      }
       if (room < 0) break;
       if (entries.some(isUrgent)) index = entries.at(-1)?.index ?? index;
     }

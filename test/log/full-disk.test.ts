@@ -479,6 +479,18 @@ describe("after the reserve was released", () => {
     expect(driver.log.status()).toMatchObject({ durableIndex: 70, isReserved: true });
   });
 
+  test("trims pass one batch that is larger than the records' part of the reserve", () => {
+    const entries = entriesAfter(LOG_START, 1, 35);
+    const trim = (at: number): Entry => ({ ...(entries[at] as Entry), kind: "trim" });
+    const driver = openedLog({ ...RESERVED, preallocateBytes: 0, reserveRecordBytes: 1 });
+    driver.write({ entries: entries.slice(0, 30) });
+    driver.disk.room = 0;
+    driver.write({ entries: [entries[30] as Entry, trim(31)] }).retry();
+    driver.write({ entries: [trim(32)] }).retry();
+    driver.write({ entries: [entries[33] as Entry, trim(34)] }).retry();
+    expect(driver.log.status()).toMatchObject({ durableIndex: 33, room: "full" });
+  });
+
   test("records wait until there is room for another reserve, and a trim does not", () => {
     const { driver, trim } = spent();
     expect(driver.log.status().room).toBe("full");
