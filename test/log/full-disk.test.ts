@@ -480,15 +480,15 @@ describe("after the reserve was released", () => {
   });
 
   test("trims pass one batch that is larger than the records' part of the reserve", () => {
-    const entries = entriesAfter(LOG_START, 1, 35);
+    const entries = entriesAfter(LOG_START, 1, 36);
     const trim = (at: number): Entry => ({ ...(entries[at] as Entry), kind: "trim" });
     const driver = openedLog({ ...RESERVED, preallocateBytes: 0, reserveRecordBytes: 1 });
-    driver.write({ entries: entries.slice(0, 30) });
+    driver.write({ entries: entries.slice(0, 31) });
     driver.disk.room = 0;
-    driver.write({ entries: [entries[30] as Entry, trim(31)] }).retry();
-    driver.write({ entries: [trim(32)] }).retry();
-    driver.write({ entries: [entries[33] as Entry, trim(34)] }).retry();
-    expect(driver.log.status()).toMatchObject({ durableIndex: 33, room: "full" });
+    driver.write({ entries: [entries[31] as Entry, trim(32)] }).retry();
+    driver.write({ entries: [trim(33)] }).retry();
+    driver.write({ entries: [entries[34] as Entry, trim(35)] }).retry();
+    expect(driver.log.status()).toMatchObject({ durableIndex: 34, room: "full" });
   });
 
   test("records wait until there is room for another reserve, and a trim does not", () => {
