@@ -1,13 +1,13 @@
 // Cases that must fail for the outcomes.
 
-import { expect } from "vitest";
+import { expect, test } from "vitest";
 import { BoundedAborts } from "../../sim/checks/outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "../../sim/checks/outcomes/bounded-disk.ts";
 import { IdleWork } from "../../sim/checks/outcomes/idle-work.ts";
 import { Progress } from "../../sim/checks/outcomes/progress.ts";
 import { FREED_WITHIN_MS, RoomToWork } from "../../sim/checks/outcomes/room-to-work.ts";
 import { StableTerm } from "../../sim/checks/outcomes/stable-term.ts";
-import { mustFail } from "./finished-run.ts";
+import { FinishedRun, mustFail } from "./finished-run.ts";
 
 mustFail((truth) => new Progress(truth), {
   divergence: (r) => r.commit({}),
@@ -96,4 +96,19 @@ mustFail((truth) => new RoomToWork(truth), {
     r
       .set(r.stage, { nodes: [r.leader] })
       .event("operationCompleted", { kind: "write-at" }, { kind: "failed", code: "ENOSPC" }),
+});
+
+test.each([
+  [2000, []],
+  [1000, ["stable-when-healed"]],
+])("a leader with 1000 free bytes hands over to a member with %i", (freeBytes, found) => {
+  const run = new FinishedRun();
+  const checker = new StableTerm(run.truth);
+  run.watch(checker);
+  const space = { kind: "space", totalBytes: 9000 } as const;
+  checker.operationCompleted(run.leader, {} as never, { ...space, freeBytes: 1000 });
+  checker.operationCompleted(run.follower, {} as never, { ...space, freeBytes });
+  const facts = { reason: "disk-nearly-full", to: run.follower.name };
+  run.event("recovered").event("noticed", { what: "hands-over", facts }).turn({ term: 99 });
+  expect(run.found).toEqual(found);
 });

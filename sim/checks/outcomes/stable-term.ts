@@ -2,6 +2,7 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import { NO_TERM, type NodeId, type Term } from "../../../src/base/ids.ts";
+import type { Notice } from "../../../src/base/notice.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { isQuorumOf } from "../raft/majorities.ts";
 import { Outcome } from "./outcome.ts";
@@ -15,6 +16,8 @@ export class StableTerm extends Outcome {
   #elections = 0;
   /** The term of each member when the cluster had recovered. Empty if a fault may still end it. */
   readonly #settled = new Map<Computer, Term>();
+  /** By node: the free space that its disk reported last. */
+  readonly #freeBytes = new Map<string, number>();
 
   healed(): void {
     this.#elections = 0;
@@ -41,9 +44,17 @@ export class StableTerm extends Outcome {
   }
 
   /** A leader with a full disk hands over. */
-  operationCompleted({ raft }: Computer, _operation: DiskOperation, result: DiskResult): void {
+  operationCompleted({ name, raft }: Computer, _: DiskOperation, result: DiskResult): void {
+    if (result.kind === "space") this.#freeBytes.set(name, result.freeBytes);
     if (result.kind === "failed" && result.code === "ENOSPC" && raft?.role === "leader")
       this.#settled.clear();
+  }
+
+  /** So does one whose disk is nearly full, but only to a member whose disk has more room. */
+  noticed({ name }: Computer, { what, facts }: Notice): void {
+    if (what !== "hands-over" || facts["reason"] !== "disk-nearly-full") return;
+    const [own, next] = [name, `${facts["to"]}`].map((each) => this.#freeBytes.get(each));
+    if (own !== undefined && next !== undefined && own < next) this.#settled.clear();
   }
 
   /** A member that finds old damage restarts, and the leader may have no quorum without it. */
