@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { brokerIdsOf } from "../../src/kafka/broker/cluster.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
+import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import {
   AlterConfigs,
@@ -145,4 +145,19 @@ test("a member that is cut off disconnects instead of giving stale metadata", as
   cluster.isolate(follower);
   await expect(connectTo(follower).send(Metadata, { topics: null })).rejects.toThrow();
   cluster.heal();
+});
+
+test("a member that is cut off does not complete the handshake of librdkafka", async () => {
+  const greets = (clientSoftwareName: string) =>
+    connectTo(follower)
+      .send(ApiVersions, { clientSoftwareName, clientSoftwareVersion: "2" })
+      .then(
+        () => true,
+        () => false,
+      );
+  cluster.isolate(follower);
+  await expect.poll(() => greets("librdkafka"), { interval: 500 }).toBe(false);
+  expect(await greets("kgo")).toBe(true);
+  cluster.heal();
+  await expect.poll(() => greets("librdkafka")).toBe(true);
 });

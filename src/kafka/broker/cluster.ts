@@ -18,6 +18,7 @@ export const CATCH_UP: Micros = millis(4000);
 /** A member that has known no leader for that long may be cut off, and another one may know more. */
 const CATCH_UP_ALONE = millis(500);
 const RETRY_MS = 50;
+const NO_LEADER = "this member cannot reach a leader";
 /** A request that works through a list lets the node work after this time. */
 const TURN = millis(20);
 
@@ -55,10 +56,9 @@ export async function currentCluster({
   listener,
   history,
 }: Call): Promise<Cluster | Disconnect> {
-  const now = clock.now();
-  const deadline = Math.max((history.leaderlessSince() ?? now) + CATCH_UP, now + CATCH_UP_ALONE);
+  const deadline = deadlineForLeader({ clock, history });
   for (
-    let within = (deadline - now) as Micros;
+    let within = (deadline - clock.now()) as Micros;
     within > 0 && !caller.isGone;
     within = (deadline - clock.now()) as Micros
   ) {
@@ -68,7 +68,22 @@ export async function currentCluster({
     // A node that is starting or overloaded refuses at once.
     await new Promise<void>((resolve) => after(RETRY_MS, resolve));
   }
-  return new Disconnect("this member cannot reach a leader");
+  return new Disconnect(NO_LEADER);
+}
+
+/** Null once this member knows a leader. It sends the node no request, so it needs no login. */
+export async function awaitLeader(call: Call): Promise<Disconnect | null> {
+  const deadline = deadlineForLeader(call);
+  while (call.history.leaderlessSince() !== null) {
+    if (call.clock.now() >= deadline || call.caller.isGone) return new Disconnect(NO_LEADER);
+    await new Promise<void>((resolve) => call.after(RETRY_MS, resolve));
+  }
+  return null;
+}
+
+function deadlineForLeader({ clock, history }: Pick<Call, "clock" | "history">): number {
+  const now = clock.now();
+  return Math.max((history.leaderlessSince() ?? now) + CATCH_UP, now + CATCH_UP_ALONE);
 }
 
 /** The brokers that this client should know. client-kinds.ts says why that differs. */

@@ -6,6 +6,8 @@ import { ApiVersions, SaslAuthenticate, SaslHandshake } from "../protocol/cluste
 import { ERROR } from "../protocol/error-codes.ts";
 import type { Api, ResponseOf } from "../protocol/schema.ts";
 import { FEATURES } from "./admin/features.ts";
+import { isLibrdkafka } from "./client-kinds.ts";
+import { awaitLeader } from "./cluster.ts";
 import { Disconnect, type Handler, serve } from "./handler.ts";
 import type { Passwords, SaslExchange } from "./passwords.ts";
 import { forAnyone } from "./rights.ts";
@@ -29,23 +31,23 @@ export class Session {
   #login: Login | null = null;
 
   readonly #own: readonly Handler[] = [
-    serve(
-      ApiVersions,
-      forAnyone(),
-      ({ clientSoftwareName, clientSoftwareVersion }, { version }) => {
-        const isNamed = [clientSoftwareName, clientSoftwareVersion].every((text) =>
-          SOFTWARE_NAME.test(text),
+    serve(ApiVersions, forAnyone(), ({ clientSoftwareName, clientSoftwareVersion }, call) => {
+      const isNamed = [clientSoftwareName, clientSoftwareVersion].every((text) =>
+        SOFTWARE_NAME.test(text),
+      );
+      if (call.version >= 3 && !isNamed) return { errorCode: ERROR.invalidRequest };
+      if (isNamed)
+        this.software = `${clientSoftwareName} ${clientSoftwareVersion}`.slice(
+          0,
+          SOFTWARE_LENGTH_MAX,
         );
-        if (version >= 3 && !isNamed) return { errorCode: ERROR.invalidRequest };
-        if (isNamed)
-          this.software = `${clientSoftwareName} ${clientSoftwareVersion}`.slice(
-            0,
-            SOFTWARE_LENGTH_MAX,
-          );
-        const apis = [...this.#own, ...this.#handlers.values()].map(({ api }) => api);
-        return { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)), ...FEATURES };
-      },
-    ),
+      const apis = [...this.#own, ...this.#handlers.values()].map(({ api }) => api);
+      const response = { apiKeys: versionsOf(apis.sort((a, b) => a.key - b.key)), ...FEATURES };
+      if (!isLibrdkafka({ ...call, software: this.software })) return response;
+      // librdkafka retries Metadata only at the same broker, and a consumer then waits five minutes
+      // to join its group. So a member that could not answer must not look usable.
+      return awaitLeader(call).then((disconnect) => disconnect ?? response);
+    }),
     serve(SaslHandshake, forAnyone(), ({ mechanism }, { version }) =>
       this.#handshake(mechanism, version),
     ),
