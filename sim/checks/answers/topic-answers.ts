@@ -5,6 +5,7 @@
 import type { Fault } from "../../../src/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
 import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
+import { KAFKA_PRODUCER_MIN } from "../../../src/entries/record-batch.ts";
 import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
 import { BACKLOG_FULL } from "../../../src/node/offload/offloading.ts";
 import { needsKeys } from "../../../src/state/topic-state.ts";
@@ -195,7 +196,7 @@ export class TopicAnswers {
     } else if (answer.partition !== partition?.ordinal) {
       const second = `it names partition ${answer.partition} instead of ${partition?.ordinal}`;
       this.#found("partition-owned", node, says, second);
-    } else if (head.partition?.count !== draft.count || head.bodyCrc !== draft.bodyCrc) {
+    } else if (head.partition?.count !== draft.count || !isSameBatch(head, draft, duplicate)) {
       const other = duplicate ? ", as a duplicate" : "";
       this.#found(
         "promise-answer",
@@ -449,6 +450,15 @@ function isSameTopic(topic: TopicVersion, info: TopicInfo, index: number): boole
     const { startOffset, endOffset } = boundsAt(partition, index);
     return partitions[at]?.startOffset === startOffset && partitions[at]?.endOffset === endOffset;
   });
+}
+
+type BatchIdentity = Pick<EntryHead, "bodyCrc" | "producerId" | "epoch" | "sequence">;
+
+/** In Kafka's protocol only the sequence identifies a retry: kafkajs gives it new timestamps. */
+export function isSameBatch(stored: BatchIdentity, sent: BatchIdentity, isRetry: boolean): boolean {
+  if (stored.bodyCrc === sent.bodyCrc) return true;
+  if (!isRetry || sent.producerId < KAFKA_PRODUCER_MIN) return false;
+  return (["producerId", "epoch", "sequence"] as const).every((key) => stored[key] === sent[key]);
 }
 
 function placeOf({ name, partition, hash }: TopicPlace): string {

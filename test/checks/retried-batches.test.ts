@@ -1,0 +1,15 @@
+// Which batches a node may acknowledge with the offset of a stored one.
+
+import { expect, test } from "vitest";
+import { isSameBatch } from "../../sim/checks/answers/topic-answers.ts";
+import { KAFKA_PRODUCER_MIN } from "../../src/entries/record-batch.ts";
+
+test("only a Kafka producer's retry with the same sequence may have other bytes", () => {
+  const stored = { bodyCrc: 1, producerId: KAFKA_PRODUCER_MIN, epoch: 0, sequence: 5 };
+  const sent = { ...stored, bodyCrc: 2 };
+  expect(isSameBatch(stored, sent, true)).toBe(true);
+  expect(isSameBatch(stored, sent, false)).toBe(false);
+  for (const other of [{ sequence: 6 }, { epoch: 1 }, { producerId: KAFKA_PRODUCER_MIN + 1 }])
+    expect(isSameBatch(stored, { ...sent, ...other }, true)).toBe(false);
+  expect(isSameBatch({ ...stored, producerId: 7 }, { ...sent, producerId: 7 }, true)).toBe(false);
+});
