@@ -5,11 +5,13 @@ import { appOf, BUGS } from "../../examples/classic-bugs/bugs.ts";
 import { type App, type AppFailure, exploreApp, simulateApp } from "../../sim/sim.ts";
 
 const SEEDS = 20;
+/** Any change of timing moves the seed at which a bug first shows. */
+const SEARCHED_SEEDS = 40;
 const NAMES = Object.keys(BUGS) as (keyof typeof BUGS)[];
 
 async function firstFailingSeed(app: App): Promise<number | null> {
   await simulateApp({ seed: "1", faults: [] }, app, { runsTwice: false });
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (let seed = 1; seed <= SEARCHED_SEEDS; seed++) {
     try {
       await simulateApp(seed, app, { runsTwice: false });
     } catch (failure) {
