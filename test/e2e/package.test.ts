@@ -86,7 +86,16 @@ describe("the packed package", () => {
     const data = JSON.stringify({ id: 1, source, actions: [], openUntilMs: 1000 });
     const results: unknown[] = [];
     const postMessage = (result: unknown) => results.push(result);
-    const globals = { TextEncoder, TextDecoder, AbortController, structuredClone, postMessage };
+    const globals = {
+      TextEncoder,
+      TextDecoder,
+      AbortController,
+      AbortSignal,
+      URL,
+      performance,
+      structuredClone,
+      postMessage,
+    };
     runInNewContext(`${engine};onmessage({ data: ${data} })`, globals, { displayErrors: false });
     expect(results).toMatchObject([{ timeline: expect.anything() }]);
   });
