@@ -1,41 +1,48 @@
-// A million crash images: workloads drawn from seeds, in every order of files, stopped at every
-// effect, as test/properties/log-crashes.test.ts does with its few.
+// Crash images of drawn workloads, in every order of files, stopped at every effect, as in
+// test/properties/log-crashes.test.ts. Each run draws new workloads; CAIRN_SEED repeats one.
+import { randomInt } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { Prng } from "../../src/base/prng.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
+import { cases } from "../effort.ts";
 import { Enumeration } from "../log/crash-enumeration.ts";
 import { REPORTED_BY_STATE } from "../log/crash-model.ts";
 import { drawnSteps, Workload } from "../log/crash-workload.ts";
 import { OPTIONS } from "../log/driver.ts";
 
-const IMAGES = 1_000_000;
+const IMAGES = cases(10_000);
+const FIRST_SEED = Number(process.env["CAIRN_SEED"] ?? randomInt(1e9));
 
-test("a million crash images each open to a log that was asked for", () => {
-  let images = 0;
-  let nested = 0;
-  let seed = 1;
-  for (; images < IMAGES; seed++) {
-    const prng = new Prng(`crash ${seed}`);
-    const options: LogOptions = {
-      ...OPTIONS,
-      ...REPORTED_BY_STATE,
-      segmentBytesMax: prng.pick([1400, 2500]),
-      indexEntriesMax: prng.pick([5, 9]),
-      preallocateBytes: prng.pick([0, 600]),
-    };
-    const enumeration = new Enumeration(`images ${seed}`, options, { everyMax: 16, drawn: 4 });
-    const pick = (waiting: readonly string[]) => prng.pick(waiting);
-    const steps = drawnSteps(prng.fork("steps"), 8);
-    try {
-      new Workload(options, pick, enumeration, prng.fork("losses")).run(steps);
-    } catch (error) {
-      throw new Error(`seed ${seed}: ${JSON.stringify(steps)}`, { cause: error });
+test(
+  "each crash image opens to a log that was asked for",
+  () => {
+    let images = 0;
+    let nested = 0;
+    let seed = FIRST_SEED;
+    for (; images < IMAGES; seed++) {
+      const prng = new Prng(`crash ${seed}`);
+      const options: LogOptions = {
+        ...OPTIONS,
+        ...REPORTED_BY_STATE,
+        segmentBytesMax: prng.pick([1400, 2500]),
+        indexEntriesMax: prng.pick([5, 9]),
+        preallocateBytes: prng.pick([0, 600]),
+      };
+      const enumeration = new Enumeration(`images ${seed}`, options, { everyMax: 16, drawn: 4 });
+      const pick = (waiting: readonly string[]) => prng.pick(waiting);
+      const steps = drawnSteps(prng.fork("steps"), 8);
+      try {
+        new Workload(options, pick, enumeration, prng.fork("losses")).run(steps);
+      } catch (error) {
+        throw new Error(`CAIRN_SEED=${seed}: ${JSON.stringify(steps)}`, { cause: error });
+      }
+      images += enumeration.images;
+      nested += enumeration.nested;
     }
-    images += enumeration.images;
-    nested += enumeration.nested;
-  }
-  const said = `${images} crash images of ${seed - 1} workloads, ${nested} recoveries crashed`;
-  process.stdout.write(`${said}\n`);
-  expect(images).toBeGreaterThanOrEqual(IMAGES);
-}, 7_200_000);
+    const said = `${images} crash images of the seeds ${FIRST_SEED} to ${seed - 1}, ${nested} recoveries crashed`;
+    process.stdout.write(`${said}\n`);
+    expect(images).toBeGreaterThanOrEqual(IMAGES);
+  },
+  cases(360_000),
+);
