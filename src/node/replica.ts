@@ -321,9 +321,13 @@ export class Replica implements Storage {
   #commit(index: LogIndex): void {
     this.#state.commit(index, this.#committed);
     if (this.#founding === null) this.#follow(this.#state.committedMembership);
+    this.#dropObsoleteSnapshot();
+  }
+
+  /** The log may catch up by entries before a snapshot, or the download of its frames, is complete. */
+  #dropObsoleteSnapshot(): void {
     const { incomingIndex } = this.#log;
-    // The log caught up by entries before the snapshot was complete.
-    if (incomingIndex !== NO_INDEX && incomingIndex <= index) {
+    if (incomingIndex !== NO_INDEX && incomingIndex <= this.#state.committed.index) {
       this.#log.step(this.#now, { kind: "forget-received" });
     }
   }
@@ -450,7 +454,8 @@ export class Replica implements Storage {
   stepLog(now: Instant, event: LogEvent): void {
     this.#now = now;
     this.#log.step(now, event);
-    if (event.kind === "disk-done" && this.#isDiskHung) this.#reportDisk(false);
+    if (event.kind === "receive-base") this.#dropObsoleteSnapshot();
+    else if (event.kind === "disk-done" && this.#isDiskHung) this.#reportDisk(false);
     else if (event.kind === "deadline" && now >= this.#diskDeadline()) this.#reportDisk(true);
   }
 
