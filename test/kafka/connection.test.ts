@@ -8,7 +8,12 @@ import { Prng } from "../../src/base/prng.ts";
 import { Broker } from "../../src/kafka/broker/broker.ts";
 import { type BrokerContext, type Call, serve } from "../../src/kafka/broker/handler.ts";
 import { forAnyone } from "../../src/kafka/broker/rights.ts";
-import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
+import {
+  ApiVersions,
+  Metadata,
+  SaslAuthenticate,
+  SaslHandshake,
+} from "../../src/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { decodeResponse, encodeRequest } from "../../src/kafka/protocol/messages.ts";
 import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
@@ -25,6 +30,8 @@ const LIMITS = {
   idleMsMax: 30,
   ageMsMax: 0,
 };
+
+const LOGIN = { user: "ann", isFromLog: false, isRevoked: () => false };
 
 const frameOf = (api: Api, correlationId: number, request = {}, version = api.versions[1]) =>
   concat(encodeRequest(api, { version, correlationId, clientId: "" }, request));
@@ -49,7 +56,10 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     } as unknown as BrokerContext,
     { ...LIMITS, ...limits },
     {
-      passwords: null,
+      passwords: {
+        mechanisms: ["PLAIN"],
+        begin: () => async (token) => ({ kind: "accepted", token, login: LOGIN }),
+      },
       watcher: null,
       disconnected: () => undefined,
       failed: (error) => expect.unreachable(`${error}`),
@@ -103,6 +113,20 @@ test("appends overlap, other requests run alone, and responses keep the order", 
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3], [], true]);
   await complete(1);
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3, 4], [1, 3], false]);
+});
+
+test("a stop lets a login finish, but only one that has begun", async () => {
+  const { open } = setUp();
+  const [silent, socket] = [
+    open([], null),
+    open([frameOf(SaslHandshake, 1, { mechanism: "PLAIN" })], null),
+  ];
+  await setImmediate();
+  for (const { connection } of [silent, socket]) connection.finish();
+  expect([silent.isClosed, socket.isClosed]).toEqual([true, false]);
+  socket.connection.received(frameOf(SaslAuthenticate, 2));
+  await setImmediate();
+  expect([socket.answered(), socket.isClosed]).toEqual([[1, 2], true]);
 });
 
 test("no request begins while the client does not read", async () => {

@@ -119,6 +119,7 @@ export class Connection {
   #isPaused = false;
   #isYielding = false;
   #isAdmitted = false;
+  #finishesAfterLogin = false;
   /** "ended": the client sends no more. "finishing": no more requests begin. */
   #state: "open" | "ended" | "finishing" | "closed" = "open";
 
@@ -160,6 +161,9 @@ export class Connection {
 
   /** Closes once pipelined requests have their responses. Others may wait for minutes. */
   finish(): void {
+    // kafkajs takes a connection that ends during its login for a wrong password, and gives up.
+    this.#finishesAfterLogin = this.#state === "open" && this.#session.isLoggingIn;
+    if (this.#finishesAfterLogin) return;
     if (this.#running[0]?.isPipelined !== true) this.close();
     if (this.#state === "closed") return;
     this.#state = "finishing";
@@ -418,6 +422,7 @@ export class Connection {
     }
     const { failure } = this.#session;
     if (failure !== null) this.close(`${LOGIN_FAILED}: ${failure.why}`, failure.user);
+    else if (this.#finishesAfterLogin) this.finish();
     this.#advance();
   }
 }

@@ -69,6 +69,10 @@ export class Session {
     return this.#login;
   }
 
+  get isLoggingIn(): boolean {
+    return this.#exchange !== null && this.#login === null;
+  }
+
   get isRevoked(): boolean {
     return this.#login?.isRevoked() === true;
   }
