@@ -348,7 +348,10 @@ test(
     await until(() => seen.length === 2);
     stop.abort();
     await second;
-    expect(seen).toEqual(["0/5", "1/0"]);
+    await client.configureTopic("jobs", { partitions: 3 });
+    await client.topic("jobs").append([{ value: "while it is stopped" }], { partition: 2 });
+    await work(AbortSignal.timeout(5000));
+    expect(seen).toEqual(["0/5", "1/0", "2/0"]);
   }),
 );
 

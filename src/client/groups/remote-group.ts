@@ -3,7 +3,6 @@
 
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
-import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { RPC } from "../../proto/rpcs.ts";
 import { oneOf } from "../arguments.ts";
 import { type Call, callOf } from "../calls.ts";
@@ -60,11 +59,19 @@ export async function offsetsOf(
   name: string,
   signal?: AbortSignal,
 ): Promise<readonly GroupOffset[]> {
+  return (await findGroup(client, name, signal))?.offsets ?? [];
+}
+
+async function findGroup(
+  client: Pick<GroupClient, "call">,
+  name: string,
+  signal?: AbortSignal,
+): Promise<Group | undefined> {
   const { groups } = await client.call(listGroupsCall(name, null, signal)).catch((error) => {
     if (error instanceof CairnError && error.code === "group-not-found") return { groups: [] };
     throw error;
   });
-  return groups.flatMap(({ offsets }) => offsets);
+  return groups[0];
 }
 
 export const LEADER = { leader: true, isRepeatable: true } as const;
@@ -80,8 +87,8 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   readonly #client: GroupClient;
   readonly #group: string;
   readonly #ifTrimmed: IfTrimmed;
-  /** The topics before the first join, by id. Empty unless the group begins at their ends. */
-  #topicsAtStart: ReadonlyMap<number, TopicDescription> | null;
+  /** The ends of partitions before the first join, by topic id. Empty unless the group begins there. */
+  #endsAtStart: ReadonlyMap<number, readonly number[]> | null;
   #topics: readonly string[] = [];
   /** By the warning's code. */
   readonly #quietUntil = new Map<string, number>();
@@ -92,17 +99,34 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     this.#group = group;
     this.#ifTrimmed = oneOf(`${call}: ifTrimmed`, ["earliest", "latest", "error"], ifTrimmed);
     const isAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
-    this.#topicsAtStart = isAtEnd ? null : new Map();
+    this.#endsAtStart = isAtEnd ? null : new Map();
   }
 
   async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
     this.#topics = call.topics;
-    this.#topicsAtStart ??= new Map(
-      (await this.#client.topics.list({ signal })).map((topic) => [topic.id, topic]),
-    );
+    this.#endsAtStart ??= await this.#findEnds(signal);
     const request = wireOf(call);
     const rest = { signal, ...LEADER };
     return owned(await this.#client.call(callOf(RPC.JoinGroup, request, rest)));
+  }
+
+  /**
+   * Members commit where they begin. So partitions after the last one with an offset were added while
+   * the group was stopped, and are left out.
+   */
+  async #findEnds(signal: AbortSignal): Promise<Map<number, readonly number[]>> {
+    const topics = await this.#client.topics.list({ signal });
+    const group = await findGroup(this.#client, this.#group, signal);
+    const counts = new Map<string, number>();
+    for (const { partition: place } of group?.generation ? group.offsets : [])
+      if (place)
+        counts.set(place.topic, Math.max(place.partition + 1, counts.get(place.topic) ?? 0));
+    return new Map(
+      topics.map(({ id, name, partitions }) => [
+        id,
+        partitions.slice(0, counts.get(name)).map(({ endOffset }) => endOffset),
+      ]),
+    );
   }
 
   async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
@@ -155,18 +179,18 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     places: readonly GroupPartition[],
     signal: AbortSignal,
   ): Promise<Map<number, number>> {
-    const atStart = this.#topicsAtStart;
+    const atStart = this.#endsAtStart;
     // With a committed offset, the group notices if retries are deleted before it reads them.
     const retries = new Map(
       places.flatMap(({ id, topic }) => (this.retryTopics?.includes(topic) ? [[id, 0]] : [])),
     );
     if (places.length === 0 || !atStart?.size) return retries;
     const now = await this.#client.topics.list({ signal });
-    const bounds = new Map(now.map(({ name, id }) => [name, atStart.get(id)?.partitions]));
+    const ends = new Map(now.map(({ name, id }) => [name, atStart.get(id)]));
     return new Map(
       places.map(({ id, topic, partition }) => [
         id,
-        retries.get(id) ?? bounds.get(topic)?.[partition]?.endOffset ?? 0,
+        retries.get(id) ?? ends.get(topic)?.[partition] ?? 0,
       ]),
     );
   }
