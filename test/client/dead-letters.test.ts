@@ -235,3 +235,18 @@ test("a retry topic gets only the letters of its group, and the others keep wait
   });
   expect([await values(a), await values(b)]).toEqual([["7", "9"], ["7"]]);
 });
+
+test.each([-1, 100])(
+  "progress from a cluster whose ids differ by %i stops a replay",
+  async (shift) => {
+    await bury(letter(0), letter(1));
+    const [{ id }, progress] = [await client.describeTopic(dead), `${dead}.replayed`];
+    await client.createTopic(progress, { settings: { cleanup: "compact" } });
+    await client.topic(progress).append([{ key: `${id + shift}/0`, value: "1" }]);
+    await expect(client.replayDeadLetters(dead)).rejects.toThrow("copied from another cluster");
+    await client.topic(dead).trim(1, { partition: 0 });
+    await client.deleteTopic(progress);
+    await client.replayDeadLetters(dead);
+    expect(await values(jobs)).toEqual(["1"]);
+  },
+);

@@ -60,6 +60,16 @@ export class LetterProgress {
     }
     this.id = topic.id;
     await this.read();
+    if (![...this.#values.keys()].some((key) => this.#isForeign(key))) return;
+    const what = `${name} was copied from another cluster, so it cannot tell which letters were replayed`;
+    const remedy = `trim those from ${this.letters.name}, and delete ${name}`;
+    throw new CairnError("change-refused", `${what}; ${remedy}`);
+  }
+
+  /** Another id is that of earlier letters only if their topic was created again after this one. */
+  #isForeign(key: string): boolean {
+    const [id, own] = [Number.parseInt(key, 10), this.letters.id];
+    return id > own || (id < own && this.id > own);
   }
 
   /** The read waits for the open transaction of another replay. */
