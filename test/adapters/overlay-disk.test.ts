@@ -92,7 +92,7 @@ describe("an overlay of a directory", () => {
       expect(contentOf(under)).toEqual(contentOf(directoryWith(UNDER)));
     });
     await fc.assert(property, { seed: 1, numRuns: cases(150) });
-  }, 30_000);
+  });
 
   test("maps memory that is in the file once it is flushed", async () => {
     const under = directoryWith(UNDER);

@@ -1,5 +1,5 @@
 // Crash images of drawn workloads, in every order of files, stopped at every effect, as in
-// test/properties/log-crashes.test.ts. Each run draws new workloads; CAIRN_SEED repeats one.
+// test/properties/log-crashes.test.ts. Each run draws new workloads; CRASH_SEED repeats one.
 import { randomInt } from "node:crypto";
 import { expect, test } from "vitest";
 
@@ -12,7 +12,7 @@ import { drawnSteps, Workload } from "../log/crash-workload.ts";
 import { OPTIONS } from "../log/driver.ts";
 
 const IMAGES = cases(10_000);
-const FIRST_SEED = Number(process.env["CAIRN_SEED"] ?? randomInt(1e9));
+const FIRST_SEED = Number(process.env["CRASH_SEED"] ?? randomInt(1e9));
 
 test(
   "each crash image opens to a log that was asked for",
@@ -35,7 +35,7 @@ test(
       try {
         new Workload(options, pick, enumeration, prng.fork("losses")).run(steps);
       } catch (error) {
-        throw new Error(`CAIRN_SEED=${seed}: ${JSON.stringify(steps)}`, { cause: error });
+        throw new Error(`CRASH_SEED=${seed}: ${JSON.stringify(steps)}`, { cause: error });
       }
       images += enumeration.images;
       nested += enumeration.nested;

@@ -67,7 +67,7 @@ describe("a failed operation", () => {
         let isWaitedFor = false;
         const when = (operation: DiskOperation) => {
           if (!changes(operation) || left-- !== 0) return false;
-          const needsRoom = ["create", "write-at", "rename"].includes(operation.kind);
+          const needsRoom = ["create", "write-at", "flush-map", "rename"].includes(operation.kind);
           isWaitedFor = code === "ENOSPC" && needsRoom;
           return true;
         };

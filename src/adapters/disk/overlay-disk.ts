@@ -258,7 +258,7 @@ function write(file: Layered, position: number, parts: readonly Uint8Array[]): v
     file.patches.push({ position: at, bytes: part.slice() });
     at += part.length;
   }
-  file.bytes = Math.max(file.bytes, at);
+  if (at > position) file.bytes = Math.max(file.bytes, at);
 }
 
 /** Replaces an existing file. */

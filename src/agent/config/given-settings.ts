@@ -21,6 +21,7 @@ import { validateText } from "./typed-text.ts";
 
 /** Variables that begin with CAIRN_ and are not settings of an agent. */
 const OTHER_CAIRN_NAMES = new Set([
+  "CAIRN_EFFORT",
   "CAIRN_PASSWORD",
   "CAIRN_PROFILE",
   "CAIRN_REQUIRE_ALL",
