@@ -47,6 +47,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     );
   let now = 0;
   const inFlight = { isCrowded: false };
+  const users = { areCurrent: true };
   const memory = new ResponseMemory(320_000, { now: () => now as Instant });
   const broker = new Broker(
     {
@@ -58,6 +59,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     {
       passwords: {
         mechanisms: ["PLAIN"],
+        isCurrent: async () => users.areCurrent,
         begin: () => async (token) => ({ kind: "accepted", token, login: LOGIN }),
       },
       watcher: null,
@@ -69,6 +71,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
   return {
     calls,
     timers,
+    users,
     inFlight,
     memory,
     begun: () => [...calls.keys()],
@@ -113,6 +116,14 @@ test("appends overlap, other requests run alone, and responses keep the order", 
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3], [], true]);
   await complete(1);
   expect([begun(), socket.answered(), socket.isPaused]).toEqual([[1, 2, 3, 4], [1, 3], false]);
+});
+
+test("a member that may lack a user begins no login", async () => {
+  const { open, users } = setUp();
+  users.areCurrent = false;
+  const socket = open([frameOf(SaslHandshake, 1, { mechanism: "PLAIN" })], null);
+  await setImmediate();
+  expect([socket.answered(), socket.isClosed]).toEqual([[], true]);
 });
 
 test("a stop lets a login finish, but only one that has begun", async () => {

@@ -52,6 +52,10 @@ export class Sasl implements Passwords {
     this.#users = users;
   }
 
+  async isCurrent(): Promise<boolean> {
+    return this.#lease === undefined || this.#lease.isSure || this.#lease.knowsAllUsers();
+  }
+
   begin(mechanism: string, host: string): SaslExchange {
     let steps: Generator<SaslStep, SaslStep, string> | undefined;
     const version = this.#version;

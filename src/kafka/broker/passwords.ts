@@ -4,6 +4,8 @@ import type { Login } from "../../service/caller.ts";
 
 export interface Passwords {
   readonly mechanisms: readonly string[];
+  /** False if this member may lack a user, and cannot catch up now. */
+  isCurrent(): Promise<boolean>;
   /** Begins one client's authentication with one of the mechanisms. */
   begin(mechanism: string, host: string): SaslExchange;
 }

@@ -14,6 +14,7 @@ import { forAnyone } from "./rights.ts";
 
 const SOFTWARE_NAME = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 const SOFTWARE_LENGTH_MAX = 200;
+const USERS_UNCONFIRMED = "this member cannot confirm that its users are current";
 
 export class Session {
   /** Null until the client is authenticated. */
@@ -48,9 +49,12 @@ export class Session {
       // to join its group. So a member that could not answer must not look usable.
       return awaitLeader(call).then((disconnect) => disconnect ?? response);
     }),
-    serve(SaslHandshake, forAnyone(), ({ mechanism }, { version }) =>
-      this.#handshake(mechanism, version),
-    ),
+    serve(SaslHandshake, forAnyone(), async ({ mechanism }, { version }) => {
+      // kafkajs, which sends no name, retries a closed connection only up to this step.
+      if (this.software === "" && (await this.#passwords?.isCurrent()) === false)
+        return new Disconnect(USERS_UNCONFIRMED);
+      return this.#handshake(mechanism, version);
+    }),
     serve(SaslAuthenticate, forAnyone(), ({ authBytes }) => this.authenticate(authBytes)),
   ];
 
@@ -106,9 +110,7 @@ export class Session {
     // Clients take every error of SASL as final, but they connect again.
     if (step.kind === "busy")
       return new Disconnect(
-        step.isBehind
-          ? "this member cannot confirm that its users are current"
-          : "too many passwords wait for their check",
+        step.isBehind ? USERS_UNCONFIRMED : "too many passwords wait for their check",
       );
     if (step.kind === "refused") {
       this.failure = step;
