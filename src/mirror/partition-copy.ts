@@ -145,7 +145,8 @@ export class PartitionCopy {
     if (twin === undefined || twin.timestampMs < this.#pair.to.createdMs)
       return this.#checkSharedHistory();
     const name = twin.name.slice("mirror/".length, -first.length).split("/topic/")[0];
-    throw restoredError(this.#topic, `the target has its records from the mirror ${name}`);
+    const why = `the target has its records from the mirror ${name}`;
+    throw restoredError(this.#topic, `${why} (if only the name has changed, use --name ${name})`);
   }
 
   /** Rejects if one cluster was restored from the other's backup: both have the same records. */
