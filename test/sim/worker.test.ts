@@ -348,10 +348,28 @@ test(
     await until(() => seen.length === 2);
     stop.abort();
     await second;
-    await client.configureTopic("jobs", { partitions: 3 });
+    await client.configureTopic("jobs", { partitions: 4 });
+    await client.group("g").reset("jobs", "latest", { partition: 3 });
     await client.topic("jobs").append([{ value: "while it is stopped" }], { partition: 2 });
     await work(AbortSignal.timeout(5000));
-    expect(seen).toEqual(["0/5", "1/0", "2/0"]);
+    await client.deleteTopic("jobs");
+    await fill(client, 1, 1);
+    await work(AbortSignal.timeout(5000));
+    expect(seen).toEqual(["0/5", "1/0", "2/0", "0/0"]);
+  }),
+);
+
+test(
+  "a start at the end is stored before the worker is ready, and keeps an operator's offset",
+  calm(async (client, stop) => {
+    await fill(client, 2, 5);
+    const group = client.group("g");
+    await group.reset("jobs", 2, { partition: 0, create: true });
+    const worker = group.work("jobs", () => undefined, { from: "latest", signal: stop.signal });
+    while (!worker.isReady) await sleep(1);
+    stop.abort();
+    await worker;
+    expect(await group.committed("jobs")).toEqual([2, 5]);
   }),
 );
 

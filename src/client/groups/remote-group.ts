@@ -3,6 +3,7 @@
 
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
+import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { RPC } from "../../proto/rpcs.ts";
 import { oneOf } from "../arguments.ts";
 import { type Call, callOf } from "../calls.ts";
@@ -87,8 +88,9 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   readonly #client: GroupClient;
   readonly #group: string;
   readonly #ifTrimmed: IfTrimmed;
-  /** The ends of partitions before the first join, by topic id. Empty unless the group begins there. */
-  #endsAtStart: ReadonlyMap<number, readonly number[]> | null;
+  readonly #beginsAtEnd: boolean;
+  /** The ends of partitions before the first join, by topic id. Null unless the group begins there. */
+  #endsAtStart: ReadonlyMap<number, readonly number[]> | null = null;
   #topics: readonly string[] = [];
   /** By the warning's code. */
   readonly #quietUntil = new Map<string, number>();
@@ -98,35 +100,54 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     this.#client = client;
     this.#group = group;
     this.#ifTrimmed = oneOf(`${call}: ifTrimmed`, ["earliest", "latest", "error"], ifTrimmed);
-    const isAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
-    this.#endsAtStart = isAtEnd ? null : new Map();
+    this.#beginsAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
   }
 
   async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
     this.#topics = call.topics;
-    this.#endsAtStart ??= await this.#findEnds(signal);
+    if (this.#beginsAtEnd) this.#endsAtStart ??= await this.#findEnds(call.topics, signal);
     const request = wireOf(call);
     const rest = { signal, ...LEADER };
     return owned(await this.#client.call(callOf(RPC.JoinGroup, request, rest)));
   }
 
-  /**
-   * Members commit where they begin. So partitions after the last one with an offset were added while
-   * the group was stopped, and are left out.
-   */
-  async #findEnds(signal: AbortSignal): Promise<Map<number, readonly number[]>> {
+  /** The ends of the topics that are new to the group. In any other topic it skips nothing. */
+  async #findEnds(
+    wanted: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Map<number, readonly number[]>> {
     const topics = await this.#client.topics.list({ signal });
     const group = await findGroup(this.#client, this.#group, signal);
-    const counts = new Map<string, number>();
-    for (const { partition: place } of group?.generation ? group.offsets : [])
-      if (place)
-        counts.set(place.topic, Math.max(place.partition + 1, counts.get(place.topic) ?? 0));
-    return new Map(
-      topics.map(({ id, name, partitions }) => [
-        id,
-        partitions.slice(0, counts.get(name)).map(({ endOffset }) => endOffset),
-      ]),
+    const fresh = topics.filter((topic) => !hasBegun(group, topic));
+    const own = fresh.filter(
+      ({ name }) => wanted.includes(name) && !this.retryTopics?.includes(name),
     );
+    if (!group?.members.length) await this.#commitEnds(own, group?.offsets ?? [], signal);
+    return new Map(
+      fresh.map(({ id, partitions }) => [id, partitions.map(({ endOffset }) => endOffset)]),
+    );
+  }
+
+  /** One commit before the join, so that the start survives a process that ends at once. */
+  async #commitEnds(
+    topics: readonly TopicDescription[],
+    stored: readonly GroupOffset[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const taken = new Set(stored.map(({ partition: at }) => `${at?.topic}/${at?.partition}`));
+    const offsets = topics.flatMap(({ name: topic, partitions }) =>
+      partitions.flatMap(({ endOffset: offset }, partition) =>
+        taken.has(`${topic}/${partition}`)
+          ? []
+          : { partition: { id: 0, topic, partition }, offset, metadata: "" },
+      ),
+    );
+    if (offsets.length === 0) return;
+    const request = { group: this.#group, member: "", generation: 0, offsets, forwardOnly: true };
+    // It fails if another member has joined meanwhile. Each partition's owner then commits its start.
+    await this.#client
+      .call(callOf(RPC.CommitOffsets, request, { signal, ...LEADER }))
+      .catch(() => undefined);
   }
 
   async heartbeat(call: Parameters<GroupCalls["heartbeat"]>[0], signal: AbortSignal) {
@@ -184,7 +205,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     const retries = new Map(
       places.flatMap(({ id, topic }) => (this.retryTopics?.includes(topic) ? [[id, 0]] : [])),
     );
-    if (places.length === 0 || !atStart?.size) return retries;
+    if (places.length === 0 || atStart === null) return retries;
     const now = await this.#client.topics.list({ signal });
     const ends = new Map(now.map(({ name, id }) => [name, atStart.get(id)]));
     return new Map(
@@ -221,6 +242,14 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
       onLastingError,
     });
   }
+}
+
+/** Whether members have read this topic, or an earlier one of its name. */
+function hasBegun(group: Group | undefined, { name, createdMs }: TopicDescription): boolean {
+  if (!group?.generation || !group.topics.includes(name)) return false;
+  return (
+    createdMs >= group.changedMs || group.offsets.some(({ partition }) => partition?.topic === name)
+  );
 }
 
 const placeOf = (id: number) => ({ id, topic: "", partition: 0 });
