@@ -74,6 +74,10 @@ export const AGENT_PROBLEMS = {
     "members have different ways for clients to connect",
     "give every member the same Kafka listeners and the same password-login",
   ),
+  "record-limits-differ": fault(
+    "members have different limits for records, and each applies its own when it leads",
+    "give every member the same retention-ms, retention-bytes and record-bytes-max",
+  ),
   "store-differs": fault(
     "members have different object stores",
     "set offload-to on every member to the store that has the objects",
@@ -163,6 +167,10 @@ export const AGENT_PROBLEMS = {
   "restart-needed": warning(
     "its configuration file has changes that count only after a restart",
     "restart it, or undo them",
+  ),
+  "setting-pending": warning(
+    "its configuration will change the whole cluster when it leads, and a retention then deletes records",
+    "apply it now with `cairn settings set`, or remove it and restart the agent",
   ),
   "setting-ignored": warning(
     "its configuration has other values than the cluster, whose values count",

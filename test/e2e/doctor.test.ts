@@ -138,8 +138,16 @@ test("a member is down, and returns with wrong settings and a wrong clock", SLOW
     "--offload-to",
     at("elsewhere"),
     "--password-login",
+    "--retention-ms=5000",
+    "--topic-retention-bytes=1GiB",
   ]);
-  await untilFound("address-shared", "store-differs", "listeners-differ");
+  await untilFound(
+    "address-shared",
+    "store-differs",
+    "listeners-differ",
+    "record-limits-differ",
+    "setting-pending",
+  );
   // By this clock, its certificate has two weeks left.
   writeFileSync(
     at("clock.cjs"),

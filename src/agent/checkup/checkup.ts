@@ -212,6 +212,8 @@ export class Checkup {
           yield { what: "setting-ignored", detail: name };
       } else if (!isDeepStrictEqual(next, config[field]))
         yield { what: "restart-needed", detail: name };
+      else if (isClusterSetting(name) && next !== null)
+        yield { what: "setting-pending", detail: name };
     }
   }
 
