@@ -55,6 +55,7 @@ export class ClusterNode {
   readonly lost: HostLog[] = [];
   /** An earlier state of the disk, which can be put back. */
   image: Disk | null = null;
+  wasCopy = false;
 
   constructor(name: MemberId, raft: Raft, disk: Disk) {
     this.name = name;
@@ -162,7 +163,10 @@ export class Cluster {
     const inForce = node.cached.membershipAt(node.cached.lastIndex);
     this.#messageOracle.beforeStep(node.name, event);
     node.raft.step(this.now, event);
-    if (node.disk.isCopy === true && !node.raft.isCopy) this.seen.recoveries += 1;
+    if (node.disk.isCopy === true && !node.raft.isCopy) {
+      this.seen.recoveries += 1;
+      node.wasCopy = true;
+    }
     node.disk.isCopy = node.raft.isCopy;
     this.oracle.checkRole(node);
     this.#messageOracle.afterStep(node.name, node.raft, term, event);
@@ -185,6 +189,7 @@ export class Cluster {
     node.commitIndex = output.commitIndex;
     if (output.write !== null) this.oracle.checkMembership(node, output.write);
     for (const send of output.sends) this.#send(node, send);
+    node.wasCopy = false;
     this.#answer(node, output);
   }
 

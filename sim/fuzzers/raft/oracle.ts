@@ -24,6 +24,8 @@ export interface CheckedNode {
   readonly commitIndex: number;
   /** The logs before each loss of entries that the node has not recovered from. */
   readonly lost: readonly HostLog[];
+  /** The node has ceased to be a copy since its last output was taken. */
+  readonly wasCopy: boolean;
 }
 
 export interface AskedTransfer {
@@ -211,7 +213,11 @@ export class Oracle {
   }
 
   /** No message leaves before the state that it depends on is durable (paper, Figure 2). */
-  checkPromise({ name, disk, cached }: CheckedNode, to: MemberId, message: RaftMessage): void {
+  checkPromise(
+    { name, disk, cached, wasCopy }: CheckedNode,
+    to: MemberId,
+    message: RaftMessage,
+  ): void {
     const { hardState, log } = disk;
     const what = `${name} to ${to}: ${describeMessage(message)}`;
     if (message.kind === "vote-reply" && message.granted && !message.preVote) {
@@ -225,8 +231,9 @@ export class Oracle {
     } else if (message.kind !== "vote-request" && message.kind !== "vote-reply") {
       this.demand(hardState.term >= message.term, `the term is durable: ${what}`);
     }
-    // A copy's loss is not on its disk.
-    if (disk.isCopy !== true) this.#checkLoss(hardState, message, what);
+    // A copy's loss is not on its disk. A refusal is queued at once, so it may be older than the recovery.
+    const isRefusal = message.kind === "append-reply" && message.conflict !== null;
+    if (disk.isCopy !== true && !(wasCopy && isRefusal)) this.#checkLoss(hardState, message, what);
     if (message.kind !== "append-reply" || message.conflict !== null) return;
     this.demand(message.matchIndex <= log.lastIndex, `the entries are durable: ${what}`);
     for (let index = log.start.index + 1; index <= message.matchIndex; index++) {
