@@ -428,7 +428,7 @@ test.each(Array.from({ length: cases(3) }, (_, n) => n))(
   async (seed) => {
     await simulateApp(
       seed,
-      async ({ connect, kafka, spawn }) => {
+      async ({ connect, crash, kafka, spawn }) => {
         await connect().createTopic("orders", { partitions: 2 });
         const client = () =>
           new Kafka({
@@ -456,7 +456,11 @@ test.each(Array.from({ length: cases(3) }, (_, n) => n))(
               maxWaitTimeInMs: 500,
             });
             await consumer.connect();
-            await consumer.subscribe({ topic: "orders", fromBeginning: true });
+            // kafkajs does not retry this call after a closed connection.
+            await consumer.subscribe({ topic: "orders", fromBeginning: true }).catch((error) => {
+              expect(error.retriable).toBe(true);
+              return crash();
+            });
             await consumer.run({
               eachMessage: async ({ message }) => void seen.add(`${message.value}`),
             });
