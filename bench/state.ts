@@ -13,6 +13,7 @@ import {
 } from "../src/entries/topics.ts";
 import type { Call } from "../src/kafka/broker/handler.ts";
 import { METADATA_HANDLERS } from "../src/kafka/broker/metadata.ts";
+import { StatusHistory } from "../src/kafka/broker/status-history.ts";
 import { Metadata } from "../src/kafka/protocol/cluster-apis.ts";
 import { encodeResponse } from "../src/kafka/protocol/messages.ts";
 import { type Api, NO_UUID } from "../src/kafka/protocol/schema.ts";
@@ -126,13 +127,13 @@ async function metadataStepMs(
 ): Promise<number> {
   const ask = async (_: unknown, request: ClientRequest) =>
     request.kind === "read-topics" ? topicsAnswer(state, request) : { kind: "tail" };
-  const access = { maySee: () => true, refusalOfTopic: () => null };
+  const access = { decide: () => "allowed", maySee: () => true, refusal: () => null };
   const members = [1, 2, 3].map((nth) => ({
     id: `n${nth}`,
     isUp: true,
     kafkaAddress: `n${nth}:9092`,
   }));
-  const status = () => ({ clusterId: NO_UUID, members, leader: "n1", term: 1 });
+  const status = () => ({ founding: null, clusterId: NO_UUID, members, leader: "n1", term: 1 });
   const service = {
     node: { ask },
     access,
@@ -145,12 +146,15 @@ async function metadataStepMs(
     task();
   };
   const header = { version: Metadata.versions[1], correlationId: 0 };
+  const clock = { now: () => 0 };
   const call = {
     ...header,
     service,
     after,
     caller: {},
-    clock: { now: () => 0 },
+    software: "",
+    clock,
+    history: new StatusHistory({ service, clock } as never),
   } as unknown as Call;
   const topics = named?.map(({ name }) => ({ name, topicId: NO_UUID })) ?? null;
   encodeResponse<Api>(Metadata, header, await METADATA_HANDLERS[0]?.handle({ topics }, call));

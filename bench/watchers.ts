@@ -30,6 +30,7 @@ type Listener = Parameters<ServerInterceptingCallInterface["start"]>[0];
 /** Simulates a complete call: headers, one message, its end, one answer, the status. */
 class StandInCall {
   listener: Listener | null = null;
+  readonly decoder: { write(): Buffer[] } = { write: () => [] };
 
   start(listener: Listener): void {
     this.listener = listener;

@@ -136,10 +136,8 @@ async function load(
 
 async function joinMsOf({ sizes, bed, client, store }: Run): Promise<number> {
   const flags = [...store.flags, "--segment-bytes", `${sizes.segmentBytes}`];
-  const times = [];
-  for (let round = 0; round < ROUNDS; round++)
-    times.push(await replace(bed, client, await followerOf(bed), flags));
-  return median(times);
+  // One reading: a second would measure the leader's pause of 30 s between automatic replacements.
+  return replace(bed, client, await followerOf(bed), flags);
 }
 
 async function offloadedEndOf(client: CairnClient): Promise<number> {
