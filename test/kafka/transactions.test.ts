@@ -63,9 +63,15 @@ async function init(transactionalId: string, transactionTimeoutMs = 600_000): Pr
 /** Returns the offset, or the error code with a minus. */
 async function produce(
   { transactionalId, producerId, producerEpoch: epoch }: Producer,
-  { name = transactionalId, sequence = 0, version = 12 } = {},
+  { name = transactionalId, sequence = 0, version = 12, value = "" } = {},
 ) {
-  const record = { offsetDelta: 0, timestampDelta: 0, key: null, value: null, headers: [] };
+  const record = {
+    offsetDelta: 0,
+    timestampDelta: 0,
+    key: null,
+    value: Buffer.from(value),
+    headers: [],
+  };
   const records = batchOf(
     encodeKafkaBody([record], 5, { isTransactional: true, producerId, epoch, sequence }),
   );
@@ -167,6 +173,13 @@ test("a late batch of the old protocol opens no transaction", async () => {
   await end(producer, false, 3);
   expect(await produce(producer, { sequence: 1, version: 9 })).toBe(-ERROR.invalidTxnState);
   expect(await read("old")).toEqual([2, 2, [0]]);
+});
+
+test("kafkajs cannot reuse a sequence number for other records of a transaction", async () => {
+  const producer = await init("reused");
+  await produce(producer, { value: "a" });
+  expect(await produce(producer, { value: "a", version: 7 })).toBe(0);
+  expect(await produce(producer, { value: "b", version: 7 })).toBe(-ERROR.invalidRecord);
 });
 
 test("a batch needs the transactional id of its own producer", async () => {

@@ -17,10 +17,11 @@ export function isLibrdkafka({ software, clientId }: Call): boolean {
 
 /**
  * kafkajs stays with a dead follower for five minutes. It means to look for that follower among the
- * offline replicas, but looks for the leader. It sends no name, and version 6 of Metadata.
+ * offline replicas, but looks for the leader. It also reuses sequence numbers
+ * (records/reused-sequences.ts). It sends no name, and these versions.
  */
-export function mayBeKafkajs({ software, version }: Call): boolean {
-  return software === "" && version === 6;
+export function mayBeKafkajs({ software, version }: Call, api: "Metadata" | "Produce"): boolean {
+  return software === "" && version === (api === "Metadata" ? 6 : 7);
 }
 
 /** franz-go asks the leader again after 30 minutes. */

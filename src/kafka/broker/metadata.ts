@@ -122,7 +122,10 @@ async function metadata(
     const described = slice.map((each): TopicMetadata => {
       if (!("topic" in each)) return each;
       const { topic, topicAuthorizedOperations } = each;
-      return { ...topicMetadata(cluster, topic, mayBeKafkajs(call)), topicAuthorizedOperations };
+      return {
+        ...topicMetadata(cluster, topic, mayBeKafkajs(call, "Metadata")),
+        topicAuthorizedOperations,
+      };
     });
     topics.errorCode ||= described.find(({ errorCode }) => errorCode)?.errorCode ?? ERROR.none;
     encodeSlice(Metadata, call.version, "topics", topics, described);

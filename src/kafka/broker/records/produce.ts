@@ -16,16 +16,19 @@ import {
   writeKafkaHead,
 } from "../../../entries/kafka-batch.ts";
 import type { TransactionCondition } from "../../../entries/transactions.ts";
+import type { Respond } from "../../../service/in-flight.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
+import { mayBeKafkajs } from "../client-kinds.ts";
 import { type Result as Failure, resultOf } from "../errors.ts";
 import { fillsRoomyFrame } from "../frames.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
 import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
 import { aheadMsMax } from "./partitions.ts";
+import { type BatchConditions, verifyRetry } from "./reused-sequences.ts";
 
 /** The response for one partition. It is filled in when the node answers. */
 interface Result {
@@ -132,6 +135,7 @@ class BatchAppends {
   #rules: Rules | null = null;
   /** One for each topic with a refused batch. */
   #confirmations: Map<string, Promise<Fault | null>> | null = null;
+  #verified: Promise<void> | null = null;
   #unpackedBytes = 0;
   #open = 0;
   #resolve: (() => void) | null = null;
@@ -163,14 +167,14 @@ class BatchAppends {
     const refusal = partition && this.#checkRecords(batch, rules, result);
     if (refusal !== null) return this.#certain(refusal, partition, name, result);
     const plain = kafkaDraft(batch, this.#now, this.#isSingle && fillsRoomyFrame(records));
-    const draft = isStamped ? stamped(plain, batch.head) : plain;
+    const draft = limits.marked(isStamped ? stamped(plain, batch.head) : plain);
     const { recordBytes, isKeyed } = batch;
     const transaction = this.#transaction;
     // In version 2 each transaction begins at sequence 0, and its producer stays until it ends.
     const mayResume = sent?.isFirst === true && transaction?.isImplicit !== true;
     const conditions = { topic, recordBytes, isKeyed, transaction, mayResume };
     this.#open++;
-    node.append(null, limits.marked(draft), conditions, (answer) => {
+    const respond: Respond = (answer) => {
       if (answer.kind === "appended") {
         sent?.stored();
         result.baseOffset = answer.offset;
@@ -179,8 +183,25 @@ class BatchAppends {
         Object.assign(result, resultOf("write", answer.fault));
       }
       if (--this.#open === 0) this.#resolve?.();
-    });
+    };
+    const isSuspect = draft.producerId !== 0 && mayBeKafkajs(this.#call, "Produce");
+    node.append(
+      null,
+      draft,
+      conditions,
+      isSuspect ? this.#verifying(draft, conditions, respond) : respond,
+    );
     return null;
+  }
+
+  /** Verifies one retry at a time, because a request may have a thousand batches. */
+  #verifying(draft: Draft, conditions: BatchConditions, respond: Respond): Respond {
+    return (answer) => {
+      if (answer.kind !== "appended" || !answer.duplicate) return respond(answer);
+      this.#verified = Promise.resolve(this.#verified)
+        .then(() => verifyRetry(this.#call, draft, conditions, answer))
+        .then(respond);
+    };
   }
 
   /** A refusal rests on the topic's settings. Unless a majority confirms those, the client retries. */
