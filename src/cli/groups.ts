@@ -1,7 +1,9 @@
 // `cairn groups`: lists, describes, resets and deletes consumer groups.
 
-import type { GroupDescription, GroupPosition } from "../client/client.ts";
+import { parseRetryTopic } from "../base/dead-letters.ts";
+import type { GroupDescription, GroupPosition, TopicDescription } from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
+import { ownerOf } from "../client/groups/retry-topics.ts";
 import { type Place, placeOf } from "../notation/place.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -49,9 +51,31 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
         `warning: the group ${name} did not exist and was created; add --create if that is intended`,
       );
     });
-    return client.group(name).describe();
+    const described = await client.group(name).describe();
+    if (place !== "begin") warnOfRetries(described, topic, place, await client.listTopics());
+    return described;
   });
   await printResult(flags, group, drawGroup(group));
+}
+
+/** A mirror copies finished retries too, and a group without offsets there would repeat them all. */
+function warnOfRetries(
+  { name, positions }: GroupDescription,
+  source: string,
+  place: Place,
+  topics: readonly TopicDescription[],
+): void {
+  for (const { name: topic, partitions } of topics) {
+    const retries = parseRetryTopic(topic);
+    if (retries?.source !== source || retries.owner !== ownerOf(name)) continue;
+    if (positions.some((position) => position.topic === topic && position.offset !== null))
+      continue;
+    if (partitions.every(({ startOffset, endOffset }) => startOffset === endOffset)) continue;
+    const to = place instanceof Date ? new Date(+place - retries.delayMs).toISOString() : "TIME";
+    printNote(
+      `warning: the group will run every retry in ${topic}, even finished ones; to skip those that were due, reset it with --topic ${topic} --to ${to}`,
+    );
+  }
 }
 
 export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmFlags) {

@@ -11,6 +11,7 @@
 // one batch, in order, and never loses one.
 
 import { createHash } from "node:crypto";
+import { parseRetryTopic } from "../base/dead-letters.ts";
 import {
   CairnError,
   type PartitionBounds,
@@ -47,6 +48,7 @@ export class PartitionCopy {
   /** This id is equal in every process, so that two of them cannot both append a record. 48 bits. */
   readonly #producer: number;
   readonly #isCompacted: boolean;
+  readonly #holdsRetries: boolean;
   #isOpen = false;
   #base = 0;
   #sequence = 0;
@@ -60,6 +62,7 @@ export class PartitionCopy {
     this.#positions = positions;
     this.#topic = pair.from.name;
     this.#isCompacted = pair.from.settings.cleanup?.includes("compact") === true;
+    this.#holdsRetries = parseRetryTopic(this.#topic) !== null;
     const name = positions.prefix.slice("mirror/".length);
     this.#producer = 1 + createHash("sha256").update(`mirror of ${name}`).digest().readUIntBE(0, 6);
   }
@@ -164,7 +167,7 @@ export class PartitionCopy {
     }
     if (!read?.value || this.#hashOf(read.value) !== (await this.#hashAt(read.value.offset)))
       return;
-    const what = "it has the source's records from a backup, and the mirror would repeat them";
+    const what = "one side has the other's records from a backup, and the mirror would repeat them";
     throw new MirrorError("target", "shared-history", `${what}; ${startAgain(this.#topic)}`);
   }
 
@@ -198,7 +201,7 @@ export class PartitionCopy {
     }
     if (last.offset + 1 - from > records.length && !this.#isCompacted)
       await this.#positions.set(`/after/${this.#sequence + records.length}`, last.offset + 1);
-    await this.#append(this.#sequence, records);
+    await this.#append(this.#sequence, this.#holdsRetries ? records.map(withOwnTime) : records);
     this.#sequence += records.length;
     await this.#moveTo(last.offset + 1);
     this.#advanced(from, records.length);
@@ -208,8 +211,8 @@ export class PartitionCopy {
     await this.#session.source.call(() => this.#checkTopic());
     const offsets = `offsets ${this.#next} to ${start - 1} of partition ${this.#partition}`;
     const what = `${offsets} were trimmed before they were copied`;
-    // In a compacted topic they may all have been replaced by later records.
-    if (!this.#isCompacted && !this.#session.skipGaps) {
+    // In a compacted topic they may all have been replaced by later records. Trimmed retries are finished.
+    if (!this.#isCompacted && !this.#holdsRetries && !this.#session.skipGaps) {
       throw new MirrorError("source", "gap", `${what}; to continue without them, add --skip-gaps`);
     }
     this.#notice("gap-skipped", `source: ${what}; continuing at ${start}`);
@@ -283,6 +286,11 @@ export class PartitionCopy {
   #notice(code: string, message: string): void {
     this.#session.notice({ topic: this.#topic, code, message });
   }
+}
+
+/** Tells workers that a retry is a copy, which may be older than the copy of its source topic. */
+function withOwnTime(record: ReadRecord): RecordToAppend {
+  return { ...record, createdMs: record.createdMs ?? record.timestampMs };
 }
 
 export function restoredError(topic: string, why: string): MirrorError {

@@ -435,3 +435,13 @@ test("offsets that compaction has emptied do not shift the position", async () =
   await runTopics("prices");
   expect(await keysOf(target, "prices")).toBe("abcd");
 });
+
+test("finished retries may be trimmed before they are copied", async () => {
+  const retries = "billing.retry-1m.orders";
+  await create(retries, "a");
+  await runTopics("*");
+  await put(retries, "b", "c");
+  await source.client.topic(retries).trim(2);
+  await runTopics("*");
+  expect(await keysOf(target, retries)).toBe("ac");
+});

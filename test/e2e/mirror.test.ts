@@ -54,3 +54,21 @@ test("a cluster is not mirrored to itself", async () => {
   expect(refused).toMatchObject({ code: 64 });
   expect(refused.stderr).toContain("the same cluster");
 });
+
+test("retries are marked as copies, and a reset at the target says how to skip finished ones", async () => {
+  const retries = "billing.retry-1m.orders";
+  const run = (cwd: string, line: string, input = "") => cairn(line.split(" "), { cwd, input });
+  for (const topic of [retries, "orders"]) await run(folders.source, `topics create ${topic}`);
+  await run(folders.source, `produce --topic ${retries}`, "a\n");
+  expect(await cairn([...flags, "--topics", `${retries},orders`])).toMatchObject({ code: 0 });
+  const copied = await run(folders.target, `consume --json --topic ${retries}`);
+  expect(JSON.parse(copied.stdout).createdMs).toBeGreaterThan(0);
+
+  const reset = (rest: string) =>
+    run(folders.target, `groups reset billing --create --yes ${rest}`);
+  const first = "--topic orders --to 2020-01-01T00:05:00Z";
+  const second = `--topic ${retries} --to 2020-01-01T00:04:00.000Z`;
+  expect((await reset(first)).stderr).toContain(second);
+  expect(await reset(second)).toMatchObject({ code: 0 });
+  expect((await reset(first)).stderr).not.toContain("warning");
+});
