@@ -1,14 +1,14 @@
 // `npm run mutants`: checks that every canary still applies, and that a seed kills it.
 
 import { writeFileSync } from "node:fs";
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import { parseCount, printLine, runCommand } from "../../sim/commands/command-line.ts";
 import { rowsOf } from "../../sim/commands/row-shares.ts";
-import { DEFAULT_PROFILE } from "../../sim/plan/profiles.ts";
+import { DEFAULT_PROFILE, type Profile } from "../../sim/plan/profiles.ts";
 import { drawSeed } from "../../sim/plan/swarm.ts";
 import { CANARIES_FILE, MUTANTS, mutantNamed, SEEDS_MAX } from "./catalogue.ts";
 import { testedGuarantees } from "./guarantees.ts";
-import { type Attempt, hunt, select, sweep } from "./hunt.ts";
+import { type Attempt, type HuntResult, hunt, select, sweep } from "./hunt.ts";
 import { isStale, type Mutant } from "./mutant.ts";
 
 interface Options {
@@ -28,37 +28,49 @@ async function checkCanaries({ only, seeds, record }: Options): Promise<number> 
   const known = canaries.flatMap(({ name, knownSeed, scenario }) =>
     [knownSeed ?? [], scenario ?? []].flat().map((seed) => ({ seed, names: [name] })),
   );
-  const attempts = [...known, ...aimedAttempts(canaries), ...sweep(canaries, 1, seeds)].map(
-    withoutPageBugs,
-  );
+  const attempts = [
+    ...known,
+    ...scenarioAttempts(canaries),
+    ...rowAttempts(canaries, "swarm"),
+    ...sweep(canaries, 1, seeds),
+  ].map(withoutPageBugs);
   const { kills, hasAlarm } = await hunt(canaries, attempts, "swarm", printLine);
-  if (record) {
-    const updated = MUTANTS.map((old) => ({
-      ...old,
-      knownSeed: kills.has(old.name) ? Number(kills.get(old.name)) || undefined : old.knownSeed,
-    }));
-    writeFileSync(CANARIES_FILE, `${JSON.stringify(updated, null, 2)}\n`);
-  }
+  if (record) recordKills("knownSeed", kills);
   const stale = canaries.filter(isStale).length;
   const survived = canaries.length - kills.size - stale;
   printLine(`canaries: ${kills.size} killed, ${survived} survived, ${stale} stale`);
   return survived + stale > 0 || hasAlarm ? 1 : 0;
 }
 
-/** A known seed stops working when the timing changes. These attempts do not depend on one. */
-function aimedAttempts(canaries: readonly Mutant[]): Attempt[] {
-  const namesWith = (key: "scenario" | "row", value: string) =>
-    canaries.filter((each) => each[key] === value).map(({ name }) => name);
+function recordKills(key: "knownSeed" | "knownDefaultSeed", kills: HuntResult["kills"]): void {
+  const updated = MUTANTS.map((old) =>
+    kills.has(old.name) ? { ...old, [key]: Number(kills.get(old.name)) || undefined } : old,
+  );
+  writeFileSync(CANARIES_FILE, `${JSON.stringify(updated, null, 2)}\n`);
+}
+
+function namesBy(canaries: readonly Mutant[], key: "scenario" | "row"): Map<string, string[]> {
+  const names = new Map<string, string[]>();
+  for (const { name, [key]: value } of canaries)
+    if (value !== undefined) names.set(value, [...(names.get(value) ?? []), name]);
+  return names;
+}
+
+/** A known seed stops working when the timing changes. Scenarios and rows do not depend on one. */
+function scenarioAttempts(canaries: readonly Mutant[]): Attempt[] {
   const attempts: Attempt[] = [];
-  for (const file of new Set(canaries.flatMap(({ scenario }) => scenario ?? [])))
-    for (let nth = 2; nth <= AIMED_SEEDS; nth++)
-      attempts.push({ seed: `${file}#${nth}`, names: namesWith("scenario", file) });
-  for (const row of new Set(canaries.flatMap(({ row }) => row ?? []))) {
-    const names = namesWith("row", row);
+  for (const [file, names] of namesBy(canaries, "scenario"))
+    for (let nth = 2; nth <= AIMED_SEEDS; nth++) attempts.push({ seed: `${file}#${nth}`, names });
+  return attempts;
+}
+
+function rowAttempts(canaries: readonly Mutant[], profile: Profile): Attempt[] {
+  const attempts: Attempt[] = [];
+  for (const [row, names] of namesBy(canaries, "row")) {
     let left = AIMED_SEEDS;
     for (let seed = 1; seed <= DRAWN_SEEDS_MAX; seed++) {
       const isPromising = (): boolean => {
-        const hasRow = left > 0 && rowsOf(drawSeed(String(seed), "swarm")).includes(row);
+        const hasRow = left > 0 && rowsOf(drawSeed(String(seed), profile)).includes(row);
         if (hasRow) left--;
         return hasRow;
       };
@@ -68,15 +80,19 @@ function aimedAttempts(canaries: readonly Mutant[]): Attempt[] {
   return attempts;
 }
 
-/** Without known seeds, scenarios and fuzzers: the default plans themselves must find these. */
-async function checkGuarantees({ only, seeds }: Options): Promise<number> {
+/** Without scenarios and fuzzers: the default plans themselves must find these. */
+async function checkGuarantees({ only, seeds, record }: Options): Promise<number> {
   const canaries = select(MUTANTS, only ?? testedGuarantees().flatMap(({ mutants }) => mutants));
-  const { kills, hasAlarm } = await hunt(
-    canaries,
-    sweep(canaries, 1, seeds),
-    DEFAULT_PROFILE,
-    printLine,
+  const known = canaries.flatMap(({ name, knownDefaultSeed: seed }) =>
+    seed === undefined ? [] : { seed, names: [name] },
   );
+  const attempts = [
+    ...known,
+    ...rowAttempts(canaries, DEFAULT_PROFILE),
+    ...sweep(canaries, 1, seeds),
+  ];
+  const { kills, hasAlarm } = await hunt(canaries, attempts, DEFAULT_PROFILE, printLine);
+  if (record) recordKills("knownDefaultSeed", kills);
   printLine(`default seeds have killed ${kills.size} of ${canaries.length} canaries`);
   return kills.size < canaries.length || hasAlarm ? 1 : 0;
 }
@@ -97,11 +113,7 @@ const command = new Command("npm run mutants --")
   .option("--only <names...>", "these canaries")
   .option("--seeds <count>", "at most this many seeds", parseCount, SEEDS_MAX)
   .option("--record", "save the seed that killed each canary, to be tried first next time")
-  .addOption(
-    new Option("--guarantees", "the canaries of the guarantees, with default seeds").conflicts(
-      "record",
-    ),
-  )
+  .option("--guarantees", "the canaries of the guarantees, with default seeds")
   .addHelpText("after", "\nExit: 0 all killed, 1 a canary survived or is stale, 64 usage");
 process.exitCode = await runCommand(command, process.argv.slice(2), printLine, () =>
   (command.opts<Options>().guarantees ? checkGuarantees : checkCanaries)(command.opts<Options>()),

@@ -24,10 +24,12 @@ export interface Mutant extends Edit {
   readonly isOnPage?: boolean;
   /** A plan file that kills it, for a bug that few seeds find. It is tried under several seeds. */
   readonly scenario?: string;
-  /** A rare row of the table that the bug needs. Seeds that draw it are tried before the others. */
+  /** A row of the table that the bug needs. Seeds that draw it are tried before the others. */
   readonly row?: string;
   /** The seed to try first. `npm run mutants -- --record` updates it. */
   readonly knownSeed?: number;
+  /** The same for `--guarantees`, which uses the default profile. */
+  readonly knownDefaultSeed?: number;
 }
 
 /** The folder above this one that contains the sources. Throws in an installed package. */

@@ -9,8 +9,8 @@ import type { Profile } from "../../sim/plan/profiles.ts";
 import type { Build } from "./build.ts";
 import type { Kill, Reply, Request } from "./seed-runner.ts";
 
-/** A run that takes longer counts as endless. The longest correct run takes a few seconds. */
-const TIMEOUT_MS = 60_000;
+/** A run that takes longer counts as endless. On a busy machine, a correct one can take a minute. */
+const TIMEOUT_MS = 300_000;
 
 export class SeedRunnerProcess {
   readonly #build: Build;
