@@ -11,6 +11,7 @@ import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
+import { AnsweringVoters } from "./answering-voters.ts";
 
 /** A clock with a smaller error counts as right, and `clockErrorMs` includes the error. */
 const TOLERANCE_MS = 60_000;
@@ -132,8 +133,7 @@ export class RetentionWatch extends Checker {
   readonly #lastIndexes = new Map<Computer, number>();
   /** The commit index at which each node was last asked for its start. */
   readonly #commitIndexes = new Map<Computer, number>();
-  /** For each term: when its leader began, and which nodes have answered it. */
-  readonly #terms = new Map<Term, { readonly since: number; readonly heard: Set<NodeId> }>();
+  readonly #answering = new AnsweringVoters();
   /** Without a step no clock is far ahead or behind. */
   #hasSteps = false;
 
@@ -170,8 +170,7 @@ export class RetentionWatch extends Checker {
   }
 
   frameTaken(_node: Computer, from: NodeId, message: RaftMessage | null): void {
-    if (message?.kind === "append-reply" && message.conflict === null)
-      this.#terms.get(message.term)?.heard.add(from);
+    this.#answering.frameTaken(from, message);
   }
 
   raftChanged(node: Computer, { commitIndex }: RaftStatus): void {
@@ -192,19 +191,15 @@ export class RetentionWatch extends Checker {
     if (raft === null || host === null) return;
     const after = this.#lastIndexes.get(node) ?? raft.lastIndex;
     this.#lastIndexes.set(node, raft.lastIndex);
-    const { plan, nodes, now } = this.stage;
+    const { plan, nodes } = this.stage;
     // Nodes have to notice a leap of all clocks, whichever of them are voters.
     if (raft.role !== "leader" || !areMostClocksRight(plan)) return;
     const names = raft.membership.voters.map(nameOf);
     const voters = nodes.filter(({ name }) => names.includes(name)).map(({ place }) => place);
     if (mayTimeBeAhead(plan, voters))
       this.#judgedAheadBefore = Math.max(this.#judgedAheadBefore, host.log().end.endOffset);
-    const led = this.#terms.get(raft.term) ?? { since: now, heard: new Set([node.name]) };
-    this.#terms.set(raft.term, led);
-    // A voter that is silent for an election timeout is down. The leader's clock may be a tenth fast.
-    const isNew = (now - led.since) / 1000 < 0.9 * plan.options.electionTimeoutMaxMs;
-    const up = nodes.filter(({ name }) => names.includes(name) && (isNew || led.heard.has(name)));
-    const places = up.map(({ place }) => place);
+    this.#answering.raftChanged(this.stage, node, raft);
+    const places = this.#answering.placesFor(this.stage, raft);
     if (raft.lastIndex > after && mayTimeBeBehind(plan, places, names.length))
       this.#stampedBehind.push({ term: raft.term, after, last: raft.lastIndex });
   }

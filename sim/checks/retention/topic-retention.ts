@@ -83,7 +83,7 @@ export class TopicRetention {
       this.#leapKnownUntil = earlier(this.#leapKnownUntil, now);
   }
 
-  /** `voters` returns the places of the voters that run, and the number of all voters. */
+  /** `voters` returns the places of the voters that answer, and the number of all voters. */
   offered(
     request: ClientRequest,
     now: Instant,

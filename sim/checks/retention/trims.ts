@@ -7,18 +7,20 @@ import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
 import type { Control, EntryHead, LogPoint } from "../../../src/entries/entry.ts";
 import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
+import { AnsweringVoters } from "./answering-voters.ts";
 import { TopicRetention } from "./topic-retention.ts";
 
 export class Trims extends Checker {
   readonly #truth: GroundTruth;
   readonly #retention: TopicRetention;
+  readonly #answering = new AnsweringVoters();
   /** Whether a leader may trim the default topic by itself. */
   readonly #hasLimits: boolean;
   /** The furthest trim of each partition that was requested or proposed, committed or not. */
@@ -60,10 +62,25 @@ export class Trims extends Checker {
     this.#damaged.add(node);
   }
 
-  offered(_node: Computer, request: ClientRequest): void {
+  raftChanged(node: Computer, raft: RaftStatus): void {
+    this.#answering.raftChanged(this.stage, node, raft);
+  }
+
+  frameTaken(_node: Computer, from: NodeId, message: RaftMessage | null): void {
+    this.#answering.frameTaken(from, message);
+  }
+
+  /** The places of the voters that run, and whose clocks this node must know if it leads. */
+  #knownClocks({ raft }: Computer): number[] {
+    const running = this.#truth.voterPlaces;
+    if (raft?.role !== "leader") return running;
+    return this.#answering.placesFor(this.stage, raft).filter((place) => running.includes(place));
+  }
+
+  offered(node: Computer, request: ClientRequest): void {
     if (request.kind !== "append") return;
     this.#retention.offered(request, this.stage.now, () => [
-      this.#truth.voterPlaces,
+      this.#knownClocks(node),
       this.#truth.voterCount,
     ]);
     const [{ topic }, { control }] = [request, request.draft];
