@@ -232,7 +232,10 @@ export class Oracle {
       this.demand(hardState.term >= message.term, `the term is durable: ${what}`);
     }
     // A copy's loss is not on its disk. A refusal is queued at once, so it may be older than the recovery.
-    const isRefusal = message.kind === "append-reply" && message.conflict !== null;
+    // The refusal of a stale leader has no conflict, and confirms neither a round nor an entry.
+    const isRefusal =
+      message.kind === "append-reply" &&
+      (message.conflict !== null || (message.round === 0 && message.matchIndex === 0));
     if (disk.isCopy !== true && !(wasCopy && isRefusal)) this.#checkLoss(hardState, message, what);
     if (message.kind !== "append-reply" || message.conflict !== null) return;
     this.demand(message.matchIndex <= log.lastIndex, `the entries are durable: ${what}`);
