@@ -29,7 +29,7 @@ const TOOLS = [
   "fast-check@4",
 ];
 const INSTALL = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
-const MINUTES_MS = 300_000;
+const INSTALL_TIMEOUT_MS = 1_200_000;
 const tarballs = { large: "", small: "" };
 
 /** What the program prints. The error of a failure has that, too. */
@@ -55,7 +55,7 @@ beforeAll(async () => {
   mkdirSync(project);
   write("package.json", "{}");
   await run(project, "npm", ...INSTALL, ...Object.values(tarballs), ...TOOLS);
-}, MINUTES_MS);
+}, INSTALL_TIMEOUT_MS);
 
 /** The service depends on the small package, and its test on the large one. */
 const PROGRAM = `
