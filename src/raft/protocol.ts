@@ -363,7 +363,7 @@ export type Refusal =
   | "change-in-progress"
   /** The new leader has not committed an entry of its own term yet. */
   | "not-ready"
-  /** A learner that shall become a voter is still more than one append behind. */
+  /** A new voter is more than one append behind, or the new majority cannot take entries. */
   | "not-caught-up";
 
 export type ReadVerdict =

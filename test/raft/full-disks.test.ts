@@ -235,3 +235,37 @@ test("a reply about waiting entries that were never sent is ignored", () => {
   ackFull(leader, "b", 1, 5);
   expect(leader.status).toMatchObject({ dropped: before + 1, term: term(leader.raft.term) });
 });
+
+describe("a change of members", () => {
+  const leading = (...others: string[]) => {
+    const leader = new Subject("a", { voters: ["a", ...others] }).lead(...others);
+    for (const other of others) leader.ack(other, 1);
+    return leader.forget();
+  };
+  const refusalFor = (name: string) => [
+    { why: "not-caught-up", what: expect.stringMatching(`^${name} has a full disk`) },
+  ];
+
+  test("is refused while the new majority needs a full disk", () => {
+    const leader = ackFull(leading("b", "c"), "b", 1, 1).change(1, ["a", "b"]);
+    expect(leader.verdicts).toMatchObject(refusalFor("b"));
+    expect(leader.ack("b", 1).change(2, ["a", "b"]).status.membership.voters).toEqual(["a", "b"]);
+  });
+
+  test("is refused if that is the leader's disk", () => {
+    const leader = leading("b", "c").step(FULL).change(1, ["a", "b"]);
+    expect(leader.verdicts).toMatchObject(refusalFor("a"));
+  });
+
+  test("is refused if the new majority needs either a full disk or a silent voter", () => {
+    const leader = leading("b", "c", "d", "e");
+    for (let nth = 0; nth < 2; nth++) leader.elapse(ms(100)).ack("d", 1).ack("e", 1);
+    ackFull(leader, "b", 1, 1).change(1, ["a", "b", "c", "d"]);
+    expect(leader.verdicts).toMatchObject(refusalFor("b"));
+  });
+
+  test("may remove the voter whose disk is full", () => {
+    const leader = ackFull(leading("b", "c"), "b", 1, 1).change(1, ["a", "c"]);
+    expect(leader.status.membership.voters).toEqual(["a", "c"]);
+  });
+});

@@ -630,6 +630,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("n2 adopts")).toBeGreaterThan(0);
     expect([archives.hasOfferedPurged, archives.requestedAfter[0]]).toEqual([true, 0]);
   },
+  "removal-needs-a-full-disk": ({ archives }) => {
+    expect(archives.count("n0 disk-full")).toBeGreaterThan(0);
+  },
   "removed-node-has-not-compacted": ({ archives }) => {
     expect(archives.tombstones).toContain(0);
     expect(archives.count("n2 not-serving")).toBeGreaterThan(0);
@@ -807,6 +810,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
 
 /** What must hold once the situation is reached, beyond what the checkers demand. */
 const OUTCOMES: Readonly<Record<string, Assertions>> = {
+  "removal-needs-a-full-disk": (_, { counts }) => {
+    expect(counts.acked).toBe(105);
+  },
   "one-way-link-keeps-cluster-serving": (dangers) => {
     expect(dangers.ackedWhileCut).toBeGreaterThan(50);
     expect(dangers.maxTermWhileCut).toBe(dangers.termAtCut);

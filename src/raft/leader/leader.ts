@@ -235,7 +235,7 @@ export class Leader {
     else {
       const change = changeTo(configuration.effective, target);
       const behind =
-        this.#peers.learnerBehind(now, target) ?? this.#peers.neededButRecovering(target.voters);
+        this.#peers.learnerBehind(now, target) ?? this.#peers.neededButUnfit(now, target.voters);
       if (change.kind === "invalid") refuse("invalid", change.what);
       else if (behind !== null) refuse("not-caught-up", behind);
       else this.#change(now, proposalId, change.membership);

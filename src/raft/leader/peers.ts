@@ -213,23 +213,26 @@ export class PeerTable {
   }
 
   /**
-   * Refuses a change if the new voters have no majority without a peer that is recovering from lost
-   * entries: the change could never be committed, and the peer could never recover. Peers that have
-   * not replied to this leader may be recovering, too. New members are assumed to be complete.
+   * Refuses a change if the new voters have no majority without a server that cannot take entries.
+   * Neither the change nor a later entry could be committed, but that server needs commits to
+   * recover its entries or to free its disk.
    */
-  neededButRecovering(voters: readonly Member[]): string | null {
-    const recovering = voters.flatMap(({ id }) => {
-      const peer = this.#progress.get(id);
-      return peer !== undefined && (peer.isRecovering || peer.round === 0) ? [peer] : [];
-    });
-    const first = recovering[0];
-    if (first === undefined || voters.length - recovering.length >= majorityOf(voters.length)) {
-      return null;
-    }
-    const why = first.isRecovering
-      ? "is recovering lost entries"
-      : "has not replied to the new leader yet";
-    return `${first.peer} ${why}, and the new voters have no majority without it`;
+  neededButUnfit(now: Instant, voters: readonly Member[]): string | null {
+    const unfit = voters.find(({ id }) => this.#whyUnfit(id) !== null);
+    if (unfit === undefined) return null;
+    const isSilent = (id: MemberId) => this.#progress.has(id) && !this.answers(now, id);
+    const ready = voters.filter(({ id }) => this.#whyUnfit(id) === null && !isSilent(id));
+    if (ready.length >= majorityOf(voters.length)) return null;
+    return `${unfit.id} ${this.#whyUnfit(unfit.id)}, and the new voters have no majority without it`;
+  }
+
+  /** New members are assumed to be complete, and to have room. */
+  #whyUnfit(id: MemberId): string | null {
+    const { self, disk } = this.#server;
+    const peer = this.#progress.get(id);
+    if (id === self ? disk.isFull : peer?.isFull) return "has a full disk";
+    if (peer?.isRecovering) return "is recovering lost entries";
+    return peer?.round === 0 ? "has not replied to the new leader yet" : null;
   }
 
   /**

@@ -199,6 +199,13 @@ export class LeaderTiming {
     if (transferTo !== null) return ["transferring"];
     if (commitIndex === 0) return ["not-ready"];
     if (membership !== committedMembership || isJoint(membership)) return ["change-in-progress"];
+    const states = voters.map(({ id }) => {
+      const peer = known.peers.get(id);
+      if (id === raft.self ? known.isFull : peer?.isFull) return "full";
+      return peer === undefined || known.answers(peer) ? "ready" : "silent";
+    });
+    const ready = states.filter((state) => state === "ready").length;
+    if (states.includes("full") && 2 * ready <= voters.length) return ["not-caught-up"];
     let isUnsure = false;
     for (const { id } of voters) {
       const peer = known.peers.get(id);
