@@ -915,7 +915,6 @@ describe("the scenarios", () => {
 test.each([
   ["large-batch-on-a-filled-disk", "recovers-after-healing"],
   ["large-batch-on-a-filled-majority", "recovers-after-healing"],
-  ["returned-member-keeps-a-deleted-value", "key-stays-deleted"],
   ["wrong-key-after-the-last-object", "object-encrypted"],
 ])("the known failure %s still occurs", async (name, property) => {
   const file = new URL(`known-failures/${name}.json`, import.meta.url);

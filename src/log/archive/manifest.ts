@@ -90,8 +90,9 @@ export function installedAt(manifest: ArchiveManifest, at: LogPoint): ArchiveMan
   const { staged, end, files, summary } = manifest;
   if (end.index === at.index) return manifest;
   if (!isStagedFor(staged, at.index)) return NO_ARCHIVE;
-  // A snapshot may hide a removal. A restore has no cluster.
-  const hasSummary = manifest.absence?.hasSummary ?? true;
+  // A snapshot may hide a removal, and its summary does not cover the files that stay.
+  const hasSummary = staged.after === 0 && (manifest.absence?.hasSummary ?? true);
+  // A restore has no cluster.
   const absence = staged.cluster === undefined ? undefined : { index: at.index, hasSummary };
   if (staged.after === 0)
     return { end: at, summary: staged.summary, files: staged.files, staged: null, absence };

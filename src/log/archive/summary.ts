@@ -140,6 +140,6 @@ export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
 export interface Absence {
   /** It ended with this entry. */
   readonly index: LogIndex;
-  /** Whether a snapshot's summary has said which tombstones. */
+  /** Whether all files came with a snapshot, from a member for which the others did wait. */
   readonly hasSummary: boolean;
 }

@@ -3,8 +3,10 @@
 // and then moved to another member would never see the deletion. So the node serves a compacted
 // partition only once it has compacted as far as the others. The log remembers that across restarts.
 //
-// A snapshot may hide a removal, so the log records an absence for it, too. That one has a summary,
-// and stays until a checkpoint lists this node: it tells a new member from a removed one at a start.
+// A snapshot may hide a removal, so the log records an absence for it, too. If the snapshot replaces
+// all files, that absence has a summary, and stays until a checkpoint lists this node: it tells a new
+// member from a removed one at a start. If files stay, the node assumes a removal, unless the snapshot
+// skips too little time for a tombstone to expire.
 
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
@@ -28,6 +30,10 @@ export class StaleKeys implements Duty {
   #wasMember = false;
   /** The entry that has added this node; 0 if the state listed it from its beginning. */
   #addedIndex = NO_INDEX;
+  /** A log time that this node has reached. */
+  #seenMs = 0;
+  /** The log time that snapshots have skipped during the absence; Infinity if that is not all of it. */
+  #skippedMs = 0;
   /** How far each member had compacted at its first report after the absence. */
   readonly #reported = new Map<MemberId, Map<PartitionId, LogIndex>>();
   readonly #caughtUp = new Set<PartitionId>();
@@ -43,7 +49,8 @@ export class StaleKeys implements Duty {
     if (absence === undefined || this.#caughtUp.has(id)) return false;
     const { startOffset, endOffset, keptFrom, changedIndex } = state.topics.committedRecords(id);
     const { cleanTo = 0, purgedTo = 0 } = log.summary.marks.find((mark) => mark.id === id) ?? {};
-    const others = absence.hasSummary ? purgedTo : this.#furthestReport(id);
+    const others =
+      absence.hasSummary || this.#wasBriefFor(id) ? purgedTo : this.#furthestReport(id);
     const needed = Math.min(others, this.#isBack ? changedIndex : Infinity, absence.index);
     return startOffset < endOffset && keptFrom <= needed && cleanTo < needed;
   }
@@ -56,6 +63,13 @@ export class StaleKeys implements Duty {
     return (
       state.topics.compacted.find(({ partitions }) => partitions.some(isWithheld))?.name ?? null
     );
+  }
+
+  /** Members measure `tombstoneMs` with their own timers and not in log time, hence the margin. */
+  #wasBriefFor(id: PartitionId): boolean {
+    const { topics } = this.#replica.state;
+    const topic = topics.get(topics.placeOf(id)?.topic ?? "");
+    return topic !== null && this.#skippedMs < topic.settings.tombstoneMs / 2;
   }
 
   #furthestReport(partition: PartitionId): number {
@@ -74,14 +88,16 @@ export class StaleKeys implements Duty {
 
   /** Forgets the absence once no partition is withheld. */
   review(now: Instant): void {
-    if (!this.#isBack || this.firstTopic !== null) return;
-    const { log, checkpoints } = this.#replica;
+    const { log, checkpoints, state } = this.#replica;
+    this.#seenMs = state.committed.timestamp;
+    if (!this.#isBack || log.isInstalling || this.firstTopic !== null) return;
     if (log.absence?.hasSummary === true) {
       if (!this.#isMember) return;
       if (checkpoints.index < this.#addedIndex) checkpoints.take();
       if (log.checkpointIndex < this.#addedIndex) return;
     }
     this.#replica.stepLog(now, { kind: "absence", absence: undefined });
+    this.#skippedMs = 0;
     this.#reset();
   }
 
@@ -96,6 +112,8 @@ export class StaleKeys implements Duty {
     const isNew = state.committed.index === NO_INDEX || log.absence?.hasSummary === true;
     this.#isMember = this.#isListed;
     this.#wasMember = this.#isMember || !isNew;
+    this.#seenMs = state.committed.timestamp;
+    if (log.absence !== undefined) this.#skippedMs = Infinity;
   }
 
   onControlEntry({ kind, index }: EntryHead): void {
@@ -113,18 +131,24 @@ export class StaleKeys implements Duty {
       });
     this.#isMember = this.#isListed;
     this.#wasMember ||= this.#isMember;
+    if (log.absence !== undefined && !this.#isMember) this.#skippedMs = Infinity;
     if (!hasReturned || state.featureLevel < ARCHIVE_LEVEL) return;
     if (state.topics.compacted.length === 0 || index <= (log.absence?.index ?? 0)) return;
     this.#reset();
+    this.#skippedMs = Infinity;
     this.#replica.stepLog(now, { kind: "absence", absence: { index, hasSummary: false } });
   }
 
   /** The log records the absence itself. A snapshot may be older than the entry that adds this node. */
   onSnapshot(): void {
+    const { timestamp } = this.#replica.state.committed;
+    const staysMember = this.#isMember && this.#isListed;
+    this.#skippedMs += staysMember ? Math.abs(timestamp - this.#seenMs) : Infinity;
+    this.#seenMs = timestamp;
     this.#reset();
     this.#addedIndex = NO_INDEX;
     this.#isMember = this.#isListed;
-    this.#wasMember = this.#isMember;
+    this.#wasMember ||= this.#isMember;
   }
 
   onMessage(_now: Instant, from: MemberId, payload: PeerPayload): void {
