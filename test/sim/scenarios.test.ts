@@ -631,7 +631,7 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect([archives.hasOfferedPurged, archives.requestedAfter[0]]).toEqual([true, 0]);
   },
   "removal-needs-a-full-disk": ({ archives }) => {
-    expect(archives.count("n0 disk-full")).toBeGreaterThan(0);
+    expect(archives.count("n0 disk-room")).toBeGreaterThan(0);
   },
   "removed-node-has-not-compacted": ({ archives }) => {
     expect(archives.tombstones).toContain(0);
