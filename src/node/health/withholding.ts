@@ -34,7 +34,7 @@ export class Withholding implements Duty {
   /** A damaged archive is reported by its repair. */
   get trouble(): string | null {
     if (this.#staleTopic === null) return null;
-    return `${this.#why}: until then it serves the other topics, and leads only if no other member can`;
+    return `${this.#why}: until then it may withhold any compacted topic, and leads only if no other member can`;
   }
 
   start(now: Instant): void {
