@@ -1,7 +1,7 @@
 // `cairn admin`: changes the members, the leader and the start of the log.
 
 import { splitAddress } from "../agent/config/member-names.ts";
-import type { CairnClient, MembershipChange } from "../client/client.ts";
+import { type CairnClient, CairnError, type MembershipChange } from "../client/client.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
@@ -11,12 +11,31 @@ import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 type MemberChange = Exclude<MembershipChange, { kind: "set" }>;
 
 const SHOW_EVERY_MS = 500;
+/** The leader gives up a stalled change after 30 s, and says why. A call must outlast that. */
+const CALL_TIMEOUT_MS = 45_000;
+/** Ten minutes in all. */
+const CALLS_MAX = 14;
+
+/** Repeats the call while the leader is still at work. One long call would also wait for a cluster that is down. */
+export async function awaitChange(
+  client: Pick<CairnClient, "changeMembership">,
+  change: MemberChange,
+): Promise<void> {
+  for (let calls = 1; ; calls++) {
+    try {
+      return await client.changeMembership(change);
+    } catch (error) {
+      const isPending = error instanceof CairnError && error.code === "deadline-exceeded";
+      if (!isPending || calls === CALLS_MAX) throw error;
+    }
+  }
+}
 
 /** Makes the change and shows the member's replication lag meanwhile. */
 async function makeChange(change: MemberChange, done: string, flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
-  await withClient(target, {}, async (client) => {
-    const changed = client.changeMembership(change);
+  await withClient(target, { timeoutMs: CALL_TIMEOUT_MS }, async (client) => {
+    const changed = awaitChange(client, change);
     const stopShowing = showLag(client, change.kind === "replace" ? change.withName : change.name);
     try {
       await changed;
