@@ -56,14 +56,16 @@ export class Enumeration {
 
   #check(image: DiskImage, bounds: Bounds, isNested: boolean): void {
     const recovery = new LogDriver(new FakeDisk(image), this.#options);
-    if (!isNested && this.#prng.chance(1, 40)) {
-      this.nested++;
-      recovery.afterEach = () => {
-        if (recovery.opened === null) this.crash(recovery.disk, bounds, true);
-      };
-    }
+    const crashesAgain = !isNested && this.#prng.chance(1, 40);
+    if (crashesAgain) this.nested++;
+    recovery.afterEach = () => {
+      if (recovery.opened !== null) {
+        // Checked at once, because maintenance may next remove an old checkpoint without an fsync.
+        assert(recovery.disk.isAllDurable, "something was told that is not durable");
+        recovery.afterEach = () => {};
+      } else if (crashesAgain) this.crash(recovery.disk, bounds, true);
+    };
     recovery.open();
-    recovery.afterEach = () => {};
     const { opened } = recovery;
     assert(opened !== null, `refused: ${JSON.stringify(recovery.refused)}`);
     const entries = recovery.allEntries();
@@ -94,9 +96,8 @@ export class Enumeration {
     this.resumable++;
   }
 
-  /** What was said on opening is durable, and opening again changes no byte. */
+  /** Opening again changes no byte. */
   #checkAgain(recovery: LogDriver): void {
-    assert(recovery.disk.isAllDurable, "something was told that is not durable");
     const once = recovery.disk.killImage();
     const again = new LogDriver(new FakeDisk(once), this.#options).open();
     const first = recovery.opened;
