@@ -55,6 +55,16 @@ const filesInStore = () =>
     .filter((entry) => entry.isFile())
     .map((entry) => path.join(entry.parentPath, entry.name));
 
+/** Empty if the cluster has deleted the file since it was listed. */
+function bytesOf(file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    return Buffer.alloc(0);
+  }
+}
+
 /** Appends the records with these numbers, 50 in a batch. Each has its number as its time, too. */
 async function fill(topic: string, from: number, to: number): Promise<void> {
   for (let at = from; at < to; at += 50) {
@@ -83,9 +93,7 @@ async function offloadedTopic(topic: string): Promise<string[]> {
   const before = filesInStore();
   await fill(topic, 0, 1000);
   await offloadAll(topic, 1000);
-  return filesInStore().filter(
-    (file) => !before.includes(file) && readFileSync(file).length > 10_000,
-  );
+  return filesInStore().filter((file) => !before.includes(file) && bytesOf(file).length > 10_000);
 }
 
 async function read(topic: string, options: TopicReadOptions = {}, client = cluster.client) {
@@ -155,7 +163,7 @@ describe("offloaded records of committed and aborted transactions", () => {
   });
 
   test("are encrypted in the store", () => {
-    const contents = Buffer.concat(filesInStore().map((file) => readFileSync(file)));
+    const contents = Buffer.concat(filesInStore().map(bytesOf));
     expect(contents.length).toBeGreaterThan(1800 * 2000);
     expect(contents.includes("secret secret")).toBe(false);
   });
