@@ -221,7 +221,10 @@ export const AGENT_PROBLEMS = {
 /** Commands and the console see these in a member's answer, or from where they run. */
 const CLIENT_PROBLEMS = {
   "not-serving": fault("it does not serve", "read its log"),
-  "no-leader": fault("it knows no leader", "start a majority of the voters, and check the network"),
+  "no-leader": fault(
+    "it knows no leader",
+    "start a majority of the voters, and check the network; if it was removed from the cluster, stop it",
+  ),
   "log-trouble": fault("its log needs attention", "see docs/disks.md#disk-damage"),
   "offload-trouble": fault("offloading is held up", "see docs/offloading.md"),
   "clusters-differ": fault(

@@ -84,12 +84,17 @@ export function buildParts(
   const bootstrap = new Bootstrap(context, links, backup);
   const level = new FeatureLevel(context, links);
   const standing = standingOf(context, links, bootstrap, level);
-  const admin = new Administration(context, links, bootstrap, standing.notLeader, (peer) =>
-    transfer.uploads.sentTo(peer),
+  const diskBudget = new DiskBudget(context, links);
+  const admin = new Administration(
+    context,
+    links,
+    bootstrap,
+    diskBudget,
+    standing.notLeader,
+    (peer) => transfer.uploads.sentTo(peer),
   );
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
-  const diskBudget = new DiskBudget(context, links);
   const diskGuard = new DiskGuard(context, diskBudget, (): boolean => handover.isPending());
   const appendSender = new AppendSender(replica, links, output, (index) => {
     // A corrupt entry that the other members have trimmed never comes back.

@@ -20,7 +20,13 @@ const wiped = member("c", "2");
 /** The same while it is a learner in the place of the voter that c was. */
 const pendingVote: Member = { ...wiped, isOwedVote: true };
 
-function plan(change: Change, voters: Member[], learners: Member[], answering: Member[]) {
+function plan(
+  change: Change,
+  voters: Member[],
+  learners: Member[],
+  answering: Member[],
+  full: Member[] = [],
+) {
   const membership = membershipOf(voters, learners);
   const greetings = answering.map(({ id, address }) => ({ member: id, address, awaits: false }));
   const view = {
@@ -28,6 +34,7 @@ function plan(change: Change, voters: Member[], learners: Member[], answering: M
     membership,
     greetings,
     refusalAt: () => null,
+    isFull: (member: Member["id"]) => full.some(({ id }) => id === member),
     hindranceOf: () => null,
     startOf: () => 7,
   };
@@ -52,6 +59,31 @@ describe("a member that is added", () => {
   test("is refused while its name is a member with another directory", () => {
     const other = { ...add, name: name("c"), address: "c:1" };
     expect(plan(other, [a, b, c], [], [wiped])).toMatchObject({ kind: "refused" });
+  });
+});
+
+describe("while a disk is full, a change", () => {
+  const remove = { kind: "remove", name: name("b") } as const;
+  const promote = { kind: "promote", name: name("c") } as const;
+  const e = member("e");
+
+  test("waits if the majority would need that disk afterwards", () => {
+    const waits = { kind: "waits", what: expect.stringContaining("c has a full disk") };
+    expect(plan(remove, [a, b, c], [], [b, c], [c])).toEqual(waits);
+    expect(plan({ ...remove, kind: "demote" }, [a, b, c], [], [b, c], [c])).toEqual(waits);
+    expect(plan(remove, [a, b, c, d, e], [], [b, c, d], [c])).toEqual(waits);
+    expect(plan(promote, [a], [c], [c], [c])).toEqual(waits);
+  });
+
+  test("goes on if a majority has room afterwards", () => {
+    expect(plan(remove, [a, b, c], [], [b, c], [b])).toEqual(proposal([a, c], []));
+    expect(plan(remove, [a, b, c, d], [], [b, c, d], [c])).toEqual(proposal([a, c, d], []));
+    expect(plan(promote, [a, b], [c], [b, c], [c])).toEqual(proposal([a, b, c], []));
+  });
+
+  test("goes on if no majority has room now", () => {
+    expect(plan(remove, [a, b, c], [], [b, c], [a, b, c])).toEqual(proposal([a, c], []));
+    expect(plan(remove, [a, b, c], [], [c], [c])).toEqual(proposal([a, c], []));
   });
 });
 
@@ -192,6 +224,7 @@ describe("a membership says what is left to the operator:", () => {
       membership,
       greetings,
       refusalAt: () => null,
+      isFull: () => false,
       hindranceOf: () => null,
       startOf: () => 7,
     };
@@ -208,6 +241,7 @@ describe("a membership says what is left to the operator:", () => {
         membership,
         greetings,
         refusalAt: () => null,
+        isFull: () => false,
         hindranceOf: () => null,
       };
       return planChange(change, { ...view, startOf: () => start }, false).kind;

@@ -37,6 +37,7 @@ const founding: Founding = {
 const asked = {
   isCommitted: true,
   refusalAt: () => null,
+  isFull: () => false,
   hindranceOf: () => null,
   startOf: () => 7,
   newFounding: () => founding,

@@ -143,6 +143,7 @@ export class ChangePlanRun {
       greetings: others.map(({ id, address }) => ({ member: id, address, awaits: false })),
       refusalAt: () => null,
       startOf: (id: MemberId) => this.#startOf(id),
+      isFull: () => false,
       hindranceOf: (id: MemberId): ChangeStep | null => {
         return this.#node(nameOf(id)).state === "up" ? null : { kind: "waits", what: "its log" };
       },

@@ -304,6 +304,7 @@ export class ChangesRun {
       notLeader: () => NOT_LEADER,
       refusalAt: () => null,
       startOf: () => 1,
+      isFull: () => false,
       hindranceOf: () => null,
       newFounding: () => FOUNDING,
       propose: (target, then) => this.#propose(target, then),

@@ -87,6 +87,13 @@ export class DiskBudget implements Duty {
     return (this.#reports.get(peer)?.limitBytes ?? this.#admittedBytes) - this.#admittedBytes;
   }
 
+  /** Whether this leader knows that a member has no room for records. */
+  isFull(member: MemberId): boolean {
+    if (member === this.#context.replica.self) return this.#pressure === "full";
+    if (this.#peers.some(({ peer, isFull }) => peer === member && isFull)) return true;
+    return this.#links.isUp(member) && this.#reports.has(member) && this.roomOf(member) <= 0;
+  }
+
   start(now: Instant): void {
     if (this.#context.options.workBytes !== undefined) this.#measureAt = now;
   }

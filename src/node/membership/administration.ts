@@ -9,6 +9,7 @@ import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
 import { OldLogs } from "../before-archive/old-logs.ts";
 import type { NodeContext } from "../context.ts";
+import type { DiskBudget } from "../duties/disk-budget.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Links } from "../peers/links.ts";
@@ -41,6 +42,7 @@ export class Administration implements Duty {
   readonly #notLeader: () => Fault;
   readonly #framesSentTo: (peer: MemberId) => number;
   readonly #bootstrap: Bootstrap;
+  readonly #diskBudget: DiskBudget;
   readonly #replica: Replica;
   readonly #links: Links;
   readonly #changes: Changes;
@@ -51,6 +53,7 @@ export class Administration implements Duty {
     { options, replica, output }: NodeContext,
     links: Links,
     bootstrap: Bootstrap,
+    diskBudget: DiskBudget,
     notLeader: () => Fault,
     framesSentTo: (peer: MemberId) => number,
   ) {
@@ -58,6 +61,7 @@ export class Administration implements Duty {
     this.#output = output;
     this.#notLeader = notLeader;
     this.#bootstrap = bootstrap;
+    this.#diskBudget = diskBudget;
     this.#replica = replica;
     this.#links = links;
     this.#changes = new Changes(options.autoReplaceWiped, output);
@@ -119,6 +123,7 @@ export class Administration implements Duty {
       configured: this.#bootstrap.list,
       refusalAt,
       startOf,
+      isFull: (member) => this.#diskBudget.isFull(member),
       hindranceOf: (entrant) => this.#oldLogs.hindranceOf(now, entrant, links),
       copiedTo: (learner) => {
         const match = raft.status().peers.find(({ peer }) => peer === learner)?.matchIndex ?? 0;

@@ -15,6 +15,7 @@ import {
 import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget } from "../../raft/protocol.ts";
+import { majorityOf } from "../../raft/quorum.ts";
 import type { Greeting } from "../peers/links.ts";
 
 export const UNKNOWN_NAME = "no member is named";
@@ -39,6 +40,8 @@ interface View {
   readonly refusalAt: (address: string) => string | null;
   /** See Links.startOf. */
   readonly startOf: (member: MemberId) => number;
+  /** See DiskBudget.isFull. */
+  readonly isFull: (member: MemberId) => boolean;
   /** See OldLogs.hindranceOf. */
   readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
 }
@@ -57,7 +60,10 @@ export function planChange(change: Change, view: View, isBegun: boolean): Change
   if (step.kind !== "propose") return step;
   // Raft refuses this too, but the change would first wait for a majority of no voters.
   if (step.target.voters.length === 0) return NO_VOTER;
-  const lack = lackOfMajority(step.target, view) ?? hindranceIn(step.target, view);
+  const lack =
+    lackOfMajority(step.target, view) ??
+    lackOfRoom(step.target, view) ??
+    hindranceIn(step.target, view);
   if (lack !== null || view.membership.founding === undefined) return lack ?? step;
   const leftToOperator = leftToOperatorAfter(change, step.target, view);
   return { kind: "propose", target: { ...step.target, leftToOperator } };
@@ -108,15 +114,31 @@ function leftToOperatorAfter(
  * change or undo it, so it waits until enough of them are up.
  */
 function lackOfMajority({ voters }: MembershipTarget, view: View): ChangeStep | null {
-  const { self, membership, greetings } = view;
-  const isUp = (id: MemberId) => id === self || greetings.some(({ member }) => member === id);
   const left = voters.map(({ id }) => id);
-  const down = left.filter((id) => !isUp(id));
-  const leaving = membership.voters.filter((id) => isUp(id) && !left.includes(id));
+  const down = left.filter((id) => !isUp(id, view));
+  const leaving = view.membership.voters.filter((id) => isUp(id, view) && !left.includes(id));
   if (leaving.length === 0 || 2 * down.length < left.length) return null;
   const names = (ids: readonly MemberId[]) => ids.map(nameOf).join(" and ");
   const what = `without ${names(leaving)} there would be no majority while ${names(down)} does not answer`;
   return { kind: "waits", what };
+}
+
+/**
+ * Records are refused while the majority needs a full disk, so no change may cause that. If it
+ * needs one already, the change goes on: it may be the way to larger disks.
+ */
+function lackOfRoom({ voters }: MembershipTarget, view: View): ChangeStep | null {
+  const takeRecords = (ids: readonly MemberId[]) =>
+    ids.filter((id) => isUp(id, view) && !view.isFull(id)).length >= majorityOf(ids.length);
+  const next = voters.map(({ id }) => id);
+  const full = next.find(view.isFull);
+  if (full === undefined || takeRecords(next) || !takeRecords(view.membership.voters)) return null;
+  const what = `${nameOf(full)} has a full disk, and the new voters have no majority without it: add space there first`;
+  return { kind: "waits", what };
+}
+
+function isUp(id: MemberId, { self, greetings }: View): boolean {
+  return id === self || greetings.some(({ member }) => member === id);
 }
 
 /** Why one of the nodes that are no members yet cannot become one; null if all can. */

@@ -60,6 +60,8 @@ export interface ChangeView {
   readonly refusalAt: (address: string) => string | null;
   /** As Links.startOf. */
   readonly startOf: (member: MemberId) => number;
+  /** As DiskBudget.isFull. */
+  readonly isFull: (member: MemberId) => boolean;
   /** As OldLogs.hindranceOf. */
   readonly hindranceOf: (entrant: MemberId) => ChangeStep | null;
   /** The index up to which a learner has been given entries, or the frames of a snapshot. */
