@@ -811,7 +811,7 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
 /** What must hold once the situation is reached, beyond what the checkers demand. */
 const OUTCOMES: Readonly<Record<string, Assertions>> = {
   "removal-needs-a-disk-with-only-headroom": (_, { counts }) => {
-    expect(counts.acked).toBe(10);
+    expect(counts.acked).toBe(85);
   },
   "removal-needs-a-full-disk": (_, { counts }) => {
     expect(counts.acked).toBe(105);
