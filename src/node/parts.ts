@@ -1,6 +1,7 @@
 // Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
 // line here.
 
+import type { MemberId } from "../base/ids.ts";
 import { nameOf } from "../entries/cluster-members.ts";
 import { BATCH_BYTES_MAX } from "../entries/topics.ts";
 import type { LogOpened } from "../log/protocol.ts";
@@ -85,14 +86,8 @@ export function buildParts(
   const level = new FeatureLevel(context, links);
   const standing = standingOf(context, links, bootstrap, level);
   const diskBudget = new DiskBudget(context, links);
-  const admin = new Administration(
-    context,
-    links,
-    bootstrap,
-    diskBudget,
-    standing.notLeader,
-    (peer) => transfer.uploads.sentTo(peer),
-  );
+  const sentTo = (peer: MemberId): number => transfer.uploads.sentTo(peer);
+  const admin = new Administration(context, links, bootstrap, diskBudget, standing, sentTo);
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
   const diskGuard = new DiskGuard(context, diskBudget, (): boolean => handover.isPending());

@@ -54,7 +54,7 @@ export class Administration implements Duty {
     links: Links,
     bootstrap: Bootstrap,
     diskBudget: DiskBudget,
-    notLeader: () => Fault,
+    { notLeader }: { readonly notLeader: () => Fault },
     framesSentTo: (peer: MemberId) => number,
   ) {
     this.#framesSentTo = framesSentTo;
