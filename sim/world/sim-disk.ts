@@ -102,6 +102,9 @@ const OPERATION_MICROS_MAX = 1_000_000;
  */
 const SLOW_FILE_MICROS = 250;
 
+/** An image lacks the files that its disk had lost, and so does a disk that is made from it. */
+const DAMAGE_OF_IMAGES = new WeakMap<DiskImage, { tampered: string[]; wrongNames: string[] }>();
+
 export class SimDisk implements Disk, DiskView {
   readonly #timeline: Timeline;
   readonly #profile: DiskProfile;
@@ -121,8 +124,8 @@ export class SimDisk implements Disk, DiskView {
    */
   #written: ReadonlyMap<string, SimFile> | null = null;
   /** Files that the node needs and that an operator removed, until the node makes them again. */
-  readonly #tampered = new Set<string>();
-  readonly #wrongNames = new Set<string>();
+  #tampered = new Set<string>();
+  #wrongNames = new Set<string>();
   #isForged = false;
   /** Operations of earlier lives are ignored. */
   #life = 0;
@@ -391,8 +394,9 @@ export class SimDisk implements Disk, DiskView {
     });
     this.#names.replace(new Map(files));
     this.#capacityBytes = this.#profile.capacityBytes;
-    this.#tampered.clear();
-    this.#wrongNames.clear();
+    const damage = DAMAGE_OF_IMAGES.get(image);
+    this.#tampered = new Set(damage?.tampered);
+    this.#wrongNames = new Set(damage?.wrongNames);
     this.#written = null;
   }
 
@@ -416,7 +420,13 @@ export class SimDisk implements Disk, DiskView {
   }
 
   durableImage(): ReadonlyMap<string, Uint8Array> {
-    return imageOf(this.#names.durable, (content) => content.durableBytes());
+    const image = imageOf(this.#names.durable, (content) => content.durableBytes());
+    if (this.#tampered.size > 0 || this.hasWrongNames)
+      DAMAGE_OF_IMAGES.set(image, {
+        tampered: [...this.#tampered],
+        wrongNames: [...this.#wrongNames],
+      });
+    return image;
   }
 
   writtenImage(): ReadonlyMap<string, Uint8Array> {

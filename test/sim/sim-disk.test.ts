@@ -406,6 +406,30 @@ describe("a disk that does not do what it acknowledged", () => {
     expect(readAll(bench, STORE)).toBe("kept");
   });
 
+  test("is damaged after a rollback only if the image was taken after a file was lost", () => {
+    const losses = new Set<boolean>();
+    for (let draw = 0; draw < 30; draw++) {
+      const bench = lossy(`image ${draw}`);
+      const { disk } = bench;
+      disk.losses.arm("names", 1);
+      bench.perform(create(STORE), write(STORE, 0, "x"), sync(STORE), syncDir);
+      const whole = disk.durableImage();
+      disk.crash("power");
+      const later = disk.durableImage();
+      losses.add(!later.has(STORE));
+      disk.replace(later);
+      expect(disk.hasWrongNames).toBe(!later.has(STORE));
+      disk.replace(whole);
+      expect(disk.hasWrongNames).toBe(false);
+      disk.tamper(STORE, null, true);
+      disk.replace(disk.durableImage());
+      expect(disk.isDamaged).toBe(true);
+      disk.replace(whole);
+      expect(disk.isDamaged).toBe(false);
+    }
+    expect(losses).toEqual(new Set([true, false]));
+  });
+
   test("may be replaced by an older image, all of which is durable", () => {
     const bench = new Bench("older");
     bench.perform(create("a"), write("a", 0, "one"), sync("a"), syncDir);
