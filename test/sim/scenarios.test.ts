@@ -630,6 +630,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("n2 adopts")).toBeGreaterThan(0);
     expect([archives.hasOfferedPurged, archives.requestedAfter[0]]).toEqual([true, 0]);
   },
+  "removal-needs-a-disk-with-only-headroom": ({ archives }) => {
+    expect(archives.count("n0 disk-room")).toBeGreaterThan(0);
+  },
   "removal-needs-a-full-disk": ({ archives }) => {
     expect(archives.count("n0 disk-room")).toBeGreaterThan(0);
   },
