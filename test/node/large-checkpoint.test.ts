@@ -98,3 +98,17 @@ test("sorting in steps gives what a plain sort gives", () => {
   expect([...sorted(items, compare)].length).toBeGreaterThan(5);
   expect(withoutPauses(sorted(items, compare))).toEqual(items.toSorted(compare));
 });
+
+test("a state machine does not pass a full disk, which needs a checkpoint to free space", () => {
+  const { state } = filled();
+  const log = { durableIndex: 3740, backlogBytes: 100, room: "full" };
+  const replica = { state, now: 0, log, hasMachine: true };
+  const checkpoints = new Checkpoints(replica as unknown as Storage, 4096, () => undefined);
+  expect(checkpoints.applyUpTo()).toBe(3740);
+  checkpoints.take();
+  expect(checkpoints.index).toBe(3740);
+
+  checkpoints.restored(3740 as LogIndex);
+  log.room = "plenty";
+  expect(checkpoints.applyUpTo()).toBe(3750);
+});
