@@ -116,11 +116,18 @@ export function clockContract(name: string, make: () => ClockUnderTest): void {
     });
 
     test("wakeSoon does not change the alarm", async () => {
-      const at = inMillis(5);
-      clock.wakeAt(at);
-      clock.wakeSoon();
-      await bench.driveUntil(() => rings.length > 1);
+      let at = NEVER;
+      // If the process stalls until the alarm is due, one ring serves both requests.
+      for (const ms of [5, 100, 2000]) {
+        rings = [];
+        at = inMillis(ms);
+        clock.wakeAt(at);
+        clock.wakeSoon();
+        await bench.driveUntil(() => rings.length > 0);
+        if ((rings[0] as Instant) < at) break;
+      }
       expect(rings[0]).toBeLessThan(at);
+      await bench.driveUntil(() => rings.length > 1);
       expect(rings[1]).toBeGreaterThanOrEqual(at);
     });
 
