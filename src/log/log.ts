@@ -400,7 +400,10 @@ const HANDLERS: {
   "forget-trims": ({ maintenance }) => maintenance.forgetTrims(),
   pin: ({ maintenance }, { from }) => maintenance.pin(from),
 
-  adopt: merge,
+  adopt: (parts, request) => {
+    parts.maintenance.prioritize(request.trimIndex ?? NO_INDEX);
+    merge(parts, request);
+  },
   merge,
   free: merge,
   compacted: merge,

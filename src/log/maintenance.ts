@@ -16,7 +16,7 @@
 import { assert } from "../base/assert.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
 import type { Fault } from "../base/faults.ts";
-import type { LogIndex } from "../base/ids.ts";
+import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import { type Archive, bytesOf, ifRoom } from "./archive/archive.ts";
 import { FROM_ZERO } from "./archive/summary.ts";
@@ -93,6 +93,8 @@ export class Maintenance {
   #noted: Trimmed | null = null;
   /** What is trimmed according to the newest requested checkpoint, durable or not. */
   #asked: Trimmed;
+  /** The archive waits for a checkpoint that covers the trim at this index. */
+  #trimIndex = NO_INDEX;
   #isWorking = false;
   #oldSegments: LogPoint | null;
   /** Something was requested since the flow last checked. */
@@ -233,6 +235,13 @@ export class Maintenance {
     if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.wake();
   }
 
+  /** The first checkpoint that covers this trim may use the reserve, also if it has failed before. */
+  prioritize(trimIndex: LogIndex): void {
+    this.#trimIndex = trimIndex;
+    const waiting = this.#nextCheckpoint;
+    if (waiting !== null && this.#coversNewTrim(waiting.at)) this.wake();
+  }
+
   /** A new segment has begun. The one before can be removed if all its records are trimmed. */
   rolled(): void {
     const { segments, checkpoints } = this.#parts;
@@ -308,9 +317,10 @@ export class Maintenance {
       yield* replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
     };
     try {
-      // The reserve is used only for a checkpoint after which a segment can be removed. Otherwise
+      // The reserve is used only for a checkpoint after which space can be freed. Otherwise
       // waiting entries would take the space that a trim needs.
-      yield* this.#freesSegment(at) ? this.#withAllRoom(at, write) : write();
+      const freesSpace = this.#freesSegment(at) || this.#coversNewTrim(at);
+      yield* freesSpace ? this.#withAllRoom(at, write) : write();
       checkpoints.add(at);
       // Entries up to here are never truncated.
       if (!this.#bounds.isInstalling) segments.release(at.index);
@@ -369,6 +379,10 @@ export class Maintenance {
     const { segments } = this.#parts;
     if (!mayDrop(this.#bounds.trimmed, at) || this.#isPinned(at)) return false;
     return segments.count > 1 && segments.first.lastIndex <= at.index;
+  }
+
+  #coversNewTrim({ index }: LogPoint): boolean {
+    return this.#parts.checkpoints.newestIndex < this.#trimIndex && this.#trimIndex <= index;
   }
 
   /** The part of the trim that the next opening will know of. */

@@ -198,7 +198,15 @@ export type LogEvent =
   /** End the active segment if it has records; with `isForced`, if it has any entry. */
   | { readonly kind: "roll"; readonly isForced?: boolean }
   /** Move the segments up to this entry to the archive, as far as a checkpoint covers them. */
-  | { readonly kind: "adopt"; readonly upTo: LogIndex }
+  | {
+      readonly kind: "adopt";
+      readonly upTo: LogIndex;
+      /**
+       * The last trim or topic deletion. Its space is freed only after a checkpoint covers it and
+       * the segments before it are adopted, so on a full disk both may use the reserve.
+       */
+      readonly trimIndex?: LogIndex;
+    }
   /** Free the space of archived records that are dead as of the newest checkpoint. */
   | {
       readonly kind: "merge";

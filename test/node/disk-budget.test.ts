@@ -1,6 +1,6 @@
 // A node whose own records fill its disk: what it refuses, and what brings appends back.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
 import { AGEING_LEVEL } from "../../src/base/features.ts";
@@ -43,8 +43,16 @@ function start(featureLevelMax = AGEING_LEVEL) {
     Buffer.concat([...node.disk.readImage().values()])
       .toString("latin1")
       .split(`<${name}>`).length - 1;
+  const create = (names: readonly string[]) => {
+    for (const name of new Set(names))
+      control({
+        kind: "topic",
+        change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
+      });
+  };
   return {
     ...node,
+    create,
     control,
     put,
     stored,
@@ -52,11 +60,7 @@ function start(featureLevelMax = AGEING_LEVEL) {
       control({ kind: "topic", change: { kind: "configure", name, partitions: null, settings } }),
     /** Returns how many records were taken. */
     fill(names: readonly string[]): number {
-      for (const name of new Set(names))
-        control({
-          kind: "topic",
-          change: { kind: "create", name, partitions: 1, settings: TOPIC_SETTINGS },
-        });
+      create(names);
       let count = 0;
       // Merges first free the space of markers and padding.
       for (let before = -1; count > before; node.wait(ROUND_MS)) {
@@ -105,6 +109,39 @@ test.each(Object.keys(REMEDIES))("%s of a fifth of each file frees that space", 
   expect(node.stored("small")).toBeLessThanOrEqual(1);
   expect(node.stored("large")).toBe(large);
   expect(node.fill(["large"])).toBeGreaterThan(small / 2);
+});
+
+// Whether the entry itself needs the reserve depends on how many zeros are left ahead of the log.
+describe.each([0, ROUND_MS * 3])("other programs take the last byte after %i ms", (ms) => {
+  function filledByOthers(name: string, count: number) {
+    const node = start();
+    node.create(["kept", "small"]);
+    for (let n = 0; n < count; n++)
+      expect(n % 30 === 0 ? node.put("kept", 10) : node.put(name)).toBe("ok");
+    node.wait(ms);
+    node.disk.fill(0, 0);
+    node.wait(ROUND_MS);
+    expect(node.put("kept", 10)).toBe("disk-full");
+    return node;
+  }
+  const remedies: typeof REMEDIES = {
+    "a deletion": REMEDIES["a deletion"] as (node: Filled) => string,
+    "a trim": REMEDIES["a trim"] as (node: Filled) => string,
+    "a trim of default": (node) =>
+      node.control({ kind: "trim", startOffset: node.stored("default") as Offset }),
+  };
+
+  test.each(Object.keys(remedies))("%s frees space, also across a restart", (remedy) => {
+    for (let count = 100; count < 108; count++) {
+      const node = filledByOthers(remedy.endsWith("default") ? "default" : "small", count);
+      expect(remedies[remedy]?.(node)).toBe("ok");
+      if (count % 2 === 1) node.restart();
+      node.wait(ROUND_MS);
+      expect(node.put("kept", 10), `after ${count} records`).toBe("ok");
+      expect(node.stored("kept")).toBe(5);
+      expect(node.disk.readImage().has("reserve")).toBe(true);
+    }
+  });
 });
 
 test("a trim of less than a segment frees its space in a log without topics", () => {

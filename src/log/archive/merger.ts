@@ -110,7 +110,7 @@ export class Merger implements MergeView {
 
   *#run(event: MergerEvent): Flow<void> {
     this.#running++;
-    if (event.kind === "adopt") yield* this.adopt(event.upTo);
+    if (event.kind === "adopt") yield* this.adopt(event.upTo, event.trimIndex);
     else if (event.kind === "merge") yield* this.#pass(event);
     else if (event.kind === "free") yield* this.#dropDead(event);
     else yield* this.#ifPossible(this.#parts.archive.locked(() => this.#mark(event)));
@@ -118,12 +118,16 @@ export class Merger implements MergeView {
   }
 
   /** Adopts the segments that end at or before `upTo`, as far as it can. */
-  *adopt(upTo: LogIndex): Flow<void> {
-    const { archive, segments } = this.#parts;
+  *adopt(upTo: LogIndex, trimIndex = NO_INDEX): Flow<void> {
+    const { archive, segments, space } = this.#parts;
     if ((segments.endOfFirst?.index ?? Infinity) > upTo) return;
     const starts = yield* this.#newestStarts();
     if (starts === null) return;
-    const adopt = () => this.#ifPossible(adoptFirst(this.#parts, upTo, starts));
+    const first = () => adoptFirst(this.#parts, upTo, starts);
+    const adopt = () => {
+      const mayFreeSpace = segments.first.before.index < trimIndex;
+      return this.#ifPossible(mayFreeSpace ? space.withReserve(first) : first());
+    };
     while (yield* archive.preparing.around(adopt));
   }
 

@@ -210,8 +210,11 @@ export class Archiving implements Duty {
     this.#context.output.notice("warn", "compaction-paused", { why });
   }
 
-  get #lastTrimIndex(): number {
-    return Math.max(this.#context.replica.state.topics.lastTrimIndex, this.#uncountedTo);
+  get #lastTrimIndex(): LogIndex {
+    return Math.max(
+      this.#context.replica.state.topics.lastTrimIndex,
+      this.#uncountedTo,
+    ) as LogIndex;
   }
 
   #adopt(now: Instant): void {
@@ -223,7 +226,11 @@ export class Archiving implements Duty {
     // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
     if (checkpoints.index < Math.max(this.#lastTrimIndex, log.merges.activeSegment.before.index))
       checkpoints.request();
-    replica.stepLog(now, { kind: "adopt", upTo: this.#adoptable() });
+    replica.stepLog(now, {
+      kind: "adopt",
+      upTo: this.#adoptable(),
+      trimIndex: this.#lastTrimIndex,
+    });
     if (log.room === "full" && !replica.hasMachine) {
       // There may be no room for that checkpoint. A state machine may still need the records.
       const { index: at } = state.committed;
