@@ -25,6 +25,8 @@ export class DiskSpace {
   #isReserved: boolean;
   #isMaking = false;
   #lacksReserve = false;
+  /** Flows that work in the room of the reserve. A new reserve would take it from them. */
+  #userCount = 0;
   #waits = () => {};
   /** The snapshot whose frames found no room, for as long as the log needs it or a later one. */
   stalledSnapshot: LogIndex | null = null;
@@ -83,6 +85,7 @@ export class DiskSpace {
 
   /** Whether the reserve is missing, and there may be room for it now. */
   get wantsReserve(): boolean {
+    if (this.#userCount > 0) return false;
     return this.#reserveBytes > 0 && !this.#isReserved && !this.#isMaking && this.#mayMakeReserve;
   }
 
@@ -142,8 +145,13 @@ export class DiskSpace {
     } catch (thrown) {
       if (!isFull(thrown) || !this.#isReserved) throw thrown;
     }
-    yield* this.releaseReserve();
-    return yield* work();
+    this.#userCount++;
+    try {
+      yield* this.releaseReserve();
+      return yield* work();
+    } finally {
+      this.#userCount--;
+    }
   }
 
   /** Releases the reserve; false if there is none. */
