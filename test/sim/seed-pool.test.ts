@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { runSeeds, type SeedOutcome } from "../../sim/commands/seed-pool.ts";
 
@@ -65,7 +65,12 @@ test("a worker that runs out of memory is reported with its seed", {
 });
 
 test("a seed that does not end is stopped after its time, and the next one is run", async () => {
-  const [hung, last] = await run(["hangs", "2"], 1000);
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const outcomes = run(["hangs", "2"], 1000);
+  expect(vi.getTimerCount()).toBe(1);
+  vi.advanceTimersByTime(1000);
+  const [hung, last] = await outcomes;
   expect(hung).toMatchObject({ kind: "late", seed: "hangs" });
   expect(last).toMatchObject({ kind: "report", seed: "2" });
 });
