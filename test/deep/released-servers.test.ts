@@ -219,9 +219,10 @@ test.skipIf(previous === "")(
     };
 
     await servers.lead(0);
+    // The command may reach the old member first, which is then named by its address.
     expect(await finish()).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining("upgrade n2"),
+      stderr: expect.stringMatching(`upgrade n2|${servers.addresses[2]} runs a release without`),
     });
     await run(2, mainFile);
     for (const nth of NAMES.keys()) await run(nth, previous);
