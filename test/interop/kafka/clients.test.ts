@@ -61,8 +61,10 @@ class Driver extends Running {
   }
 
   async waitFor(isDone: () => boolean | Promise<boolean>): Promise<this> {
-    await until(() => this.child.exitCode !== null || isDone(), 40_000).catch(() => undefined);
-    expect(await isDone(), `${isDone}\n${this.messages}`).toBe(true);
+    const hasEnded = () => this.child.exitCode !== null;
+    const wait = await until(() => hasEnded() || isDone(), 40_000).then(() => "over", String);
+    const why = `${isDone}\nwait: ${wait}; exit code: ${this.child.exitCode}\n${this.messages}`;
+    expect(await isDone(), why).toBe(true);
     return this;
   }
 
