@@ -2,6 +2,7 @@
 // has the feature, through the programs in drivers/.
 
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { decodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
 import { DescribeGroups, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
 import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
@@ -107,8 +108,11 @@ async function isCommitted(count: number): Promise<boolean> {
 
 async function isSharedBy(count: number): Promise<boolean> {
   const [group] = (await cluster.ask(DescribeGroups, { groups: [topic] })).groups;
-  // An assignment begins with a version and its number of topics.
-  const owners = group?.members.filter(({ memberAssignment }) => memberAssignment[5] === 1);
+  // An assignment can list a topic before the member has any partition of it.
+  const owners = group?.members.filter(({ memberAssignment }) => {
+    const topics = [...(decodeTopicLists("assignment", memberAssignment) ?? [])];
+    return topics.some(([, partitions]) => partitions.length > 0);
+  });
   return group?.groupState === "Stable" && owners?.length === count;
 }
 
