@@ -12,7 +12,14 @@ export function cases(count: number): number {
 
 // The defaults of properties; vitest.config.ts loads this file before each test file. The seed is
 // fixed, so that a commit always passes or always fails. With more effort each run tries new cases.
-fc.configureGlobal({ numRuns: cases(100), ...(effort > 1 ? {} : { seed: 1 }) });
+const seeding = effort > 1 ? {} : { seed: 1 };
+fc.configureGlobal({ numRuns: cases(100), ...seeding });
+
+/** Gives the same seed to a program that runs in another process, if it imports fast-check. */
+export function withSeed(source: string): string {
+  const line = 'import fc from "fast-check";';
+  return source.replace(line, `${line} fc.configureGlobal(${JSON.stringify(seeding)});`);
+}
 
 /** The first `count` of these cases, or all with more effort. */
 export function someOf<Case>(all: readonly Case[], count: number): readonly Case[] {

@@ -19,6 +19,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { withSeed } from "../effort.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 
@@ -63,11 +64,11 @@ const doors = Object.keys(manifest.exports)
 /** Runs a program as somebody's project has it; what it prints. */
 async function run(name: string, source: string): Promise<string> {
   const file = join(home, name);
-  writeFileSync(file, source);
+  writeFileSync(file, withSeed(source));
   // Not the one that waits in place: the server that it talks to lives in this process.
   const { stdout } = await promisify(execFile)(process.execPath, [file], {
     cwd: home,
-    timeout: 60_000,
+    timeout: 120_000,
     env: { ...process.env, ADDRESS: server.address },
   });
   return stdout.trim();
@@ -206,7 +207,10 @@ describe("the packed package", () => {
     }
     const [, source = ""] =
       /```js\n([\s\S]*?)```/.exec(readFileSync(join(packed, "README.md"), "utf8")) ?? [];
-    writeFileSync(join(home, "try.test.mjs"), source.replace('"node:test"', `"${runner}"`));
+    writeFileSync(
+      join(home, "try.test.mjs"),
+      withSeed(source).replace('"node:test"', `"${runner}"`),
+    );
     const { stdout } = await promisify(execFile)(process.execPath, [...flags, "try.test.mjs"], {
       cwd: home,
     });

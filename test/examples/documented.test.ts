@@ -9,6 +9,7 @@ import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect, fromProfile } from "../../src/exports/client.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, repository, start, useFolder } from "../e2e/program.ts";
+import { withSeed } from "../effort.ts";
 
 const pages = [
   "README.md",
@@ -107,7 +108,7 @@ test.each([
 test("the tests of the page on testing pass", async () => {
   const text = readFileSync(path.join(repository, "docs/testing.md"), "utf8");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
-    writeFileSync(path.join(folder, `${at}.test.ts`), block);
+    writeFileSync(path.join(folder, `${at}.test.ts`), withSeed(block));
   }
   // As for an installed package.
   const config = "export default { test: { server: { deps: { external: [/dist/] } } } };";

@@ -7,6 +7,7 @@ import path from "node:path";
 import { expect, test } from "vitest";
 
 import { repository, useFolder } from "../e2e/program.ts";
+import { withSeed } from "../effort.ts";
 
 const page = readFileSync(path.join(repository, "docs/simulate-your-own.md"), "utf8");
 const [program = "", corrected = "", property = ""] = [
@@ -16,7 +17,7 @@ const [program = "", corrected = "", property = ""] = [
 const folder = useFolder(true);
 
 function run(name: string, text: string, ...args: string[]): string {
-  writeFileSync(path.join(folder, name), text);
+  writeFileSync(path.join(folder, name), withSeed(text));
   const { stdout, stderr } = spawnSync(process.execPath, [name, ...args], {
     cwd: folder,
     encoding: "utf8",
