@@ -1,12 +1,14 @@
 // The runs of single parts pass, and report a part that breaks a promise.
 
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { demandSame } from "../../sim/fuzzers/expectations.ts";
 import { demandEven } from "../../sim/fuzzers/groups/shares.ts";
 import type { Entries } from "../../sim/fuzzers/log/log-model.ts";
 import { dueStart } from "../../sim/fuzzers/log/log-searches.ts";
 import { FUZZERS, runSolo } from "../../sim/fuzzers/solo-runs.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
+import { Follower } from "../../src/raft/follower.ts";
+import { Server } from "../../src/raft/server.ts";
 
 test("all parts keep their promises", () => {
   expect(runSolo("1", 100, Object.values(FUZZERS))).toBeNull();
@@ -14,6 +16,24 @@ test("all parts keep their promises", () => {
 
 test("a refill ends when a checkpoint moves the start of the log past the lost entries", () => {
   expect(runSolo("93000734", 100, [FUZZERS["log-faults"]])).toBeNull();
+});
+
+test("a stale candidate may delay the timeout of a server whose disk is a copy", () => {
+  expect(runSolo("389929003", 400, [FUZZERS.raft])).toBeNull();
+});
+
+test("a stale candidate must not delay the timeout of a server that may stand", () => {
+  const { refusedStaleCandidate } = Follower.prototype;
+  const bug = vi.spyOn(Follower.prototype, "refusedStaleCandidate");
+  onTestFinished(() => bug.mockRestore());
+  bug.mockImplementation(function (this: Follower, now) {
+    const mayStand = vi.spyOn(Server.prototype, "mayStand", "get").mockReturnValue(false);
+    refusedStaleCandidate.call(this, now);
+    mayStand.mockRestore();
+  });
+  const isFound = (seed: number) =>
+    runSolo(`${seed}`, 400, [FUZZERS.raft])?.facts[1]?.includes("its leader is silent");
+  expect([...Array(200).keys()].some(isFound)).toBe(true);
 });
 
 test("a finding names the part, the step and the wrong value", () => {

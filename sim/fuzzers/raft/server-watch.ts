@@ -150,7 +150,7 @@ export class ServerWatch {
       const isSame = after.term === before.term && after.votedFor === before.votedFor;
       const isLed = before.role === "leader" || this.#hearsLeader(now);
       // A server that may not stand gives a stale candidate one more timeout (follower.ts).
-      const mayStand = after.isVoter && !after.isHoled && !after.isMending;
+      const mayStand = after.isVoter && !after.isHoled && !after.isMending && !this.#raft.isCopy;
       if (!mayStand && (!isLed || message.transfer)) this.#contactAt = null;
       const hasCaughtUp = !isLed && after.term === message.term - 1 && after.votedFor === null;
       if (message.preVote) demand(isSame || hasCaughtUp, "a pre-vote begins no new term");
