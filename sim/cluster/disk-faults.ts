@@ -20,6 +20,7 @@ import type { Supervisor } from "./supervisor.ts";
 
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
+const POLL_INTERVAL_MICROS = 1_000_000;
 
 type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
 type DiskFault = Planned<
@@ -108,9 +109,21 @@ export class DiskFaults {
 
   #fill({ roomBytes, freedAfterMs }: Planned<"disk-filled">, computer: SimComputer): void {
     const { disk } = computer;
-    disk.fill(roomBytes, leastDiskBytes(this.#parts.plan.options));
-    if (freedAfterMs === undefined) return;
-    this.#parts.timeline.after(freedAfterMs * 1000, () => disk.free());
+    const { plan, timeline } = this.#parts;
+    disk.fill(roomBytes, leastDiskBytes(plan.options, CHECKPOINT_BYTES));
+    if (freedAfterMs === undefined) this.#keepRoomForCheckpoints(computer);
+    else timeline.after(freedAfterMs * 1000, () => disk.free());
+  }
+
+  /** No trim makes a checkpoint smaller. So after healing, an operator adds space for large ones. */
+  #keepRoomForCheckpoints(computer: SimComputer): void {
+    const { plan, timeline } = this.#parts;
+    const { disk, host } = computer;
+    timeline.after(POLL_INTERVAL_MICROS, () => this.#keepRoomForCheckpoints(computer));
+    if (timeline.now <= plan.healAtMs * 1000 || host?.status().disk.room !== "full") return;
+    for (const [file, { length }] of disk.writtenImage()) {
+      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(plan.options, length));
+    }
   }
 
   #rot({ file, bits }: Planned<"bit-rot">, computer: SimComputer): void {
@@ -239,22 +252,21 @@ function rotLastHeaders(
   return bits - left;
 }
 
-/** For checkpoints, the hard state, and a snapshot that is being received. */
-const SMALL_FILES_BYTES = 32 * 1024;
-/** The headroom includes two more checkpoints. */
+/** For the hard state, the manifest and the lists of files. */
+const SMALL_FILES_BYTES = 8 * 1024;
+/** The checkpoints of most plans are smaller. */
 const CHECKPOINT_BYTES = 12 * 1024;
 
 /**
  * The space that a node needs to trim its log: the current segment and the next, the reserve, the
- * headroom and small files. On a smaller disk trimming could not help.
+ * headroom, two checkpoints and small files. On a smaller disk trimming could not help.
  */
-function leastDiskBytes(options: Plan["options"]): number {
+function leastDiskBytes(options: Plan["options"], checkpointBytes: number): number {
   const { segmentBytesMax, indexEntriesMax } = options;
   const segmentBytes = segmentBytesMax + indexEntriesMax * INDEX_SLOT_BYTES;
   const { workBytes, preallocateBytes } = options;
   const headroomBytes =
-    workBytes === undefined
-      ? 0
-      : segmentBytes + preallocateBytes + workBytes + 2 * CHECKPOINT_BYTES;
-  return 2 * segmentBytes + headroomBytes + reserveBytesOf(options) + SMALL_FILES_BYTES;
+    workBytes === undefined ? 0 : segmentBytes + preallocateBytes + workBytes + 2 * checkpointBytes;
+  const filesBytes = 2 * segmentBytes + 2 * checkpointBytes + SMALL_FILES_BYTES;
+  return filesBytes + headroomBytes + reserveBytesOf(options);
 }

@@ -180,6 +180,11 @@ export class SimDisk implements Disk, DiskView {
     this.#capacityBytes = Math.max(this.#usedBytes() + roomBytes, leastBytes);
   }
 
+  /** An operator adds space, if the disk is smaller than this. */
+  growTo(bytes: number): void {
+    if (this.isBounded) this.#capacityBytes = Math.max(this.#capacityBytes, bytes);
+  }
+
   /** Other programs free what they have filled. */
   free(): void {
     this.#capacityBytes = 0;

@@ -36,3 +36,29 @@ test("a trim frees the disk of a member that became full while it caught up", ()
   expect(runPlan(plan, [observer], { machine }).violation).toBeNull();
   expect(wasFull).toBe(true);
 });
+
+test("a filled disk gets room for large checkpoints, but only after the faults", () => {
+  const sizes = { segmentBytesMax: 4096, indexEntriesMax: 64, preallocateBytes: 0 };
+  const plan = planOf({
+    format: 1,
+    seed: "large checkpoints",
+    nodes: 3,
+    options: { ...sizes, workBytes: 16_384, featureLevelMax: 4 },
+    operations: [{ kind: "append", client: 0, atMs: 1000, times: 40, everyMs: 20, bytes: 300 }],
+    mishaps: [{ kind: "disk-filled", node: 2, roomBytes: 0, atMs: 900 }],
+    healAtMs: 5000,
+  });
+  let stage: Stage | undefined;
+  let room: string | undefined;
+  const observer: Observer = {
+    attach(given) {
+      stage = given;
+    },
+    healed() {
+      room = stage?.nodes[2]?.host?.status().disk.room;
+    },
+  };
+  const large = () => ({ ...machine(), snapshot: () => new Uint8Array(25_000) });
+  expect(runPlan(plan, [observer], { machine: large }).violation).toBeNull();
+  expect(room).toBe("full");
+});
