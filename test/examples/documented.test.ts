@@ -105,7 +105,8 @@ test.each([
   expect(stdout).toMatch(printed);
 });
 
-test("the tests of the page on testing pass", async () => {
+// Each of those tests has a timeout of its own.
+test("the tests of the page on testing pass", { timeout: 600_000 }, async () => {
   const text = readFileSync(path.join(repository, "docs/testing.md"), "utf8");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
     writeFileSync(path.join(folder, `${at}.test.ts`), withSeed(block));
