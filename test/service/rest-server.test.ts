@@ -670,7 +670,7 @@ describe("HTTP", () => {
     ["CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n", 501, "not a proxy"],
     ["\x16\x03\x01\r\n\r\n", 501, "no HTTP"],
     ["GET / HTTP/1.1\r\nno field\r\n\r\n", 400, "malformed"],
-  ])("%j is answered with %i", async (text, status, message) => {
+  ])("bad request %# is answered with its status", async (text, status, message) => {
     const answer = await raw(await start({ tls: null }), text);
     expect(answer).toMatch(new RegExp(`^HTTP/1\\.1 ${status} [^]*${message}`));
   });
@@ -682,7 +682,10 @@ describe("HTTP", () => {
     const reset = connect(desk.port, "127.0.0.1", () => reset.resetAndDestroy());
     await once(idle, "close");
     expect(notices).toEqual([]);
-    // One that sends something else than TLS does.
+  });
+
+  test("a connection that sends something other than TLS is logged", async () => {
+    const desk = await start();
     connect(desk.port, "127.0.0.1").end("GET / HTTP/1.1\r\n\r\n");
     await until(() => notices.length > 0);
     expect(notices[0]?.facts["why"]).toBe("TLS handshake failed: it speaks HTTP without TLS");
