@@ -1,29 +1,26 @@
 // Handles a full disk. An operation that finds no room waits here, if nothing depends on it yet,
-// and is repeated after a while or when segments were removed. This class also manages the reserve:
-// a file that is removed when the disk is full, so that there is always room to write a
-// checkpoint, to trim, and to stop cleanly. Until there is room for a new reserve, records wait,
-// because the little space that a trim frees is needed for the next trim.
+// and is repeated after a while or when segments were removed. This class also decides when to use
+// the reserve (reserve.ts), so that there is room to write a checkpoint, to trim, and to stop
+// cleanly. Until the reserve is whole again, records wait, because the little space that a trim
+// frees is needed for the next trim.
 //
 // On a copy-on-write file system, such as btrfs or ZFS, overwriting needs room too. So every write
 // that an election or a trim waits for may use the reserve, even if it does not grow its file.
 
-import type { LogIndex, Position } from "../base/ids.ts";
-import { attempt, DiskError, type Flow, Gate, perform } from "./flow.ts";
-import { RESERVE_FILE } from "./format/file-names.ts";
-
-/** File systems compress smaller blocks than this, each by itself, so the reserve can repeat it. */
-const NOISE_BYTES = 1024 * 1024;
+import type { LogIndex } from "../base/ids.ts";
+import { DiskError, type Flow, Gate } from "./flow.ts";
+import { Reserve } from "./reserve.ts";
 
 export class DiskSpace {
-  readonly #reserveBytes: number;
+  readonly #reserve: Reserve;
   readonly #gate = new Gate();
+  /** Opened when the reserve has shrunk, or an attempt to restore it has ended. */
+  readonly #changed = new Gate();
   #isFull = false;
   /** Flows that wait for room. They are only tried again while the disk counts as full. */
   #waiterCount = 0;
   #isScarce = false;
   #mayMakeReserve = true;
-  #isReserved: boolean;
-  #isMaking = false;
   #lacksReserve = false;
   /** Flows that work in the room of the reserve. A new reserve would take it from them. */
   #userCount = 0;
@@ -33,10 +30,9 @@ export class DiskSpace {
   /** The records that have been written into the room of the reserve since it was released. */
   recordBytesInReserve = 0;
 
-  /** With `reserveBytes` 0 there is no reserve. */
-  constructor(reserveBytes: number, isReserved: boolean) {
-    this.#reserveBytes = reserveBytes;
-    this.#isReserved = isReserved;
+  /** With `reserveBytes` 0 there is no reserve. The opening has found `foundBytes` of it. */
+  constructor(reserveBytes: number, foundBytes: number) {
+    this.#reserve = new Reserve(reserveBytes, foundBytes);
   }
 
   /** Whether entries or a snapshot wait for room. */
@@ -50,8 +46,8 @@ export class DiskSpace {
   }
 
   /**
-   * The reserve is missing and there is no room for it. Only entries that free space may be
-   * written.
+   * The reserve is not whole, and there is no room to restore it. Only entries that free space may
+   * be written.
    */
   get lacksReserve(): boolean {
     return this.#lacksReserve;
@@ -71,27 +67,14 @@ export class DiskSpace {
     this.#isScarce = false;
   }
 
-  get isReserved(): boolean {
-    return this.#isReserved;
+  get reserve(): Pick<Reserve, "bytes" | "wholeBytes" | "isWhole" | "isChanging"> {
+    return this.#reserve;
   }
 
-  get isMakingReserve(): boolean {
-    return this.#isMaking;
-  }
-
-  get missingReserveBytes(): number {
-    return this.#isReserved ? 0 : this.#reserveBytes;
-  }
-
-  /** Whether the reserve is missing, and there may be room for it now. */
+  /** Whether the reserve is not whole, and there may be room for it now. */
   get wantsReserve(): boolean {
-    if (this.#userCount > 0) return false;
-    return this.#reserveBytes > 0 && !this.#isReserved && !this.#isMaking && this.#mayMakeReserve;
-  }
-
-  /** Whether the reserve exists, and is large enough for this many bytes of entries. */
-  reserveFits(bytes: number): boolean {
-    return this.#isReserved && bytes <= this.#reserveBytes;
+    const { bytes, wholeBytes, isChanging } = this.#reserve;
+    return bytes < wholeBytes && !isChanging && this.#userCount === 0 && this.#mayMakeReserve;
   }
 
   /** `waits` is called whenever an operation begins to wait for room. */
@@ -138,80 +121,55 @@ export class DiskSpace {
     this.#isFull = false;
   }
 
-  /** Runs `work`; if there is no room for it, releases the reserve and runs it once more. */
+  /** Runs `work`. While there is no room for it, releases more of the reserve and runs it again. */
   *withReserve<Result>(work: () => Flow<Result>): Flow<Result> {
+    let isUser = false;
     try {
-      return yield* work();
-    } catch (thrown) {
-      if (!isFull(thrown) || !this.#isReserved) throw thrown;
-    }
-    this.#userCount++;
-    try {
-      yield* this.releaseReserve();
-      return yield* work();
+      for (;;) {
+        try {
+          return yield* work();
+        } catch (thrown) {
+          if (!isFull(thrown)) throw thrown;
+          if (!isUser) this.#userCount++;
+          isUser = true;
+          if (!(yield* this.releaseReserve())) throw thrown;
+        }
+      }
     } finally {
-      this.#userCount--;
+      if (isUser) this.#userCount--;
     }
   }
 
-  /** Releases the reserve; false if there is none. */
+  /** Releases one step of the reserve; false if nothing is left of it. */
   *releaseReserve(): Flow<boolean> {
-    if (!this.#isReserved) return false;
-    this.#isReserved = false;
+    const reserve = this.#reserve;
+    // The change may be why there was no room, so the caller first tries again after it.
+    if (reserve.isChanging) {
+      yield this.#changed;
+      return true;
+    }
+    if (reserve.bytes === 0) return false;
     this.#lacksReserve = true;
     // Nothing has freed space yet.
     this.#mayMakeReserve = false;
-    yield* removeReserve();
+    yield* reserve.shrink();
+    this.#changed.open();
     return true;
   }
 
-  /** Creates the reserve if there is room for it. */
+  /** Makes the reserve whole if there is room for it. */
   *makeReserve(): Flow<void> {
     if (!this.wantsReserve) return;
     this.#mayMakeReserve = false;
-    this.#isMaking = true;
-    const file = RESERVE_FILE;
-    try {
-      yield* perform(
-        { kind: "create", file },
-        { kind: "write-at", file, position: 0 as Position, parts: noise(this.#reserveBytes) },
-        { kind: "sync", file },
-      );
-      yield* perform({ kind: "sync-dir" });
-      this.#isReserved = true;
-      this.recordBytesInReserve = 0;
-    } catch (thrown) {
-      if (!isFull(thrown)) throw thrown;
-      yield* removeReserve();
-    }
-    this.#isMaking = false;
-    this.#lacksReserve = !this.#isReserved;
+    yield* this.#reserve.restore();
+    if (this.#reserve.isWhole) this.recordBytesInReserve = 0;
+    this.#lacksReserve = !this.#reserve.isWhole;
+    this.#changed.open();
     this.#gate.open();
   }
-}
-
-/** Bytes that do not compress (xorshift32). A reserve of zeros could take no room at all. */
-function noise(bytes: number): Uint8Array[] {
-  const words = new Int32Array(Math.ceil(Math.min(bytes, NOISE_BYTES) / 4));
-  let word = 1;
-  for (let at = 0; at < words.length; at++) {
-    word ^= word << 13;
-    word ^= word >>> 17;
-    word ^= word << 5;
-    words[at] = word;
-  }
-  const parts: Uint8Array[] = [];
-  for (let left = bytes; left > 0; left -= NOISE_BYTES)
-    parts.push(new Uint8Array(words.buffer, 0, Math.min(left, NOISE_BYTES)));
-  return parts;
 }
 
 /** Whether the disk was full and the operation can be repeated. */
 export function isFull(thrown: unknown): boolean {
   return thrown instanceof DiskError && thrown.isFull;
-}
-
-export function* removeReserve(): Flow<void> {
-  const result = yield* attempt({ kind: "unlink", file: RESERVE_FILE });
-  if (result.kind === "done") yield* perform({ kind: "sync-dir" });
 }

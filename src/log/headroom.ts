@@ -73,7 +73,7 @@ export class Headroom {
   /** PERF: called after every event of the log. */
   maybeMeasure(): void {
     const { space, runner } = this.#parts;
-    if (this.#usedBytes < this.#dueAtBytes || this.#isMeasuring || space.isMakingReserve) return;
+    if (this.#usedBytes < this.#dueAtBytes || this.#isMeasuring || space.reserve.isChanging) return;
     this.#isMeasuring = true;
     runner.start(this.#measureNow(), () => undefined);
   }
@@ -97,7 +97,8 @@ export class Headroom {
     else if (!wasCopying && !this.#isCopying) {
       const { freeBytes, totalBytes } = result;
       const needs = this.#needs(totalBytes);
-      const spareBytes = freeBytes + zerosAhead - needs.headroomBytes - space.missingReserveBytes;
+      const releasedBytes = space.reserve.wholeBytes - space.reserve.bytes;
+      const spareBytes = freeBytes + zerosAhead - needs.headroomBytes - releasedBytes;
       this.#measured = { freeBytes, totalBytes, spareBytes, ...needs };
       this.#usedBefore = used;
     }

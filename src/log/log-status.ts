@@ -28,7 +28,7 @@ export function statusOf(state: LogStatus["state"], parts: LogParts | null): Log
     archive: { files: files.length, bytes, copiedBytes },
     cachedBytes: parts?.resident.bytes ?? 0,
     backlogBytes: parts?.writer.backlogBytes ?? 0,
-    isReserved: parts?.space.isReserved ?? false,
+    isReserved: parts?.space.reserve.isWhole ?? false,
     scrub: parts?.scrub.status ?? NEVER_SCRUBBED,
     freedBytes: parts?.archive.freedBytes ?? 0,
     cleanPasses: parts?.merger.passes ?? 0,

@@ -30,8 +30,9 @@ import {
 } from "./archive/summary.ts";
 import { closeDirectory } from "./closing.ts";
 import type { Lifecycle } from "./context.ts";
-import { isFull, removeReserve } from "./disk-space.ts";
-import { type DiskError, type Flow, FlowRunner } from "./flow.ts";
+import { DiskSpace, isFull } from "./disk-space.ts";
+import { attempt, type DiskError, type Flow, FlowRunner } from "./flow.ts";
+import { RESERVE_FILE } from "./format/file-names.ts";
 import { memoryOf, statusOf } from "./log-status.ts";
 import type { LogMemory } from "./memory.ts";
 import { buildParts, type LogParts } from "./parts.ts";
@@ -442,6 +443,8 @@ function* openWithReserve(options: LogOptions): Flow<OpenDirectory> {
   } catch (thrown) {
     if (!isFull(thrown)) throw thrown;
   }
-  yield* removeReserve();
-  return yield* openDirectory(options);
+  const found = yield* attempt({ kind: "size", file: RESERVE_FILE });
+  const space = new DiskSpace(options.reserveBytes ?? 0, found.kind === "sized" ? found.bytes : 0);
+  yield* space.releaseReserve();
+  return yield* space.withReserve(() => openDirectory(options));
 }

@@ -86,7 +86,7 @@ function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogCo
   const segments = new Segments(directory.segments);
   const checkpoints = new CheckpointList(directory.checkpoints.indexes);
   segments.release(checkpoints.newestIndex);
-  const space = new DiskSpace(options.reserveBytes ?? 0, directory.isReserved);
+  const space = new DiskSpace(options.reserveBytes ?? 0, directory.reserveBytes);
   hardState.space = space;
   return {
     ...log,

@@ -562,7 +562,7 @@ export interface LogStatus {
   readonly room: LogRoom;
   /** Frame bytes that wait for the disk. */
   readonly backlogBytes: number;
-  /** Whether the reserve for a full disk exists. */
+  /** Whether the reserve for a full disk is whole. */
   readonly isReserved: boolean;
   readonly scrub: ScrubStatus;
   /** Freed since the start by deleting and merging archive files. */

@@ -402,7 +402,7 @@ export class LogWriter {
     for (const { entries, taken } of this.#queue) {
       for (const { index, frame } of entries.slice(taken)) if (index <= upTo) bytes += frame.length;
     }
-    return this.#parts.space.reserveFits(bytes);
+    return bytes <= this.#parts.space.reserve.wholeBytes;
   }
 
   /**

@@ -133,7 +133,7 @@ describe("a write that meets a full disk", () => {
     expect(driver.close().closed).toBe(true);
     expect(driver.poisoned).toBeNull();
     const image = driver.disk.killImage();
-    expect(image.has(RESERVE_FILE)).toBe(false);
+    expect(image.get(RESERVE_FILE)?.length).toBe(4096 / 8);
     const again = reopened(image, RESERVED);
     expect(again.opened).toMatchObject({ cleanStop: true, end: endOf(entries) });
   });

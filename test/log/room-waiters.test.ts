@@ -7,7 +7,7 @@ import { DiskSpace } from "../../src/log/disk-space.ts";
 import { type Flow, FlowRunner, perform } from "../../src/log/flow.ts";
 
 test("a disk stays full while a flow waits for room, although another one has found some", () => {
-  const [space, runner] = [new DiskSpace(0, false), new FlowRunner()];
+  const [space, runner] = [new DiskSpace(0, 0), new FlowRunner()];
   const succeeds = function* (): Flow<void> {
     yield* space.retryUntilRoom(() => perform());
   };

@@ -142,6 +142,29 @@ describe.each([0, ROUND_MS * 3])("other programs take the last byte after %i ms"
       expect(node.disk.readImage().has("reserve")).toBe(true);
     }
   });
+
+  const spenders: Record<string, (node: Filled, nth: number) => void> = {
+    trims: (node, nth) =>
+      expect(node.control({ kind: "trim", startOffset: nth as Offset }, "small")).toBe("ok"),
+    restarts: (node) => node.restart(),
+  };
+
+  test.each(Object.keys(spenders))("and again after %s, a deletion still frees space", (name) => {
+    for (let count = 100; count < 108; count++) {
+      const node = filledByOthers("small", count);
+      for (let nth = 1; nth <= 3; nth++) {
+        spenders[name]?.(node, nth);
+        node.wait(50);
+        node.disk.fill(0, 0);
+      }
+      node.wait(ROUND_MS);
+      node.disk.fill(0, 0);
+      expect(REMEDIES["a deletion"]?.(node)).toBe("ok");
+      node.wait(2 * ROUND_MS);
+      expect(node.put("kept", 10), `after ${count} records`).toBe("ok");
+      expect(node.stored("kept")).toBe(5);
+    }
+  });
 });
 
 test("a trim of less than a segment frees its space in a log without topics", () => {

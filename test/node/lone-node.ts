@@ -17,6 +17,8 @@ import type { Packing } from "../../src/ports/packing.ts";
 import type { StateMachine } from "../../src/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";
 
+/** In virtual time. A test's own timeout cannot end a loop that never yields. */
+const ANSWER_MS_MAX = 600_000;
 const self = "a" as NodeId;
 const OPTIONS: NodeOptions = {
   name: self,
@@ -88,11 +90,12 @@ export function runAlone(node: LoneNode) {
   const ask = (request: object): Answer => {
     const requestId = ++requests as RequestId;
     host.offer({ ...request, requestId } as ClientRequest);
-    for (;;) {
+    for (let ms = 0; ms < ANSWER_MS_MAX; ms++) {
       const answer = answers.find((found) => found.requestId === requestId);
       if (answer !== undefined) return answer;
       wait(1);
     }
+    throw new Error(`the node does not answer request ${requestId}`);
   };
   /** Reads one partition. */
   const read = (part: object) =>

@@ -327,7 +327,7 @@ export class Merger implements MergeView {
     const tableBytes = files.reduce((sum, file) => sum + tableBytesOf(file), 0);
     const merge = () => headroom.copying(this.#merge(files, starts, request));
     const fits = liveBytes + tableBytes <= (yield* headroom.measure());
-    const isSmall = space.reserveFits(2 * liveBytes) && 2 * liveBytes < bytesOf(files);
+    const isSmall = 2 * liveBytes <= space.reserve.bytes && 2 * liveBytes < bytesOf(files);
     if (isSmall && (space.isFull || !fits)) return yield* space.withReserve(merge);
     // Compaction may leave much less than is live.
     if (fits || request.compaction !== undefined) return yield* merge();

@@ -97,8 +97,8 @@ export interface OpenDirectory {
   readonly missing: Damage | null;
   /** Whether files of segments before the first one are still there, intact or not. */
   readonly hasOldSegments: boolean;
-  /** Whether the reserve exists and has the configured size. */
-  readonly isReserved: boolean;
+  /** What is left of the reserve. */
+  readonly reserveBytes: number;
   readonly catalogue: FoundCatalogue;
   readonly archive: FoundArchive;
   /** A checkpoint that was being received. */
@@ -142,9 +142,9 @@ export function* openDirectory(
   }
   const newestIndex = checkpoints.newest?.at.index ?? NO_INDEX;
   const resumable = yield* findIncoming(files, newestIndex, options.incomingBytesMax);
-  const isReserved = yield* hasReserve(files, options);
+  const reserveBytes = yield* usableReserveBytes(files, options);
   const isKept = (file: string) =>
-    (isReserved && file === RESERVE_FILE) ||
+    (reserveBytes > 0 && file === RESERVE_FILE) ||
     (recovered.catalogue.end !== null && file === CATALOGUE_FILE) ||
     file === incomingFile(resumable?.base.at.index ?? NO_INDEX);
   const archive = archived.copies.exists
@@ -155,7 +155,7 @@ export function* openDirectory(
   const leftovers = [...left].filter((file) => isRemovable(file, left) && !isKept(file));
   const hardState = yield* settle(leftovers, slot, state, manifest, recovered);
   const hasOldSegments = [...files].some((file) => isBefore(file, recovered));
-  const rest = { archive, isReserved, lost, resumable, hasOldSegments, ...recovered };
+  const rest = { archive, reserveBytes, lost, resumable, hasOldSegments, ...recovered };
   return { identity, cleanStop: cleanStop !== null, hardState, checkpoints, ...rest };
 }
 
@@ -273,12 +273,12 @@ export function openedOf(directory: OpenDirectory): LogOpened {
   };
 }
 
-function* hasReserve(files: FileNames, { reserveBytes = 0 }: LogOptions): Flow<boolean> {
-  if (reserveBytes === 0 || !files.has(RESERVE_FILE)) return false;
-  const [bytes] = yield* sizesOf(RESERVE_FILE);
-  if (bytes !== reserveBytes) return false;
+function* usableReserveBytes(files: FileNames, { reserveBytes = 0 }: LogOptions): Flow<number> {
+  if (reserveBytes === 0 || !files.has(RESERVE_FILE)) return 0;
+  const [bytes = 0] = yield* sizesOf(RESERVE_FILE);
+  if (bytes === 0 || bytes > reserveBytes) return 0;
   // COMPAT 0.3: its reserve has only zeros, which may be compressed.
-  return !isZeroFrom(yield* readAt(RESERVE_FILE, 0, Math.min(bytes, SECTOR_BYTES)), 0);
+  return isZeroFrom(yield* readAt(RESERVE_FILE, 0, Math.min(bytes, SECTOR_BYTES)), 0) ? 0 : bytes;
 }
 
 /** Whether a file is removed unless it is known to be needed. */
@@ -532,7 +532,7 @@ function* createDirectory(options: LogOptions): Flow<OpenDirectory> {
     lost: null,
     missing: null,
     hasOldSegments: false,
-    isReserved: false,
+    reserveBytes: 0,
     catalogue: NO_CATALOGUE,
     resumable: null,
     archive: { manifest: NO_ARCHIVE, copies: new ManifestCopies(), lost: [] },

@@ -1,0 +1,114 @@
+// The reserve is a file that takes up room, and gives it up when the disk is full. Other programs
+// may take whatever it gives up, so it is released in steps:
+//
+//   | the first step: for the entries before a trim                    | | | | | small steps |
+//
+// The disk port cannot shorten a file, and btrfs would free nothing if it did. So each step deletes
+// the file and writes a shorter one. disk-space.ts decides when.
+
+import { assert } from "../base/assert.ts";
+import type { Position } from "../base/ids.ts";
+import { attempt, DiskError, type Flow, perform } from "./flow.ts";
+import { RESERVE_FILE as file } from "./format/file-names.ts";
+
+/** The first step leaves an eighth of the reserve, which is then released in this many steps. */
+const SMALL_STEPS = 16;
+const KEPT_DIVISOR = 8;
+/** File systems compress smaller blocks than this, each by itself, so the reserve can repeat it. */
+const NOISE_BYTES = 1024 * 1024;
+
+export class Reserve {
+  /** The configured size; 0 if there is no reserve. */
+  readonly wholeBytes: number;
+  #bytes: number;
+  #isChanging = false;
+
+  constructor(wholeBytes: number, bytes: number) {
+    this.wholeBytes = wholeBytes;
+    this.#bytes = bytes;
+  }
+
+  /** The size of the file; 0 if there is none. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isWhole(): boolean {
+    return this.#bytes > 0 && this.#bytes === this.wholeBytes;
+  }
+
+  get isChanging(): boolean {
+    return this.#isChanging;
+  }
+
+  /** Releases one step. */
+  shrink(): Flow<void> {
+    const keptBytes = Math.floor(this.wholeBytes / KEPT_DIVISOR);
+    const stepBytes = Math.ceil(keptBytes / SMALL_STEPS);
+    const bytes = Math.max(0, Math.min(keptBytes, this.#bytes - stepBytes));
+    return this.#change(this.#replace(bytes));
+  }
+
+  /** Makes it whole if there is room. Otherwise it keeps its size. */
+  restore(): Flow<void> {
+    return this.#change(this.#restore());
+  }
+
+  *#change(flow: Flow<void>): Flow<void> {
+    assert(!this.#isChanging, "one flow at a time changes the reserve");
+    this.#isChanging = true;
+    yield* flow;
+    this.#isChanging = false;
+  }
+
+  *#restore(): Flow<void> {
+    const before = this.#bytes;
+    // An attempt exposes what is left to other programs, so a hopeless one is not made.
+    const space = before > 0 ? yield* attempt({ kind: "space" }) : null;
+    const isKnown = space?.kind === "space" && space.totalBytes > 0;
+    if (isKnown && before + space.freeBytes < this.wholeBytes) return;
+    yield* this.#replace(this.wholeBytes);
+    if (this.#bytes === 0) yield* this.#replace(before);
+  }
+
+  /** Leaves no file if there is no room. A part of the reserve is not worth an fsync. */
+  *#replace(bytes: number): Flow<void> {
+    if (this.#bytes > 0) yield* this.#remove();
+    if (bytes === 0) return;
+    const isWhole = bytes === this.wholeBytes;
+    try {
+      yield* perform(
+        { kind: "create", file },
+        { kind: "write-at", file, position: 0 as Position, parts: noise(bytes) },
+        ...(isWhole ? [{ kind: "sync", file } as const] : []),
+      );
+      if (isWhole) yield* perform({ kind: "sync-dir" });
+      this.#bytes = bytes;
+    } catch (thrown) {
+      if (!(thrown instanceof DiskError && thrown.isFull)) throw thrown;
+      yield* this.#remove();
+    }
+  }
+
+  *#remove(): Flow<void> {
+    this.#bytes = 0;
+    const result = yield* attempt({ kind: "unlink", file });
+    if (result.kind === "done") yield* perform({ kind: "sync-dir" });
+  }
+}
+
+/** Bytes that do not compress (xorshift32). A reserve of zeros could take no room at all. */
+function noise(bytes: number): Uint8Array[] {
+  const words = new Int32Array(Math.ceil(Math.min(bytes, NOISE_BYTES) / 4));
+  let word = 1;
+  for (let at = 0; at < words.length; at++) {
+    word ^= word << 13;
+    word ^= word >>> 17;
+    word ^= word << 5;
+    words[at] = word;
+  }
+  const parts: Uint8Array[] = [];
+  for (let left = bytes; left > 0; left -= NOISE_BYTES)
+    parts.push(new Uint8Array(words.buffer, 0, Math.min(left, NOISE_BYTES)));
+  return parts;
+}
