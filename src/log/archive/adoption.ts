@@ -27,7 +27,8 @@ import { isLive, removeExisting, scanFrames } from "./runs.ts";
 import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
 import type { TableBuilder } from "./table.ts";
 
-export interface AdoptionParts extends Sees<"bounds" | "segments" | "resident" | "corruptEntries"> {
+export interface AdoptionParts
+  extends Sees<"bounds" | "segments" | "resident" | "corruptEntries" | "space"> {
   readonly archive: Archive;
   readonly damage: Pick<DamageHandler, "inSealed">;
   readonly maintenance: Pick<Maintenance, "adopted">;
@@ -39,9 +40,17 @@ interface Scanned {
   readonly marks: readonly CompactionMark[];
 }
 
-/** Adopts the first segment if it ends at or before `upTo`; false if it did not. */
-export function* adoptFirst(parts: AdoptionParts, upTo: LogIndex, starts: Starts): Flow<boolean> {
-  const { archive, segments, corruptEntries, bounds } = parts;
+/**
+ * Adopts the first segment if it ends at or before `upTo`; false if it did not. The trim at
+ * `trimIndex` frees its space only after that, so a segment before it may use the reserve.
+ */
+export function* adoptFirst(
+  parts: AdoptionParts,
+  upTo: LogIndex,
+  starts: Starts,
+  trimIndex: LogIndex,
+): Flow<boolean> {
+  const { archive, segments, corruptEntries, bounds, space } = parts;
   const { first: segment, endOfFirst: last } = segments;
   if (last === null || last.index > Math.min(upTo, starts.at)) return false;
   const mayAdopt = () => {
@@ -57,7 +66,10 @@ export function* adoptFirst(parts: AdoptionParts, upTo: LogIndex, starts: Starts
     parts.damage.inSealed(segment, { code: "damaged", file: segment.store, position: 0, what });
     return false;
   }
-  const id = yield* archive.takeId();
+  // Only after the scan, during which other programs could take the room that was released.
+  const withRoom = <Result>(work: () => Flow<Result>) =>
+    segment.before.index < trimIndex ? space.withReserve(work) : work();
+  const id = yield* withRoom(() => archive.takeId());
   const { runBytes } = archive;
   const file = {
     id,
@@ -67,11 +79,13 @@ export function* adoptFirst(parts: AdoptionParts, upTo: LogIndex, starts: Starts
     runBytes,
     ...scanned.table.facts,
   };
-  const isAdopted = yield* archive.locked(function* () {
-    if (!mayAdopt()) return false;
-    yield* commit(parts, file, scanned, starts);
-    return true;
-  });
+  const isAdopted = yield* withRoom(() =>
+    archive.locked(function* () {
+      if (!mayAdopt()) return false;
+      yield* commit(parts, file, scanned, starts);
+      return true;
+    }),
+  );
   yield* archive.saveTables();
   return isAdopted;
 }

@@ -36,7 +36,7 @@ import {
 } from "./summary.ts";
 import { CLOCKS, type Extent, tableBytesOf } from "./table.ts";
 
-interface MergerParts extends AdoptionParts, Sees<"space" | "checkpoints"> {
+interface MergerParts extends AdoptionParts, Sees<"checkpoints"> {
   readonly headroom: Headroom;
 }
 
@@ -119,15 +119,11 @@ export class Merger implements MergeView {
 
   /** Adopts the segments that end at or before `upTo`, as far as it can. */
   *adopt(upTo: LogIndex, trimIndex = NO_INDEX): Flow<void> {
-    const { archive, segments, space } = this.#parts;
+    const { archive, segments } = this.#parts;
     if ((segments.endOfFirst?.index ?? Infinity) > upTo) return;
     const starts = yield* this.#newestStarts();
     if (starts === null) return;
-    const first = () => adoptFirst(this.#parts, upTo, starts);
-    const adopt = () => {
-      const mayFreeSpace = segments.first.before.index < trimIndex;
-      return this.#ifPossible(mayFreeSpace ? space.withReserve(first) : first());
-    };
+    const adopt = () => this.#ifPossible(adoptFirst(this.#parts, upTo, starts, trimIndex));
     while (yield* archive.preparing.around(adopt));
   }
 
@@ -318,17 +314,20 @@ export class Merger implements MergeView {
 
   /**
    * A copy that cannot fit is not begun, because appends would wait while it fills the disk. A small
-   * one that frees much more than it needs may use the reserve.
+   * one may use the reserve if it frees much more than it needs, or if readers wait for it: after an
+   * absence, a member withholds compacted topics until it has compacted them.
    */
   *#mergeWithRoom(group: readonly Usage[], starts: Starts, request: Request): Flow<boolean> {
-    const { space, headroom } = this.#parts;
+    const { archive, space, headroom } = this.#parts;
     const files = group.map(({ file }) => file);
     const liveBytes = group.reduce((sum, usage) => sum + usage.liveBytes, 0);
     const tableBytes = files.reduce((sum, file) => sum + tableBytesOf(file), 0);
     const merge = () => headroom.copying(this.#merge(files, starts, request));
     const fits = liveBytes + tableBytes <= (yield* headroom.measure());
-    const isSmall = 2 * liveBytes <= space.reserve.bytes && 2 * liveBytes < bytesOf(files);
-    if (isSmall && (space.isFull || !fits)) return yield* space.withReserve(merge);
+    const isAwaited = request.compaction !== undefined && archive.absence !== undefined;
+    const mayUseReserve = isAwaited || 2 * liveBytes < bytesOf(files);
+    if (mayUseReserve && 2 * liveBytes <= space.reserve.bytes)
+      return yield* space.withReserve(merge);
     // Compaction may leave much less than is live.
     if (fits || request.compaction !== undefined) return yield* merge();
     throw new DiskError({ code: "disk-full" }, true);
