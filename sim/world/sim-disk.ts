@@ -515,6 +515,9 @@ export class SimDisk implements Disk, DiskView {
         this.errors.maybeMisread(bytes);
         return { kind: "read", bytes: freeze(bytes) };
       }
+      case "shorten":
+        content.shorten(operation.length);
+        return DONE;
       case "size":
         return { kind: "sized", bytes: content.length };
       case "sync":
@@ -570,8 +573,9 @@ export class SimDisk implements Disk, DiskView {
 
   /** A copy-on-write disk frees the old blocks only after it has written the new ones. */
   #roomNeededBy(operation: DiskOperation): number {
-    if (operation.kind !== "write-at" && operation.kind !== "flush-map") return 0;
     const { isCopyOnWrite = false } = this.#profile;
+    if (operation.kind === "shorten") return isCopyOnWrite ? SECTOR_BYTES : 0;
+    if (operation.kind !== "write-at" && operation.kind !== "flush-map") return 0;
     const fileBytes = this.#names.seen.get(operation.file)?.length ?? 0;
     if (operation.kind === "flush-map") return isCopyOnWrite ? fileBytes : 0;
     const bytes = lengthOf(operation.parts);

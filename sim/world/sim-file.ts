@@ -36,6 +36,11 @@ class Layer {
     this.length = Math.max(this.length, length);
   }
 
+  shorten(length: number): void {
+    this.room.fill(0, length, this.length);
+    this.length = Math.min(this.length, length);
+  }
+
   get bytes(): Uint8Array {
     return this.room.subarray(0, this.length);
   }
@@ -107,6 +112,17 @@ export class SimFile {
     for (const at of this.#wrongWithin(position, length)) this.#wrong.delete(at);
     this.#cached.write(position, bytes);
     this.#unsynced.push({ start: position, bytes });
+  }
+
+  /** Durable at once, which a real disk may or may not be. */
+  shorten(length: number): void {
+    assert(!this.#isMapped && length <= this.length, "a shortened file is longer and not mapped");
+    for (const at of this.#wrongWithin(length, this.length)) this.#wrong.delete(at);
+    this.#cached.shorten(length);
+    this.#durable.shorten(length);
+    this.#unsynced = this.#unsynced
+      .filter(({ start }) => start < length)
+      .map(({ start, bytes }) => ({ start, bytes: bytes.subarray(0, length - start) }));
   }
 
   /** Returns a copy, which is shorter at the end of the file. */

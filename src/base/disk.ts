@@ -54,6 +54,13 @@ export type DiskOperation =
   /** Replaces `to` if it exists. Atomic except for a crash before the next sync-dir. */
   | { readonly kind: "rename"; readonly opId: OpId; readonly from: string; readonly to: string }
   | { readonly kind: "unlink"; readonly opId: OpId; readonly file: string }
+  /** Frees the bytes from `length` on, which the file must have. A crash may bring them back. */
+  | {
+      readonly kind: "shorten";
+      readonly opId: OpId;
+      readonly file: string;
+      readonly length: number;
+    }
   /** The names of all files, sorted. */
   | { readonly kind: "list"; readonly opId: OpId }
   | { readonly kind: "size"; readonly opId: OpId; readonly file: string }

@@ -3,12 +3,12 @@
 //
 //   | the first step: for the entries before a trim                    | | | | | small steps |
 //
-// The disk port cannot shorten a file, and btrfs would free nothing if it did. So each step deletes
-// the file and writes a shorter one. disk-space.ts decides when.
+// btrfs frees nothing of an extent while a part of it is in use, so there the steps follow each
+// other at once. disk-space.ts decides when the reserve is used.
 
 import { assert } from "../base/assert.ts";
 import type { Position } from "../base/ids.ts";
-import { attempt, DiskError, type Flow, perform } from "./flow.ts";
+import { attempt, DiskError, type Flow, type Operation, perform } from "./flow.ts";
 import { RESERVE_FILE as file } from "./format/file-names.ts";
 
 /** The first step leaves an eighth of the reserve, which is then released in this many steps. */
@@ -46,7 +46,7 @@ export class Reserve {
     const keptBytes = Math.floor(this.wholeBytes / KEPT_DIVISOR);
     const stepBytes = Math.ceil(keptBytes / SMALL_STEPS);
     const bytes = Math.max(0, Math.min(keptBytes, this.#bytes - stepBytes));
-    return this.#change(this.#replace(bytes));
+    return this.#change(this.#shorten(bytes));
   }
 
   /** Makes it whole if there is room. Otherwise it keeps its size. */
@@ -62,35 +62,29 @@ export class Reserve {
   }
 
   *#restore(): Flow<void> {
-    const before = this.#bytes;
-    // An attempt exposes what is left to other programs, so a hopeless one is not made.
-    const space = before > 0 ? yield* attempt({ kind: "space" }) : null;
-    const isKnown = space?.kind === "space" && space.totalBytes > 0;
-    if (isKnown && before + space.freeBytes < this.wholeBytes) return;
-    yield* this.#replace(this.wholeBytes);
-    if (this.#bytes === 0) yield* this.#replace(before);
-  }
-
-  /** Leaves no file if there is no room. A part of the reserve is not worth an fsync. */
-  *#replace(bytes: number): Flow<void> {
-    if (this.#bytes > 0) yield* this.#remove();
-    if (bytes === 0) return;
-    const isWhole = bytes === this.wholeBytes;
+    // An operator may have deleted what was left.
+    if (this.#bytes > 0 && (yield* attempt({ kind: "size", file })).kind !== "sized")
+      yield* this.#shorten(0);
+    const position = this.#bytes as Position;
+    const creation: Operation[] = position === 0 ? [{ kind: "create", file }] : [];
     try {
       yield* perform(
-        { kind: "create", file },
-        { kind: "write-at", file, position: 0 as Position, parts: noise(bytes) },
-        ...(isWhole ? [{ kind: "sync", file } as const] : []),
+        ...creation,
+        { kind: "write-at", file, position, parts: noise(this.wholeBytes - position) },
+        { kind: "sync", file },
       );
-      if (isWhole) yield* perform({ kind: "sync-dir" });
-      this.#bytes = bytes;
+      yield* perform({ kind: "sync-dir" });
+      this.#bytes = this.wholeBytes;
     } catch (thrown) {
       if (!(thrown instanceof DiskError && thrown.isFull)) throw thrown;
-      yield* this.#remove();
+      yield* this.#shorten(position);
     }
   }
 
-  *#remove(): Flow<void> {
+  /** On a copy-on-write file system even this can lack room. The whole file is then deleted. */
+  *#shorten(length: number): Flow<void> {
+    this.#bytes = length;
+    if (length > 0 && (yield* attempt({ kind: "shorten", file, length })).kind === "done") return;
     this.#bytes = 0;
     const result = yield* attempt({ kind: "unlink", file });
     if (result.kind === "done") yield* perform({ kind: "sync-dir" });

@@ -141,6 +141,7 @@ export function diskContract(name: string, make: () => Promise<DiskUnderTest>): 
         { kind: "sync", file: "no" },
         { kind: "rename", from: "no", to: "other" },
         { kind: "unlink", file: "no" },
+        { kind: "shorten", file: "no", length: 0 },
         { kind: "map", file: "no", length: 4 },
         { kind: "flush-map", file: "no" },
         { kind: "unmap", file: "no" },
@@ -167,6 +168,15 @@ export function diskContract(name: string, make: () => Promise<DiskUnderTest>): 
       expect(await desk.read("a", 3, 4)).toEqual([]);
       expect(await desk.read("a", 1000, 4)).toEqual([]);
       expect(await desk.read("a", 1, 0)).toEqual([]);
+    });
+
+    test("a shortened file has lost its end, also when it grows again", async () => {
+      await desk.done({ kind: "create", file: "a" });
+      await desk.write("a", 0, bytesOf(1, 2, 3, 4));
+      await desk.done({ kind: "shorten", file: "a", length: 2 });
+      expect(await desk.list()).toEqual([["a", 2]]);
+      await desk.write("a", 3, bytesOf(9));
+      expect(await desk.read("a", 0, 9)).toEqual([1, 2, 0, 9]);
     });
 
     test("a write beyond the end leaves zeros between", async () => {

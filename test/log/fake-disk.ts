@@ -168,6 +168,13 @@ export class FakeDisk {
           this.#changes.push({ kind: "remove", file: operation.file });
           return { kind: "done" };
         });
+      case "shorten":
+        // The durable bytes stay, so a power loss brings them back.
+        return this.#withFile(operation.file, (inode) => {
+          this.room += inode.visible.length - operation.length;
+          inode.visible = inode.visible.slice(0, operation.length);
+          return { kind: "done" };
+        });
       case "list":
         return { kind: "listed", files: [...this.#names.keys()].sort() };
       case "space":

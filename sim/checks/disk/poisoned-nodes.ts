@@ -19,6 +19,7 @@ const NEED_ROOM: ReadonlySet<DiskOperation["kind"]> = new Set([
   "write-at",
   "flush-map",
   "rename",
+  "shorten",
 ]);
 
 /** The disk errors in one life of a node. */

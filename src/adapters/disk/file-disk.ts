@@ -18,6 +18,7 @@ import {
   rename,
   stat,
   statfs,
+  truncate,
   unlink,
   writevSync,
 } from "node:fs";
@@ -45,6 +46,7 @@ const readdirAsync = promisify(readdir);
 const renameAsync = promisify(rename);
 const statAsync = promisify(stat);
 const statfsAsync = promisify(statfs);
+const truncateAsync = promisify(truncate);
 const unlinkAsync = promisify(unlink);
 
 export interface FileDiskOptions {
@@ -402,6 +404,8 @@ export class FileDisk implements Disk {
         return this.#rename(operation.from, operation.to);
       case "unlink":
         return this.#unlink(operation.file);
+      case "shorten":
+        return truncateAsync(this.#path(operation.file), operation.length).then(() => DONE);
       case "list":
         return this.#list();
       case "size":
@@ -431,9 +435,13 @@ export class FileDisk implements Disk {
   }
 
   async #unlink(file: string): Promise<DiskResult> {
-    await unlinkAsync(this.#path(file));
-    this.#index.unmap(file);
-    await this.#files.forget(file);
+    try {
+      await unlinkAsync(this.#path(file));
+      this.#index.unmap(file);
+    } finally {
+      // A file that was deleted by hand keeps its space while it is open.
+      await this.#files.forget(file);
+    }
     return DONE;
   }
 

@@ -142,6 +142,9 @@ export class OverlayDisk implements Disk {
         found(files, operation.file);
         files.delete(operation.file);
         return DONE;
+      case "shorten":
+        shorten(found(files, operation.file), operation.length);
+        return DONE;
       case "list":
         return { kind: "listed", files: [...files.keys()].sort() };
       case "space":
@@ -236,6 +239,7 @@ function changedBy(operation: DiskOperation): readonly string[] {
     case "create":
     case "write-at":
     case "unlink":
+    case "shorten":
     case "flush-map":
       return [operation.file];
     case "rename":
@@ -259,6 +263,12 @@ function write(file: Layered, position: number, parts: readonly Uint8Array[]): v
     at += part.length;
   }
   if (at > position) file.bytes = Math.max(file.bytes, at);
+}
+
+/** The bytes that are cut off read as zeros if the file grows again. */
+function shorten(file: Layered, length: number): void {
+  file.patches.push({ position: length, bytes: new Uint8Array(file.bytes - length) });
+  file.bytes = length;
 }
 
 /** Replaces an existing file. */
