@@ -89,11 +89,8 @@ export class DiskSpace {
     this.#gate.open();
   }
 
-  /**
-   * Runs `work` again and again until there is room for it. After each attempt that met a full
-   * disk, `undo` removes what it left.
-   */
-  *retryUntilRoom<Result>(work: () => Flow<Result>, undo?: () => Flow<unknown>): Flow<Result> {
+  /** Runs `work` again and again until there is room for it. */
+  *retryUntilRoom<Result>(work: () => Flow<Result>): Flow<Result> {
     for (;;) {
       try {
         const result = yield* work();
@@ -102,7 +99,6 @@ export class DiskSpace {
       } catch (thrown) {
         if (!isFull(thrown)) throw thrown;
       }
-      if (undo !== undefined) yield* undo();
       yield* this.wait();
     }
   }
@@ -119,6 +115,7 @@ export class DiskSpace {
   /** The operation that waited has succeeded, or is not needed any more. */
   succeeded(): void {
     this.#isFull = false;
+    this.#reserve.resetStep();
   }
 
   /** Runs `work`. While there is no room for it, releases more of the reserve and runs it again. */
@@ -136,7 +133,7 @@ export class DiskSpace {
         }
       }
     } finally {
-      if (isUser) this.#userCount--;
+      if (isUser && --this.#userCount === 0) this.#reserve.resetStep();
     }
   }
 

@@ -309,7 +309,7 @@ export class Maintenance {
 
   *#writeCheckpoint(checkpoint: Checkpoint): Flow<void> {
     if (this.#nextCheckpoint === checkpoint) this.#nextCheckpoint = null;
-    const { options, checkpoints, segments, hardState, archive } = this.#parts;
+    const { options, checkpoints, segments, hardState, archive, space } = this.#parts;
     const { at, state } = checkpoint;
     const write = function* (): Flow<void> {
       // A start would no longer replay the entry that ended the absence.
@@ -317,10 +317,10 @@ export class Maintenance {
       yield* replaceFile(checkpointFile(at.index), encodeCheckpoint(checkpoint));
     };
     try {
-      // The reserve is used only for a checkpoint after which space can be freed. Otherwise
-      // waiting entries would take the space that a trim needs.
-      const freesSpace = this.#freesSegment(at) || this.#coversNewTrim(at);
-      yield* freesSpace ? this.#withAllRoom(at, write) : write();
+      // A whole reserve is used only for a checkpoint after which space can be freed. Segments that
+      // begin in the reserve need theirs too, because the log can begin only at a checkpoint.
+      if (this.#freesSegment(at) || this.#coversNewTrim(at)) yield* this.#withAllRoom(at, write);
+      else yield* space.lacksReserve ? space.withReserve(write) : write();
       checkpoints.add(at);
       // Entries up to here are never truncated.
       if (!this.#bounds.isInstalling) segments.release(at.index);
@@ -513,9 +513,8 @@ export class Maintenance {
     yield* perform(...checkpoints.list().map((index) => unlink(checkpointFile(index))));
     yield* this.#parts.archive.install(at);
     const isStart = this.#parts.archive.manifest.end.index !== at.index;
-    yield* space.retryUntilRoom(
-      () => perform(...createFiles(segment, options, isStart)),
-      () => removeUnfinished(segment),
+    yield* space.retryUntilRoom(() =>
+      space.withReserve(() => createFirst(segment, options, isStart)),
     );
     const durableIndex = at.index;
     yield* space.retryUntilRoom(() => hardState.put((current) => ({ ...current, durableIndex })));
@@ -632,6 +631,16 @@ function* ifIntact(index: LogIndex, { sizes }: LogOptions): Flow<CheckpointHeade
     return yield* verifyCheckpoint(checkpointFile(index), sizes);
   } catch (thrown) {
     if (thrown instanceof DiskError) return null;
+    throw thrown;
+  }
+}
+
+/** Leaves no file if the disk is full. */
+function* createFirst(segment: Segment, options: LogOptions, isStart: boolean): Flow<void> {
+  try {
+    yield* perform(...createFiles(segment, options, isStart));
+  } catch (thrown) {
+    if (isFull(thrown)) yield* removeUnfinished(segment);
     throw thrown;
   }
 }

@@ -1,19 +1,18 @@
 // The reserve is a file that takes up room, and gives it up when the disk is full. Other programs
-// may take whatever it gives up, so it is released in steps:
+// may take whatever it gives up, so it is released in steps, which begin small and double until
+// the work fits. disk-space.ts decides when.
 //
-//   | the first step: for the entries before a trim                    | | | | | small steps |
-//
-// btrfs frees nothing of an extent while a part of it is in use, so there the steps follow each
-// other at once. disk-space.ts decides when the reserve is used.
+// btrfs frees nothing of an extent while a part of it is in use, so there all steps follow at once.
 
 import { assert } from "../base/assert.ts";
 import type { Position } from "../base/ids.ts";
 import { attempt, DiskError, type Flow, type Operation, perform } from "./flow.ts";
 import { RESERVE_FILE as file } from "./format/file-names.ts";
 
-/** The first step leaves an eighth of the reserve, which is then released in this many steps. */
-const SMALL_STEPS = 16;
-const KEPT_DIVISOR = 8;
+/** The first step releases one of this many parts of the reserve. */
+const PARTS = 128;
+/** Limits how much more is released than the work needs. */
+const STEP_PARTS_MAX = 16;
 /** File systems compress smaller blocks than this, each by itself, so the reserve can repeat it. */
 const NOISE_BYTES = 1024 * 1024;
 
@@ -22,6 +21,7 @@ export class Reserve {
   readonly wholeBytes: number;
   #bytes: number;
   #isChanging = false;
+  #stepParts = 1;
 
   constructor(wholeBytes: number, bytes: number) {
     this.wholeBytes = wholeBytes;
@@ -43,10 +43,14 @@ export class Reserve {
 
   /** Releases one step. */
   shrink(): Flow<void> {
-    const keptBytes = Math.floor(this.wholeBytes / KEPT_DIVISOR);
-    const stepBytes = Math.ceil(keptBytes / SMALL_STEPS);
-    const bytes = Math.max(0, Math.min(keptBytes, this.#bytes - stepBytes));
-    return this.#change(this.#shorten(bytes));
+    const stepBytes = this.#stepParts * Math.ceil(this.wholeBytes / PARTS);
+    this.#stepParts = Math.min(2 * this.#stepParts, STEP_PARTS_MAX);
+    return this.#change(this.#shorten(Math.max(0, this.#bytes - stepBytes)));
+  }
+
+  /** The work has found room, so the next step is small again. */
+  resetStep(): void {
+    this.#stepParts = 1;
   }
 
   /** Makes it whole if there is room. Otherwise it keeps its size. */

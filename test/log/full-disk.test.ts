@@ -133,7 +133,8 @@ describe("a write that meets a full disk", () => {
     expect(driver.close().closed).toBe(true);
     expect(driver.poisoned).toBeNull();
     const image = driver.disk.killImage();
-    expect(image.get(RESERVE_FILE)?.length).toBe(4096 / 8);
+    // The manifest has 512 bytes. Other programs could take whatever is released beyond that.
+    expect(image.get(RESERVE_FILE)?.length).toBeGreaterThanOrEqual(4096 - 2 * 512);
     const again = reopened(image, RESERVED);
     expect(again.opened).toMatchObject({ cleanStop: true, end: endOf(entries) });
   });

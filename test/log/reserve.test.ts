@@ -26,7 +26,7 @@ test.each(["succeeds", "fails"])("no new reserve takes the room of slow work tha
   };
   if (end === "fails") expect(finish).toThrow(full);
   else finish();
-  expect(space.reserve.bytes).toBe(end === "fails" ? 0 : 512);
+  expect(space.reserve.bytes).toBe(end === "fails" ? 0 : 4096 - 4096 / 128);
   space.retry();
   expect(space.wantsReserve).toBe(true);
 });

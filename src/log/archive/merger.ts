@@ -313,9 +313,8 @@ export class Merger implements MergeView {
   }
 
   /**
-   * A copy that cannot fit is not begun, because appends would wait while it fills the disk. A small
-   * one may use the reserve if it frees much more than it needs, or if readers wait for it: after an
-   * absence, a member withholds compacted topics until it has compacted them.
+   * A copy that cannot fit is not begun, because appends would wait while it fills the disk. One that
+   * fits into the reserve may use it if it frees much more than it needs, or if clients wait for it.
    */
   *#mergeWithRoom(group: readonly Usage[], starts: Starts, request: Request): Flow<boolean> {
     const { archive, space, headroom } = this.#parts;
@@ -324,9 +323,12 @@ export class Merger implements MergeView {
     const tableBytes = files.reduce((sum, file) => sum + tableBytesOf(file), 0);
     const merge = () => headroom.copying(this.#merge(files, starts, request));
     const fits = liveBytes + tableBytes <= (yield* headroom.measure());
-    const isAwaited = request.compaction !== undefined && archive.absence !== undefined;
+    // Records wait for a whole reserve. After an absence, readers wait for compaction.
+    const isAwaited =
+      space.lacksReserve || (request.compaction !== undefined && archive.absence !== undefined);
     const mayUseReserve = isAwaited || 2 * liveBytes < bytesOf(files);
-    if (mayUseReserve && 2 * liveBytes <= space.reserve.bytes)
+    // The table of the copy is smaller than its frames, and than the old tables.
+    if (mayUseReserve && liveBytes + Math.min(liveBytes, tableBytes) <= space.reserve.bytes)
       return yield* space.withReserve(merge);
     // Compaction may leave much less than is live.
     if (fits || request.compaction !== undefined) return yield* merge();
