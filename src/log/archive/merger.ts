@@ -327,9 +327,7 @@ export class Merger implements MergeView {
     const isAwaited =
       space.lacksReserve || (request.compaction !== undefined && archive.absence !== undefined);
     const mayUseReserve = isAwaited || 2 * liveBytes < bytesOf(files);
-    // The table of the copy is smaller than its frames, and than the old tables.
-    if (mayUseReserve && liveBytes + Math.min(liveBytes, tableBytes) <= space.reserve.bytes)
-      return yield* space.withReserve(merge);
+    if (mayUseReserve && liveBytes <= space.reserve.bytes) return yield* space.withReserve(merge);
     // Compaction may leave much less than is live.
     if (fits || request.compaction !== undefined) return yield* merge();
     throw new DiskError({ code: "disk-full" }, true);
