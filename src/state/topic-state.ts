@@ -323,7 +323,12 @@ export class TopicState {
 
   /** Whether the log has a created topic or a group. COMPAT 0.1a: it can read neither. */
   get isUsed(): boolean {
-    return this.#nextPartition.latest > 1 || this.#groups.size > 0;
+    return this.hasCreated || this.#groups.size > 0;
+  }
+
+  /** Whether a topic was ever created. Its records may still be in files after its deletion. */
+  get hasCreated(): boolean {
+    return this.#nextPartition.latest > 1;
   }
 
   /** The partitions that were created, which the limit counts. */

@@ -153,8 +153,24 @@ test("size limits count archived records", () => {
   node.rounds(20);
   expect(node.stored("limited")).toBeGreaterThanOrEqual(39);
   expect(node.stored("limited")).toBeLessThan(70);
-  expect(node.host.log().storeBytes).toBeGreaterThan(120_000);
-  expect(node.host.log().storeBytes).toBeLessThan(200_000 + 4 * SEGMENT_BYTES);
+  expect(node.stored("default")).toBeGreaterThanOrEqual(195);
+  expect(node.stored("default")).toBeLessThan(260);
+});
+
+test("the size limit of default counts no records of other topics", () => {
+  const node = start({ other: {} }, { retentionBytes: 40_000 });
+  node.put("default", 10);
+  node.put("other", 200);
+  node.rounds(20);
+  expect(node.host.status().startOffset).toBe(0);
+
+  // The last of these reach the archive only after the writes have ended.
+  node.put("default", 200);
+  node.rounds(20);
+  const kept = 210 - node.host.status().startOffset;
+  expect(kept).toBeGreaterThanOrEqual(39);
+  expect(kept).toBeLessThan(70);
+  expect(node.stored("other")).toBe(200);
 });
 
 test("deleting a topic frees a full disk, although every file has a record that stays", () => {

@@ -32,7 +32,7 @@ test("the node's age limit is applied to archived records of default", () => {
       findExcess: (_now, partitions, _time, answer) => void searches.push({ partitions, answer }),
       propose: (_, draft) => append(draft),
     },
-    5000,
+    { ageMsMax: 5000, bytesMax: null },
   );
   append(draftOf([{ value: Uint8Array.of(1) }], time));
   retention.advance(now, true, time, () => true);

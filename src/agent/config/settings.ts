@@ -187,7 +187,7 @@ const TABLE = {
   }),
   "retention-bytes": setting(
     orUnlimited(amount("BYTES", 65_536)),
-    "only for the topic `default`: size of the log [unlimited]",
+    "only for the topic `default`: size of its records [unlimited]",
   ),
   "retention-ms": setting(
     orUnlimited(amount("MS", 1000)),

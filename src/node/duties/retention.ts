@@ -46,7 +46,7 @@ export class Retention implements Duty {
     this.#replica = replica;
     this.#clocks = clocks;
     this.#ages = new AgeGuard(replica, clocks, notice);
-    this.#sweep = new TopicRetention(replica, options.retentionMs);
+    this.#sweep = new TopicRetention(replica, this.#limits);
   }
 
   get deadline(): Instant {
@@ -81,8 +81,10 @@ export class Retention implements Duty {
   }
 
   onLogOutput(now: Instant, { rolled, trimmed }: LogOutput): void {
-    // A size limit can remove more once segments are archived, which matters if the disk is filling.
-    if (rolled !== null || (trimmed !== null && this.#isDiskFilling)) this.rolled(now);
+    // A size limit can remove more once segments are archived. That matters if the disk is filling,
+    // and for `default`, whose records the sweep finds only there.
+    const needsArchive = trimmed !== null && (this.#isDiskFilling || this.#sweep.limitsDefaultSize);
+    if (rolled !== null || needsArchive) this.rolled(now);
   }
 
   /** A segment was sealed, so a size limit may be exceeded. */
@@ -96,7 +98,7 @@ export class Retention implements Duty {
     const isLeader = raft?.role === "leader";
     if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
     const hasLimits = this.#limits.bytesMax !== null || this.#limits.ageMsMax !== null;
-    const hasTopics = state.topics.isUsed || this.#sweep.sweepsDefault;
+    const hasTopics = state.topics.isUsed || this.#sweep.limitsDefaultAge;
     // A leader may lose its leadership and the only entries of topics in the same turn.
     if (!hasTopics) this.#sweep.stop();
     if (!hasLimits && !hasTopics) return;
@@ -125,7 +127,8 @@ export class Retention implements Duty {
 
   #applyOwnLimits(now: Instant): void {
     const { state, log } = this.#replica;
-    const { bytesMax, ageMsMax } = this.#limits;
+    const { ageMsMax } = this.#limits;
+    const bytesMax = this.#sweep.limitsDefaultSize ? null : this.#limits.bytesMax;
     this.#checkedEnd = state.committed.endOffset;
     const time = this.#clocks.time(now);
     const isUnsure = ageMsMax !== null && !this.#ages.areClocksCompared;

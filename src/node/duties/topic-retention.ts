@@ -23,7 +23,11 @@ import type { ClusterSettings } from "../../entries/cluster-settings.ts";
 import { controlDraft, trimOf } from "../../entries/control.ts";
 import type { Draft } from "../../entries/entry.ts";
 import { CLUSTER_DEFAULT, DEFAULT_TOPIC, PARTITIONS_MAX, UNLIMITED } from "../../entries/topics.ts";
-import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
+import type {
+  PartitionExcess,
+  PartitionLimits,
+  RetentionLimits,
+} from "../../log/retention/retention.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
@@ -40,6 +44,7 @@ const PAUSE_LEAST = millis(1000);
 const PAUSE_MOST: Micros = millis(3_600_000);
 /** Other work gets its turn between two slices. */
 const SLICE_PAUSE = millis(1);
+const NO_LIMITS: RetentionLimits = { bytesMax: null, ageMsMax: null };
 
 /** Whether records may be removed by an age limit of so many ms. */
 export type MayUseAge = (ageMsMax: number) => boolean;
@@ -75,7 +80,7 @@ interface Searched {
 
 export class TopicRetention {
   readonly #replica: RetainedLog;
-  readonly #nodeAgeMs: number | null;
+  readonly #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
   /** The topics that this sweep has not reached, the next one last, and when it continues. */
@@ -88,9 +93,9 @@ export class TopicRetention {
   /** The log is still searching, or proposed trims are not decided yet. */
   #isBusy = false;
 
-  /** `nodeAgeMs` is the node's own age limit, which is that of `default`. */
-  constructor(replica: RetainedLog, nodeAgeMs: number | null = null) {
-    this.#nodeAgeMs = nodeAgeMs;
+  /** The node's own limits are those of `default`. */
+  constructor(replica: RetainedLog, nodeLimits: RetentionLimits = NO_LIMITS) {
+    this.#nodeLimits = nodeLimits;
     this.#replica = replica;
   }
 
@@ -131,12 +136,13 @@ export class TopicRetention {
       this.#changedIndex = topicsChangedIndex;
       this.#next = isLeader ? now : NEVER;
     }
-    if (isLeader && this.#next === NEVER && this.sweepsDefault) this.#next = now;
+    if (isLeader && this.#next === NEVER && this.limitsDefaultAge) this.#next = now;
     if (now < this.deadline) return false;
     const begins = this.#left.length === 0;
     if (begins) {
       this.#left = this.#replica.state.topics.limited.toReversed();
-      if (this.sweepsDefault) this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
+      if (this.limitsDefaultAge || this.limitsDefaultSize)
+        this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
       this.#next = this.#nextPoll(now);
     }
     this.#sliceAt = after(now, SLICE_PAUSE);
@@ -153,8 +159,17 @@ export class TopicRetention {
   }
 
   /** The node's age limit removes whole files, so it would miss old records in a merged file. */
-  get sweepsDefault(): boolean {
-    return this.#nodeAgeMs !== null && this.#replica.state.featureLevel >= ARCHIVE_LEVEL;
+  get limitsDefaultAge(): boolean {
+    return this.#nodeLimits.ageMsMax !== null && this.#replica.state.featureLevel >= ARCHIVE_LEVEL;
+  }
+
+  /**
+   * The sizes of whole files would count other topics against `default`. Only the archive's tables
+   * say what belongs to it. COMPAT 0.1b: it has no archive, so whole files count.
+   */
+  get limitsDefaultSize(): boolean {
+    const { featureLevel, topics } = this.#replica.state;
+    return this.#nodeLimits.bytesMax !== null && featureLevel >= ARCHIVE_LEVEL && topics.hasCreated;
   }
 
   #topic(name: string): Topic | null {
@@ -162,7 +177,9 @@ export class TopicRetention {
     const topic = topics.get(name);
     if (topic === null) return null;
     if (name !== DEFAULT_TOPIC) return { ...topic, settings: topics.settingsOf(topic) };
-    return { ...topic, settings: { ...topic.settings, retentionMs: this.#nodeAgeMs } };
+    const { ageMsMax: retentionMs, bytesMax } = this.#nodeLimits;
+    const retentionBytes = this.limitsDefaultSize ? bytesMax : null;
+    return { ...topic, settings: { ...topic.settings, retentionMs, retentionBytes } };
   }
 
   #hasCommitted(term: Term): boolean {
