@@ -26,7 +26,8 @@ describe("retention", () => {
   test.each([
     ["no limit", null, null, 10_000, null],
     ["room for all", 3400, null, 10_000, null],
-    ["one byte too many", 3399, null, 10_000, 20],
+    ["one byte too few without the first", 2401, null, 10_000, null],
+    ["enough without the first", 2400, null, 10_000, 20],
     ["room for two", 1400, null, 10_000, 40],
     ["room for nothing: the active one stays", 0, null, 10_000, 60],
     ["none is old enough", null, 150, 250, null],
@@ -87,8 +88,9 @@ describe("retention", () => {
   test("proposes the offset at a boundary of the open log's segments", () => {
     const driver = openedLog({ ...OPTIONS, segmentBytesMax: 1500 });
     driver.write({ entries: entriesAfter(LOG_START, 1, 30) });
-    const { storeBytes, end } = driver.log.status();
-    const limits = { bytesMax: storeBytes - 1, ageMsMax: null };
+    const { end } = driver.log.status();
+    const bytesMax = driver.log.extents.slice(1).reduce((sum, { bytes }) => sum + bytes, 0);
+    const limits = { bytesMax, ageMsMax: null };
     const first = driver.boundaries[0] as LogPoint;
     expect(driver.log.retained(limits, end.timestamp).offset).toBe(first.endOffset);
     driver.checkpoint(end).trim(first.endOffset).run();

@@ -7,7 +7,7 @@ import type { LogPoint } from "../../entries/entry.ts";
 import type { Leap } from "../archive/summary.ts";
 
 export interface RetentionLimits {
-  /** Limit for all segments together; null for none. */
+  /** A segment may be removed once the later ones have this size together; null for never. */
   readonly bytesMax: number | null;
   /** A segment may be removed once its last entry is older than this; null for never. */
   readonly ageMsMax: number | null;
@@ -117,7 +117,7 @@ export function retained(
   let at = 0;
   for (const { last, bytes: freed } of segments.slice(0, -1)) {
     const time = newest[at++] as number;
-    const isTooMuch = bytesMax !== null && bytes > bytesMax;
+    const isTooMuch = bytesMax !== null && bytes - freed >= bytesMax;
     if (!isTooMuch && !isTooOld(time)) return { offset, dueAt: dueAfter(time) };
     bytes -= freed;
     offset = last.endOffset;
