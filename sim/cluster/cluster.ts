@@ -23,7 +23,7 @@ import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskDamage } from "./disk-damage.ts";
 import { type LeftDisk, proveNoQuorum } from "./excuse.ts";
-import { furthestIndexOn, logIn } from "./node-files.ts";
+import { furthestIndexOn, hasLostTrim, logIn } from "./node-files.ts";
 import { Quorums, takesPart } from "./quorums.ts";
 import { Replacements } from "./replacements.ts";
 
@@ -278,7 +278,8 @@ export class SimCluster {
       const isRolledBack =
         isCopy &&
         (log?.end.index ?? 0) < Math.max(replacedAtIndex + 1, furthestIndexOn(this.#ours));
-      const isDamaged = disk.isDamaged || disk.hasWrongNames;
+      const isDamaged =
+        disk.isDamaged || disk.hasWrongNames || hasLostTrim(disk.readImage(), disk.writtenImage());
       return log === null ? [] : [{ ...log, isDamaged, isRolledBack, hasRoomFor }];
     });
     // A node that has not even made its directory is stuck, and empty founders have to bootstrap.

@@ -1,11 +1,13 @@
 // What the simulator knows about the files of a node: which of them matter, and which log they hold.
 
-import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { MemberId } from "../../src/base/ids.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
 import { type Entry, LOG_START } from "../../src/entries/entry.ts";
+import { decodeCopy } from "../../src/log/archive/manifest.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../src/log/format/checkpoint.ts";
 import {
+  ARCHIVE_MANIFESTS,
   baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
@@ -13,6 +15,8 @@ import {
 } from "../../src/log/format/file-names.ts";
 import { decodeHardState, type HardStateSlot } from "../../src/log/format/hard-state.ts";
 import { decodeManifest } from "../../src/log/format/manifest.ts";
+import { knownTrim, mayDrop } from "../../src/log/retention/trimmed.ts";
+import { keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
 import { State } from "../../src/state/state.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";
@@ -71,6 +75,26 @@ function newestCheckpointIn(image: DiskImage): Checkpoint | null {
     indexOfCheckpoint(file) === null ? [] : (decodeCheckpoint(freeze(bytes)) ?? []),
   );
   return checkpoints.sort((one, other) => other.at.index - one.at.index)[0] ?? null;
+}
+
+/**
+ * Whether the log's first files are gone, and no readable checkpoint knows of the trim that removed
+ * them. The node then has to take them for lost.
+ */
+export function hasLostTrim(read: DiskImage, written: DiskImage): boolean {
+  const [first] = storesIn(written);
+  const start = first && scanStore(freeze(first[1]))?.header.before;
+  if (start === undefined || start.index === 0) return false;
+  const archives = ARCHIVE_MANIFESTS.map((file) => decodeCopy(written.get(file) ?? EMPTY_BYTES));
+  if (archives.some((manifest) => manifest?.end.index === start.index)) return false;
+  const knowsTrim = (image: DiskImage) => {
+    const state = newestCheckpointIn(image)?.state ?? null;
+    return mayDrop(
+      knownTrim({ startOffsetIn, keptFromIn }, state, hardStateIn(image) ?? {}),
+      start,
+    );
+  };
+  return knowsTrim(written) && !knowsTrim(read);
 }
 
 /** Whether the disk has this entry, or a checkpoint that has settled its index. */

@@ -5,12 +5,16 @@ import { expect, test } from "vitest";
 import { describeExcusedRuns } from "../../sim/checks/non-vacuity.ts";
 import { proveNoQuorum } from "../../sim/cluster/excuse.ts";
 import { Losses } from "../../sim/cluster/losses.ts";
+import { hasLostTrim } from "../../sim/cluster/node-files.ts";
 import { explainsStop } from "../../sim/cluster/supervisor.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
 import { assert } from "../../src/base/assert.ts";
+import { controlDraft } from "../../src/entries/control.ts";
+import { draftOf } from "../../src/entries/record-batch.ts";
+import { runAlone } from "../node/lone-node.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
 const operations = [{ kind: "append", client: 0, atMs: 700, times: 10, everyMs: 20 }];
@@ -114,4 +118,26 @@ test("a large batch with many excused runs proves too little", () => {
   expect(describeExcusedRuns("quick", 30, 200)).not.toBeNull();
   expect(describeExcusedRuns("quick", 3, 200)).toBeNull();
   expect(describeExcusedRuns("quick", 3, 10)).toBeNull();
+});
+
+test("a corrupt checkpoint damages a log only if no other knows of the trim at its start", () => {
+  const node = runAlone({ options: { segmentBytesMax: 4096, indexEntriesMax: 64 } });
+  const append = (draft: object) => node.ask({ kind: "append", draft, expectedEndOffset: null });
+  const put = (count: number) => {
+    for (let n = 0; n < count; n++) append(draftOf([{ value: new Uint8Array(900) }], 1 as never));
+    node.wait(1000);
+  };
+  const dependsOnNewest = () => {
+    const written = node.disk.writtenImage();
+    const newest = [...written.keys()].filter((file) => file.endsWith(".checkpoint")).sort();
+    expect(hasLostTrim(written, written)).toBe(false);
+    return hasLostTrim(new Map(written).set(newest.at(-1) as string, new Uint8Array(9)), written);
+  };
+  put(20);
+  expect(dependsOnNewest()).toBe(false);
+  append(controlDraft({ kind: "trim", startOffset: 10 as never }, 1 as never));
+  node.wait(1000);
+  expect(dependsOnNewest()).toBe(true);
+  put(20);
+  expect(dependsOnNewest()).toBe(false);
 });
