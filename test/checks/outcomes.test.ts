@@ -99,6 +99,23 @@ mustFail((truth) => new RoomToWork(truth), {
 });
 
 test.each([
+  ["has room again", 1e9, []],
+  ["has freed only a little", 1000, ["room-to-work"]],
+])("a second disk of three fills when the first one %s", (_, freeBytes, found) => {
+  const run = new FinishedRun();
+  const checker = new RoomToWork(run.truth);
+  run.set(run.stage.plan.options, { workBytes: 4096 }).watch(checker);
+  const refused = { kind: "failed", code: "ENOSPC" } as never;
+  const space = { kind: "space", totalBytes: 2e9, freeBytes } as const;
+  checker.operationCompleted(run.follower, {} as never, refused);
+  checker.operationCompleted(run.follower, {} as never, space);
+  checker.operationCompleted(run.leader, {} as never, { ...space, freeBytes: 1e9 });
+  checker.operationCompleted(run.leader, {} as never, refused);
+  expect(run.stage.nodes).toHaveLength(3);
+  expect(run.found).toEqual(found);
+});
+
+test.each([
   [2000, []],
   [1000, ["stable-when-healed"]],
 ])("a leader with 1000 free bytes hands over to a member with %i", (freeBytes, found) => {

@@ -43,6 +43,8 @@ interface Stop {
 export class RoomToWork extends Outcome {
   /** Nodes whose disks have refused a write, as when a snapshot needs room for a second copy. */
   readonly #overrun = new Set<Computer>();
+  /** Those of them whose disks have been nearly full ever since. */
+  readonly #full = new Set<Computer>();
   /** By node: the kinds of requests to append something other than records. */
   readonly #controls = new Map<Computer, Map<RequestId, string>>();
   readonly #stops = new Map<Computer, Stop>();
@@ -84,12 +86,15 @@ export class RoomToWork extends Outcome {
     return this.truth.termAt(node.name, index) === committed.at(index)?.term;
   }
 
+  /** The leader may let the disks of a minority fill, and later those of another minority. */
   operationCompleted(node: Computer, _operation: DiskOperation, result: DiskResult): void {
+    const { plan, nodes } = this.stage;
+    if (result.kind === "space" && !isNearlyFull(plan, result.freeBytes)) this.#full.delete(node);
     if (result.kind !== "failed" || result.code !== "ENOSPC") return;
     this.#overrun.add(node);
-    if (2 * this.#overrun.size <= this.stage.nodes.length) return;
-    if (this.stage.plan.mishaps.some(isFilling)) return;
-    const names = [...this.#overrun].map(({ name }) => name).join(", ");
+    this.#full.add(node);
+    if (2 * this.#full.size <= nodes.length || plan.mishaps.some(isFilling)) return;
+    const names = [...this.#full].map(({ name }) => name).join(", ");
     this.fail("room-to-work", node, "only the cluster uses its disks", `it has filled ${names}`);
   }
 
