@@ -48,6 +48,18 @@ test.each([
   expect([meet(rows), meet([...rows, "unfocused"])]).toEqual([false, true]);
 });
 
+test("on filled disks, the reserve is sized for the largest record of a topic", () => {
+  const margins = plansOf("disks", 200)
+    .filter((plan) => rowsOf(plan).includes("filled-disks"))
+    .flatMap(({ options, programs = [] }) =>
+      programs.flatMap((program) =>
+        program.kind === "topic-owner" ? options.reserveEntriesBytes - program.bytes : [],
+      ),
+    );
+  expect(margins.length).toBeGreaterThan(3);
+  expect(Math.min(...margins)).toBeGreaterThan(0);
+});
+
 test("most default seeds have topics, and most have the client library", () => {
   const plans = plansOf("quick", 200);
   const withTopics = plans.filter((plan) =>

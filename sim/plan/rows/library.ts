@@ -85,13 +85,12 @@ export const LIBRARY = {
     // Large records need their level.
     s.exclude("upgrade");
     s.tune({ producersMax: 1024, recordBytesMax: 8192, batchBytesMax: 32_768 });
-    s.programs.push({
-      kind: "topic-owner",
-      topic: s.topic(),
-      atMs: 0,
-      ...s.spread(8),
-      bytes: s.pick(10_000, 40_000),
-    });
+    const owner = { kind: "topic-owner", topic: s.topic(), atMs: 0, ...s.spread(8) } as const;
+    const bytes = s.pick(10_000, 40_000);
+    s.programs.push({ ...owner, bytes });
+    // On a filled disk, a trim can pass only a batch that fits the reserve (docs/guarantees.md).
+    if (s.has("filled disk") && bytes > s.options.reserveEntriesBytes)
+      s.tune({ reserveEntriesBytes: 2 * bytes });
     freezeLeader(s);
   },
 
