@@ -13,7 +13,8 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   overloaded: "A limit was reached and nothing was done. Retry after the given delay.",
   "disk-full": "Nothing was written. [Make room](disks.md#full-disks).",
   "disk-failed": "This member's disk has failed. Ask another.",
-  damaged: "This member cannot read the entry. Ask another.",
+  damaged:
+    "The entry or its offloaded object is corrupt. If other voters may have the entry, you get `not-serving` instead.",
   "store-unavailable": "The records are offloaded, and the object store is away. Try again later.",
   "other-cluster": "The address is wrong, or the cluster was restored. Connect again.",
   "records-lost": "A restore lost acknowledged records, which `facts` names. Append them again.",

@@ -301,15 +301,32 @@ describe("corruption in a sealed segment of an open log", () => {
     expect(read(driver)).toMatchObject({ kind: "entries", entries: [{ index: 5 }] });
   });
 
+  const header = (driver: LogDriver) => {
+    const image = rotten(driver.disk.killImage(), 5);
+    const [file] = [...image.keys()].filter((name) => baseOfStore(name) !== null).sort();
+    const bytes = image.get(file as string) as Uint8Array;
+    const scanned = scanStore(freeze(bytes.slice()))?.end ?? 0;
+    bytes[scanned + 20] = (bytes[scanned + 20] as number) ^ 1;
+    return image;
+  };
+
+  test.each([
+    ["sends a client to another member", true, { code: "not-serving", state: "mending" }],
+    ["is named to a client of the only voter", false, { code: "damaged" }],
+  ])("or in the active one %s, if a header is corrupt too", (_, hasPeers, fault) => {
+    const options = { ...ONLINE, cacheBytesMax: 0, mayRepairOnline: () => hasPeers };
+    const active = openedLog(options);
+    active.write({ entries: entriesAfter(endOf(active), 1, 6) });
+    active.run();
+    for (const driver of [sealed(options), active]) {
+      const [entry] = driver.entriesFrom(5, 1);
+      driver.disk.rot(header(driver));
+      expect(driver.read({ kind: "offset", offset: entry.offset }, 1)).toMatchObject({ fault });
+      if (hasPeers) expect(driver.refused).toMatchObject({ kind: "damaged" });
+    }
+  });
+
   test("stops the log if more than bodies is corrupt, or if no other node could replace them", () => {
-    const header = (driver: LogDriver) => {
-      const image = rotten(driver.disk.killImage(), 5);
-      const [file] = [...image.keys()].filter((name) => baseOfStore(name) !== null).sort();
-      const bytes = image.get(file as string) as Uint8Array;
-      const scanned = scanStore(freeze(bytes.slice()))?.end ?? 0;
-      bytes[scanned + 20] = (bytes[scanned + 20] as number) ^ 1;
-      return image;
-    };
     const worse = sealed();
     worse.disk.rot(header(worse));
     const alone = sealed({ ...ONLINE, mayRepairOnline: () => false });

@@ -145,8 +145,16 @@ export class LogReader {
     );
   }
 
-  #answer({ readId }: ReadRequest, answer: Answer): void {
-    this.#parts.reports.reads.push({ readId, ...answer });
+  /**
+   * Clients give up on `damaged`, so they do not get it while another voter may have the entry.
+   * The node's own reads do, because it logs the cause.
+   */
+  #answer({ readId, from }: ReadRequest, answer: Answer): void {
+    const { options, reports } = this.#parts;
+    const isDamaged = answer.kind === "failed" && answer.fault.code === "damaged";
+    const isForClient = from.kind !== "index" && from.kind !== "kept";
+    const asksAnother = isDamaged && isForClient && options.mayRepairOnline?.() === true;
+    reports.reads.push({ readId, ...(asksAnother ? MISSING : answer) });
   }
 
   #start(request: ReadRequest): void {
