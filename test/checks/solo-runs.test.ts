@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { demandSame } from "../../sim/fuzzers/expectations.ts";
 import { demandEven } from "../../sim/fuzzers/groups/shares.ts";
+import { LogFaults } from "../../sim/fuzzers/log/log-faults.ts";
 import type { Entries } from "../../sim/fuzzers/log/log-model.ts";
 import { dueStart } from "../../sim/fuzzers/log/log-searches.ts";
 import { FUZZERS, runSolo } from "../../sim/fuzzers/solo-runs.ts";
@@ -16,6 +17,15 @@ test("all parts keep their promises", () => {
 
 test("a refill ends when a checkpoint moves the start of the log past the lost entries", () => {
   expect(runSolo("93000734", 100, [FUZZERS["log-faults"]])).toBeNull();
+});
+
+test.each([
+  [true, 1, true],
+  [true, 0, false],
+  [false, 1, false],
+])("with peers %s and %i disk errors, a read may refer to a peer: %s", (hasPeers, met, may) => {
+  const faults = new LogFaults({ hasPeers, disk: { errors: { met }, hasMisread: false } }, null);
+  expect(faults.explains({ code: "not-serving", state: "mending" })).toBe(may);
 });
 
 test("a stale candidate may delay the timeout of a server whose disk is a copy", () => {

@@ -131,8 +131,10 @@ export class LogFaults {
         return true;
       return disk.hasMisread || damage.isIn(file) || damage.checkpoints.has(file);
     }
-    const isRecovering = fault.code === "not-serving" && fault.state === "mending";
-    return isRecovering && (this.#hasLackedStart || damage.isInStores || disk.hasMisread);
+    if (fault.code !== "not-serving" || fault.state !== "mending") return false;
+    // With peers, a client's read that gives up on a cache gets this fault, which names no file.
+    if (this.#host.hasPeers && (this.hasMetErrors || damage.freshCaches.size > 0)) return true;
+    return this.#hasLackedStart || damage.isInStores || disk.hasMisread;
   }
 
   /** Checks the outputs of an event. Call it after each one. */
