@@ -24,7 +24,8 @@ test.each([
   [true, 0, false],
   [false, 1, false],
 ])("with peers %s and %i disk errors, a read may refer to a peer: %s", (hasPeers, met, may) => {
-  const faults = new LogFaults({ hasPeers, disk: { errors: { met }, hasMisread: false } }, null);
+  const host = { hasPeers, disk: { errors: { met }, hasMisread: false } };
+  const faults = new LogFaults(host as never, null as never);
   expect(faults.explains({ code: "not-serving", state: "mending" })).toBe(may);
 });
 

@@ -319,9 +319,9 @@ describe("corruption in a sealed segment of an open log", () => {
     active.write({ entries: entriesAfter(endOf(active), 1, 6) });
     active.run();
     for (const driver of [sealed(options), active]) {
-      const [entry] = driver.entriesFrom(5, 1);
+      const [{ offset }] = driver.entriesFrom(5, 1) as [Entry];
       driver.disk.rot(header(driver));
-      expect(driver.read({ kind: "offset", offset: entry.offset }, 1)).toMatchObject({ fault });
+      expect(driver.read({ kind: "offset", offset }, 1)).toMatchObject({ fault });
       if (hasPeers) expect(driver.refused).toMatchObject({ kind: "damaged" });
     }
   });
