@@ -90,7 +90,10 @@ export async function read(
   format: string,
   ...flags: string[]
 ): Promise<string[]> {
-  const lines = await linesOf(kcat(brokers, topic, ["-Ce", "-f", `%p ${format}\n`, ...flags]));
+  // kcat sees the end only in an empty fetch. With the default wait of 500 ms, it never gets one
+  // during `whileFeeding`, unless the machine is slow.
+  const toEnd = ["-Ce", "-Xfetch.wait.max.ms=10"];
+  const lines = await linesOf(kcat(brokers, topic, [...toEnd, "-f", `%p ${format}\n`, ...flags]));
   return lines.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
 }
 
