@@ -70,7 +70,10 @@ function installPackage(job: string): void {
   const [, lines = "false"] = /```sh\n([^`]*npm install --global.*)/.exec(page) ?? [];
   const prefix = path.join(job, "prefix");
   mkdirSync(prefix);
-  execFileSync("npm", ["pack", "--silent", "--pack-destination", job], { cwd: root });
+  // No test's timeout covers this setup, and npm can hang.
+  const timeout = 600_000;
+  execFileSync("npm", ["pack", "--silent", "--pack-destination", job], { cwd: root, timeout });
   const env = { ...process.env, npm_config_prefix: prefix };
-  execFileSync("bash", ["-ec", `chmod 755 . prefix; umask 077\n${lines}`], { cwd: job, env });
+  const script = `chmod 755 . prefix; umask 077\n${lines}`;
+  execFileSync("bash", ["-ec", script], { cwd: job, env, timeout });
 }
