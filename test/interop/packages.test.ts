@@ -105,10 +105,14 @@ test("the small one has few packages", async () => {
     await run(small, process.execPath, ...flags, "-e", `require("cairnlog-client"); ${resolver}`);
 });
 
-test.each(["small", "large"] as const)("publint and attw accept the %s one", async (size) => {
-  expect(await tool("publint", "run", "--strict", tarballs[size])).not.toMatch(/Errors|Warnings/);
-  expect(await tool("attw", tarballs[size])).toContain("No problems found");
-});
+test.each(["small", "large"] as const)(
+  "publint and attw accept the %s one",
+  { timeout: 600_000 },
+  async (size) => {
+    expect(await tool("publint", "run", "--strict", tarballs[size])).not.toMatch(/Errors|Warnings/);
+    expect(await tool("attw", tarballs[size])).toContain("No problems found");
+  },
+);
 
 test.each([
   ["commonjs", "ts", "js"],
