@@ -91,7 +91,12 @@ export async function offloadingCluster(
   };
 }
 
-/** Passes `count` committed records of a topic to `take`, from the start of each partition. */
+/**
+ * Passes `count` committed records of a topic to `take`, from the start of each partition.
+ *
+ * kafkajs rejoins its group when a partition has another leader, and then starts again, because
+ * nothing is committed. Only such repeats are dropped.
+ */
 export async function consume(
   kafka: Kafka,
   topic: string,
@@ -102,18 +107,24 @@ export async function consume(
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   let left = count;
+  let joins = 0;
+  const reached: number[] = [];
+  consumer.on(consumer.events.GROUP_JOIN, () => joins++);
   await new Promise<void>((resolve, reject) => {
     consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error));
     const running = consumer.run({
       autoCommit: false,
       eachBatch: async ({ batch: { partition, messages } }) => {
         try {
-          for (const { offset, value } of messages)
+          for (const { offset, value } of messages) {
+            if (joins > 1 && Number(offset) < (reached[partition] ?? 0)) continue;
             take(partition, Number(offset), value as Buffer);
+            reached[partition] = Number(offset) + 1;
+            left--;
+          }
         } catch (error) {
           reject(error);
         }
-        left -= messages.length;
         if (left <= 0) resolve();
       },
     });
