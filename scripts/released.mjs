@@ -3,7 +3,7 @@
 // `released.mjs e11d9379`. The build stays in .cairn/released, so only the first call takes time.
 // Exit code 2: the clone lacks the commit.
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 
 const root = path.dirname(import.meta.dirname);
@@ -22,13 +22,21 @@ if (!existsSync(stamp)) {
     console.error(`this clone lacks the commit ${commit}; run \`git fetch --unshallow\``);
     process.exit(2);
   }
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const run = (program, ...args) => execFileSync(program, args, { cwd: folder, stdio: [0, 2, 2] });
-  run("git", ...git, "archive", "--output", path.join(folder, "source.tar"), commit);
-  run("tar", "-xf", "source.tar");
-  // The package builds itself when it is installed.
-  run("npm", "ci", "--no-audit", "--no-fund", "--prefer-offline");
-  writeFileSync(stamp, "");
+  // Test files run in parallel, so each caller builds in its own folder, and the first one wins.
+  const own = `${folder}.${process.pid}`;
+  mkdirSync(own, { recursive: true });
+  const run = (program, ...args) => execFileSync(program, args, { cwd: own, stdio: [0, 2, 2] });
+  try {
+    run("git", ...git, "archive", "--output", path.join(own, "source.tar"), commit);
+    run("tar", "-xf", "source.tar");
+    // The package builds itself when it is installed.
+    run("npm", "ci", "--no-audit", "--no-fund", "--prefer-offline");
+    writeFileSync(path.join(own, "built"), "");
+    renameSync(own, folder);
+  } catch (error) {
+    if (!existsSync(stamp)) throw error;
+  } finally {
+    rmSync(own, { recursive: true, force: true });
+  }
 }
 console.log(path.join(folder, "dist", "src", "main.js"));
