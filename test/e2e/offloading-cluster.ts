@@ -94,8 +94,8 @@ export async function offloadingCluster(
 /**
  * Passes `count` committed records of a topic to `take`, from the start of each partition.
  *
- * kafkajs rejoins its group when a partition has another leader, and then starts again, because
- * nothing is committed. Only such repeats are dropped.
+ * kafkajs rejoins its group after a change of leader, and restarts at offset 0 because it has
+ * committed no offsets. After the first rejoin, this function drops all repeated records.
  */
 export async function consume(
   kafka: Kafka,
