@@ -26,8 +26,10 @@ export function serveDirectly(server: object, served: ServedMethods, parts: Call
     const method = methods.get(headers[":path"] ?? "");
     const timeoutMs = timeoutMsOf(headers["grpc-timeout"]);
     const { session } = stream;
-    // Node.js would not close a paused stream that its client has reset.
-    if (method?.kind === "duplex") stream.on("aborted", () => stream.destroy());
+    // Destroys a stream that its client has reset, because Node.js would not close a paused one.
+    // That must wait for the next turn: Node.js emits "aborted" in the middle of closing the stream,
+    // and loops forever if the stream is gone before its unsent data was dropped.
+    if (method?.kind === "duplex") stream.on("aborted", () => setImmediate(() => stream.destroy()));
     const isKnown = method !== undefined && method.kind !== "server-stream";
     if (!isKnown || timeoutMs === null || !isPlain(headers) || !session) {
       usual.call(server, extra, stream, headers);
