@@ -30,7 +30,10 @@ const SHADES: Readonly<Record<LaneRole, string>> = {
   down: "#ffffff",
 };
 
-type Scale = (at: Instant) => number;
+export type Scale = (at: Instant) => number;
+
+/** The shapes of one more track, which is drawn above those of the nodes. */
+export type Lane = (x: Scale, end: Instant) => string[];
 
 /** `name` is for example "seed 42". */
 export function drawingOf(
@@ -38,13 +41,15 @@ export function drawingOf(
   report: RunReport,
   name: string,
   title: string = titleOf(report, name),
+  lanes: readonly Lane[] = [],
 ): string {
   const end = Math.max(report.simulatedMs * 1000, 1) as Instant;
   const x: Scale = (at) => round(LEFT + ((RIGHT - LEFT) * Math.min(at, end)) / end);
-  const tracks = sketch.tracks.map((track, nth) =>
-    group(TOP + nth * TRACK, trackOf(track, sketch, x, end)),
-  );
-  const logsTop = TOP + sketch.tracks.length * TRACK + GAP;
+  const tracks = [
+    ...lanes.map((lane) => lane(x, end)),
+    ...sketch.tracks.map((track) => trackOf(track, sketch, x, end)),
+  ].map((shapes, nth) => group(TOP + nth * TRACK, shapes));
+  const logsTop = TOP + tracks.length * TRACK + GAP;
   const answersTop = logsTop + PANEL + GAP;
   const bottom = answersTop + PANEL / 2;
   const facts = report.violation?.facts ?? [];
@@ -55,7 +60,7 @@ export function drawingOf(
     ...tracks,
     group(logsTop, logsOf(sketch, x, end)),
     group(answersTop, answersOf(sketch, x)),
-    ...turningPointsOf(sketch, report, x, bottom),
+    ...turningPointsOf(sketch, report, x, logsTop - GAP + 6, bottom),
     legendOf(bottom + 50),
     ...facts.map((fact, nth) =>
       text(LEFT, bottom + 72 + nth * 17, `${nth + 1}. ${fact}`, fill(RED)),
@@ -73,7 +78,13 @@ function titleOf(report: RunReport, name: string): string {
 
 const fill = (colour: string): string => `fill="${colour}"`;
 
-function box(x: number, y: number, width: number, height: number, attributes: string): string {
+export function box(
+  x: number,
+  y: number,
+  width: number,
+  height: number,
+  attributes: string,
+): string {
   return `<rect x="${x}" y="${y}" width="${round(width)}" height="${height}" ${attributes}/>`;
 }
 
@@ -139,7 +150,7 @@ function barOf(name: NodeId, { at, stance, term }: Stretch, x: Scale, until: Ins
 }
 
 /** A cross for a crash, a ring for damage to a disk. */
-function incidentOf(kind: string, at: number): string {
+export function incidentOf(kind: string, at: number): string {
   if (kind === "crash" || kind === "stop")
     return `<path d="M${at - 4} 5l8 8m0 -8l-8 8" stroke="${RED}" stroke-width="2.2" fill="none"/>`;
   return `<circle cx="${at}" cy="9" r="4" fill="#ffffff" stroke="${RED}" stroke-width="2"/>`;
@@ -226,6 +237,7 @@ function turningPointsOf(
   sketch: DrawingRecorder,
   report: RunReport,
   x: Scale,
+  below: number,
   bottom: number,
 ): string[] {
   const { violation } = report;
@@ -234,7 +246,6 @@ function turningPointsOf(
     { at: sketch.recoveredAt, words: "all equal", colour: GREEN },
     { at: violation?.at ?? null, words: violation?.property ?? "", colour: RED },
   ];
-  const below = TOP + sketch.tracks.length * TRACK + 6;
   return points.flatMap(({ at, words, colour }, nth) => {
     if (at === null) return [];
     const place = x(at);

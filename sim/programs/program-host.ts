@@ -97,7 +97,10 @@ export class ProgramHost implements Observer {
         loop,
         prng,
         line,
-        findService: () => this.#serviceAt(address, world, loop),
+        findService: () => {
+          const service = this.#serviceAt(address, world, loop);
+          return service !== null && line.isCutFrom?.(service.computer.name) ? null : service;
+        },
       };
     };
     const makeClient: Environment["connect"] = (options = {}, line = undefined) => {

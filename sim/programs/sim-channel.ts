@@ -26,6 +26,8 @@ export interface Line {
   cutUntil: number;
   /** Until this instant a message is lost, and its connection with it. */
   brokenUntil?: number;
+  /** Whether a partition separates the process from this node. Messages are then lost. */
+  isCutFrom?(node: string): boolean;
   /** Hands an event of a connection to the process, which may be frozen or dead. */
   receive?(task: () => void): void;
   /** Lets a message leave the process. `request` is its path or API key, if it begins one. */
@@ -83,7 +85,8 @@ export class Connection {
       return;
     }
     const delay = context.path.drawDelay();
-    if (now < (line.brokenUntil ?? 0) || (delay === null && prng.chance(1, LOSSES_PER_BREAK))) {
+    const isBroken = now < (line.brokenUntil ?? 0) || line.isCutFrom?.(this.service.computer.name);
+    if (isBroken || (delay === null && prng.chance(1, LOSSES_PER_BREAK))) {
       this.#break();
       return;
     }
