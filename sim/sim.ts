@@ -45,7 +45,11 @@ export {
   type AppPoint,
   appPlans,
 } from "./tools/app/app-plan.ts";
-export { type ExploreOptions, type ExploreReport, exploreApp } from "./tools/app/explore-app.ts";
+export {
+  type ExploreOptions,
+  type ExploreReport,
+  exploreApp,
+} from "./tools/app/search/explore-app.ts";
 export { type AppOptions, type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
 export type { App, AppTools } from "./tools/app/supervisor.ts";
 export type {

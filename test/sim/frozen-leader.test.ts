@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { planOf } from "../../sim/plan/plan.ts";
 import { outcomeOf, type Program, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { clusterPlanOf } from "../../sim/tools/app/app-plan.ts";
-import { provideTimers } from "../../sim/tools/app/app-timers.ts";
+import { provideTimers } from "../../sim/tools/app/runtime/app-timers.ts";
 import { World } from "../../sim/world.ts";
 import type { Instant } from "../../src/base/ids.ts";
 import { type CairnClient, CairnError, type CallOptions } from "../../src/client/client.ts";

@@ -9,12 +9,14 @@ import type { Computer, Observer } from "../../observe/observer.ts";
 import { describeViolation } from "../../observe/report.ts";
 import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../../run.ts";
-import { provideCrypto } from "./app-crypto.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
-import { provideTimers } from "./app-timers.ts";
 import { CURRENT } from "./process.ts";
-import { provideProcess } from "./process-object.ts";
-import { watchRealResources } from "./real-resources.ts";
+import { provideCrypto } from "./runtime/app-crypto.ts";
+import { provideFetch } from "./runtime/app-fetch.ts";
+import { provideTimers } from "./runtime/app-timers.ts";
+import { provideProcess } from "./runtime/process-object.ts";
+import { watchRealResources } from "./runtime/real-resources.ts";
+import { provideVitestTimers } from "./runtime/vitest-timers.ts";
 import { Story } from "./story.ts";
 import { type App, type Failure, Supervisor } from "./supervisor.ts";
 import { Traffic } from "./traffic.ts";
@@ -57,6 +59,7 @@ export async function runApp(
   let failure: Failure | null = null;
   let struck: ReadonlySet<AppFault> = new Set();
   let processes = 0;
+  const fetchBefore = globalThis.fetch;
   const program = async (environment: Environment): Promise<void> => {
     const { loop, prng } = environment;
     const supervisor = new Supervisor(world, environment, story);
@@ -69,6 +72,8 @@ export async function runApp(
       return () => CURRENT.run(process, task);
     };
     provideTimers(loop);
+    provideVitestTimers(loop, (text) => supervisor.warn(CURRENT.getStore(), text));
+    provideFetch(loop, fetchBefore);
     provideCrypto(loop, prng);
     provideProcess(loop, supervisor);
     syncBuiltinESMExports();

@@ -11,9 +11,9 @@ import {
 import { NeverReached, type Until, Waits } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
 import type { AppFault } from "./app-plan.ts";
-import { type KafkaOptions, kafkaOptionsOf } from "./kafka-sockets.ts";
 import { CURRENT, Process } from "./process.ts";
-import type { ProcessEvents } from "./process-object.ts";
+import { type KafkaOptions, kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
+import type { ProcessEvents } from "./runtime/process-object.ts";
 import type { Story } from "./story.ts";
 import { Strikes } from "./strikes.ts";
 
@@ -133,7 +133,7 @@ export class Supervisor implements ProcessEvents {
       cluster: this.#cluster,
       until: this.#waits.until,
       healed: this.strikes.healed,
-      kafka: kafkaOptionsOf(this.#environment, (text) => this.#warn(CURRENT.getStore(), text)),
+      kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
       connect: (options) => {
         this.strikes.sawTimeout(options?.timeoutMs ?? 0);
         return connect(options, CURRENT.getStore());
@@ -280,12 +280,12 @@ export class Supervisor implements ProcessEvents {
     this.#stop();
   }
 
-  #warn(process: Process | undefined, text: string): void {
+  warn(process: Process | undefined, text: string): void {
     if (!process?.isDead) this.#story.routine(`${process?.name ?? "main"} warns: ${text}`);
   }
 
   warned(process: Process | undefined, warning: Error & { code?: string }): void {
-    this.#warn(process, [warning.code, warning.message].filter(Boolean).join(": "));
+    this.warn(process, [warning.code, warning.message].filter(Boolean).join(": "));
     queueMicrotask(() => process?.run(() => process.events.emit("warning", warning)));
   }
 

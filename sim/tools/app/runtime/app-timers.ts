@@ -8,9 +8,9 @@ import timers from "node:timers/promises";
 import { promisify } from "node:util";
 import FakeTimers from "@sinonjs/fake-timers";
 
-import { TIMER_MS_MAX } from "../../../src/client/client-time.ts";
-import type { EventLoop } from "../../programs/event-loop.ts";
-import { CURRENT } from "./process.ts";
+import { TIMER_MS_MAX } from "../../../../src/client/client-time.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
+import { CURRENT } from "../process.ts";
 
 type Task = (...args: unknown[]) => void;
 
@@ -24,6 +24,7 @@ const ANCIENT_DELAY_MS = 1000;
 const AIMED_MS_MAX = 1000;
 
 const realClearTimeout = clearTimeout;
+const RealDate = Date;
 
 /** A Timeout of Node.js. It rings in an event of its own, and only while its process runs. */
 class Timer {
@@ -98,6 +99,7 @@ export function provideTimers(loop: EventLoop): void {
   const clock = FakeTimers.install({ now: loop.wallMs, toNotFake: ["nextTick", "queueMicrotask"] });
   loop.atEnd(() => clock.uninstall());
   Object.defineProperty(clock, "now", { get: () => loop.wallMs });
+  loop.replace(globalThis, "Date", virtualDateOf(loop));
 
   const numbered: Timer[] = [];
   const set =
@@ -139,6 +141,17 @@ export function provideTimers(loop: EventLoop): void {
   loop.replace(process, "uptime", () => performance.now() / 1000);
   loop.replace(AbortSignal, "timeout", timeout);
   syncBuiltinESMExports();
+}
+
+/** Makes native dates. Those of fake-timers are a subclass, which strict comparisons notice. */
+function virtualDateOf(loop: EventLoop): unknown {
+  function VirtualDate(...args: unknown[]): Date | string {
+    if (new.target === undefined) return new RealDate(loop.wallMs).toString();
+    return Reflect.construct(RealDate, args.length === 0 ? [loop.wallMs] : args, new.target);
+  }
+  const { prototype, parse, UTC } = RealDate;
+  Object.defineProperty(VirtualDate, "name", { value: "Date" });
+  return Object.assign(VirtualDate, { prototype, parse, UTC, now: () => loop.wallMs });
 }
 
 function timeout(ms: number): AbortSignal {

@@ -3,8 +3,8 @@
 
 import nodeCrypto from "node:crypto";
 
-import type { Prng } from "../../../src/base/prng.ts";
-import type { EventLoop } from "../../programs/event-loop.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
 
 type Bytes = NodeJS.ArrayBufferView;
 

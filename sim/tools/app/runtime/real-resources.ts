@@ -6,7 +6,7 @@
 // is therefore given a virtual twin that calls the same callback.
 
 import { createHook } from "node:async_hooks";
-import type { EventLoop } from "../../programs/event-loop.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
 
 /** The resources of async_hooks that wait for the system or for another thread. */
 const REAL_IO = /^(FS|FILEHANDLE|TCP|UDP|GETADDRINFO|ZLIB|PROCESS|WORKER|PBKDF2|SCRYPT)/;
@@ -43,7 +43,8 @@ export function watchRealResources(loop: EventLoop): () => string[] {
         `Real files, sockets and threads never answer, and it has used ${[...io].join(", ")}.`,
       hasTimer &&
         "A real timer was set, which never fires in a run. If your code keeps a copy of " +
-          "setTimeout from before the run, call the global function instead.",
+          "setTimeout from before the run, call the global function instead. " +
+          "To wait for a state, use the tool `until`.",
     ].filter((sentence) => sentence !== false);
 }
 

@@ -1,9 +1,9 @@
 // Runs a user's own program under one seed after the other, and shrinks the first plan that fails.
 
-import { type AppChoices, type AppFault, drawAppPlan, SHORT_DURATIONS_MS } from "./app-plan.ts";
-import { type Outcome, runApp } from "./app-run.ts";
-import { type AppOptions, judge, limitsOf, simulateApp } from "./simulate-app.ts";
-import type { App } from "./supervisor.ts";
+import { type AppChoices, type AppFault, drawAppPlan, SHORT_DURATIONS_MS } from "../app-plan.ts";
+import { type Outcome, runApp } from "../app-run.ts";
+import { type AppOptions, judge, limitsOf, simulateApp } from "../simulate-app.ts";
+import type { App } from "../supervisor.ts";
 
 export interface ExploreOptions extends AppOptions, AppChoices {
   /** An SVG file into which a run that fails is drawn. */

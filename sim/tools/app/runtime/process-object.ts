@@ -4,8 +4,8 @@
 import { EventEmitter } from "node:events";
 import { runInThisContext } from "node:vm";
 
-import type { EventLoop } from "../../programs/event-loop.ts";
-import { CURRENT, type Process } from "./process.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
+import { CURRENT, type Process } from "../process.ts";
 
 export interface ProcessEvents {
   warned(process: Process | undefined, warning: Error & { code?: string }): void;
@@ -18,6 +18,14 @@ export interface ProcessEvents {
 /** Jest gives its tests a copy of `process`, on which Node.js emits nothing. */
 const realProcess: NodeJS.Process & { _tickCallback(): void } = runInThisContext("process");
 const { cwd } = process;
+/** Constants, because the real figures would differ from run to run. */
+const MEMORY: NodeJS.MemoryUsage = {
+  rss: 2 ** 26,
+  heapTotal: 2 ** 25,
+  heapUsed: 2 ** 24,
+  external: 0,
+  arrayBuffers: 0,
+};
 
 const LISTENER_METHODS = [
   "on",
@@ -44,6 +52,9 @@ export function provideProcess(loop: EventLoop, events: ProcessEvents): void {
     });
   }
   loop.replace(process, "cwd", cwd);
+  const memoryUsage = Object.assign(() => ({ ...MEMORY }), { rss: () => MEMORY.rss });
+  loop.replace(process, "memoryUsage", memoryUsage);
+  loop.replace(process, "cpuUsage", () => ({ user: 0, system: 0 }));
   loop.replace(process, "exit", (code = 0) => {
     events.exits(CURRENT.getStore(), Number(code));
     throw new Error(`process.exit(${code})`);

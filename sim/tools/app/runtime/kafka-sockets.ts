@@ -3,9 +3,9 @@
 
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import type { Environment } from "../../programs/program-host.ts";
-import { type ChannelParts, Connection } from "../../programs/sim-channel.ts";
-import { CURRENT } from "./process.ts";
+import type { Environment } from "../../../programs/program-host.ts";
+import { type ChannelParts, Connection } from "../../../programs/sim-channel.ts";
+import { CURRENT } from "../process.ts";
 
 /** Options for `new Kafka`. */
 export interface KafkaOptions {
