@@ -33,25 +33,29 @@ export { type ArbitraryParts, plans } from "./plan/plan-arbitrary.ts";
 export { PROFILE_NOTES, type Profile } from "./plan/profiles.ts";
 export type { PlannedProgram } from "./plan/programs.ts";
 export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
-export { type RunReport, runPlan, type VerdictName } from "./run.ts";
-export { runPlanAsync } from "./run-async.ts";
+export type { RunReport, VerdictName } from "./run.ts";
 export type { SimulatedCluster, SimulatedStatus } from "./scripts/scripted-cluster.ts";
 export type { Until, UntilOptions } from "./scripts/waits.ts";
-export { AppFailure } from "./tools/app/app-failure.ts";
+export type { AppOptions } from "./tools/app/app-options.ts";
 export {
   type AppChoices,
   type AppFault,
   type AppPlan,
+  type AppPlanDraft,
   type AppPoint,
   appPlans,
 } from "./tools/app/app-plan.ts";
+export type { App, AppTools } from "./tools/app/app-tools.ts";
+export type { ProcessCoverage } from "./tools/app/search/coverage.ts";
 export {
   type ExploreOptions,
   type ExploreReport,
   exploreApp,
 } from "./tools/app/search/explore-app.ts";
-export { type AppOptions, type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
-export type { App, AppTools } from "./tools/app/supervisor.ts";
+export { type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
+export { AppFailure } from "./tools/app/story/app-failure.ts";
+export { runPlan } from "./run.ts";
+export { runPlanAsync } from "./run-async.ts";
 export type {
   Process,
   ProcessEvent,

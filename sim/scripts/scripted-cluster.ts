@@ -1,4 +1,4 @@
-// The verbs with which a script strikes the simulated nodes. They extend those of `startCluster()`,
+// The verbs with which a script strikes nodes and processes. They extend those of `startCluster()`,
 // so a test moves between real and virtual time with little change. A scripted fault lasts until the
 // script ends it, whatever the faults of the plan do meanwhile.
 
@@ -31,21 +31,34 @@ export interface SimulatedCluster {
   /** Waits up to a minute until a node leads that can reach a majority, and returns its name. */
   leader(): Promise<string>;
   status(name: string): SimulatedStatus;
-  /** Ends a node as `kill -9` would. It stays down until `restart`. */
+  /** Ends a node or a spawned process as `kill -9` would. It stays down until `restart`. */
   kill(name: string): Promise<void>;
   /** As `kill`, but the disks also lose or tear unsynced writes. Without names, it strikes all nodes. */
   cutPower(...names: string[]): Promise<void>;
-  /** Starts a node with its data, and waits until its log is open. If it runs, it is killed first. */
+  /** Starts a process, or a node with its data, and waits for that. If it runs, it is killed first. */
   restart(name: string): Promise<void>;
-  /** Drops everything between this node and the others. Clients still reach it. */
+  /** Stops a node or a process, as SIGSTOP would, until `resume`. */
+  freeze(name: string): Promise<void>;
+  resume(name: string): Promise<void>;
+  /** Cuts a node off from the other nodes, but not from clients; or a process from all nodes. */
   isolate(name: string): void;
   /**
    * Drops everything between the sides. A single side is cut off from all other nodes. With several
-   * sides, a node that is in none of them still reaches all.
+   * sides, a node that is in none of them still reaches all. So does a process that is not named.
    */
   partition(...sides: (readonly string[])[]): void;
   /** Ends what `isolate` and `partition` have done. Nodes that were killed stay down. */
   heal(): void;
+}
+
+/** What a script can do to a process of the user's program. */
+export interface ScriptedProcess {
+  kill(): void;
+  restart(): Promise<void>;
+  /** Returns the function that lets it go on. */
+  pause(): () => void;
+  /** Notes a partition for the picture. Returns the function that notes its end. */
+  cutOff(what: string): () => void;
 }
 
 /** Longer than the faults that a seed draws can keep a cluster without a leader. */
@@ -58,10 +71,20 @@ export class ScriptedCluster implements SimulatedCluster {
   readonly #datacenter: Datacenter;
   readonly #until: Until;
   readonly #tell: (line: string) => void;
+  readonly #processes: () => ReadonlyMap<string, ScriptedProcess>;
   readonly #cuts: Cut[] = [];
+  readonly #processCuts: { process: string; nodes: readonly string[]; end: () => void }[] = [];
+  /** What resumes each frozen node or process. */
+  readonly #frozen = new Map<string, () => void>();
 
   /** `tell` gets a line for each fault. */
-  constructor(datacenter: Datacenter, until: Until, tell: (line: string) => void) {
+  constructor(
+    datacenter: Datacenter,
+    until: Until,
+    tell: (line: string) => void,
+    processes: () => ReadonlyMap<string, ScriptedProcess> = () => new Map(),
+  ) {
+    this.#processes = processes;
     this.names = Object.freeze(datacenter.computers.map(({ name }) => name));
     this.#datacenter = datacenter;
     this.#until = until;
@@ -79,6 +102,8 @@ export class ScriptedCluster implements SimulatedCluster {
   }
 
   async kill(name: string): Promise<void> {
+    const process = this.#processOf(name);
+    if (process !== undefined) return this.#atOnce(`${name} is killed`, process.kill);
     const computer = this.#find(name);
     await this.#inEvent(`${name} is killed`, () => takeDown(computer, "process"));
   }
@@ -92,6 +117,8 @@ export class ScriptedCluster implements SimulatedCluster {
   }
 
   async restart(name: string): Promise<void> {
+    const process = this.#processOf(name);
+    if (process !== undefined) return this.#atOnce(`${name} is restarted`, process.restart);
     const computer = this.#find(name);
     await this.#inEvent(`${name} is restarted`, () => {
       takeDown(computer, "process");
@@ -101,6 +128,22 @@ export class ScriptedCluster implements SimulatedCluster {
     await this.#until(() => computer.hasOpened || computer.isHeld, { what: `${name} to start` });
   }
 
+  async freeze(name: string): Promise<void> {
+    const target = this.#processOf(name) ?? this.#find(name);
+    await this.#atOnce(`${name} is frozen`, () => {
+      const resumeEarlier = this.#frozen.get(name);
+      this.#frozen.set(name, target.pause());
+      resumeEarlier?.();
+    });
+  }
+
+  async resume(name: string): Promise<void> {
+    if (this.#processOf(name) === undefined) this.#find(name);
+    const resume = this.#frozen.get(name);
+    this.#frozen.delete(name);
+    if (resume !== undefined) await this.#inEvent(`${name} is resumed`, resume);
+  }
+
   isolate(name: string): void {
     this.partition([name]);
   }
@@ -108,27 +151,69 @@ export class ScriptedCluster implements SimulatedCluster {
   partition(...given: (readonly string[])[]): void {
     if (given.length === 0 || !given.every(Array.isArray))
       throw new TypeError('partition: pass lists of names, as in partition(["n0"], ["n1", "n2"])');
-    const sides = given.map((side) => side.map((name) => this.#find(name).name));
+    const sides = given.map((side) =>
+      side.map((name) => (this.#processOf(name) ? name : this.#find(name).name)),
+    );
     const named = sides.flat();
     const twice = named.find((name, nth) => named.indexOf(name) !== nth);
     if (twice !== undefined) throw new RangeError(`partition: ${twice} is named twice`);
     if (sides.length === 1) sides.push(this.names.filter((name) => !named.includes(name)));
+    if (this.#nodesIn(sides.flat()).length === 0)
+      throw new RangeError("partition: name a node too, because processes only talk to nodes");
     for (const [nth, side] of sides.entries()) {
       const others = sides.slice(nth + 1).flat();
       if (side.length === 0 || others.length === 0) continue;
       this.#tell(`${side.join(", ")} cannot reach ${others.join(", ")}`);
-      this.#cuts.push([side, others]);
-      for (const path of pathsOf([side, others])) this.#datacenter.network.cut(...path);
-      this.#datacenter.observers.notify("pathsCut", side, others, true);
+      this.#cutNodes(side, others);
+      this.#cutProcesses(side, others);
+      this.#cutProcesses(others, side);
     }
   }
 
+  /** Whether a partition separates a process from a node. */
+  separates(process: string, node: string): boolean {
+    return this.#processCuts.some((cut) => cut.process === process && cut.nodes.includes(node));
+  }
+
   heal(): void {
-    if (this.#cuts.length > 0) this.#tell("the network is healed");
+    if (this.#cuts.length + this.#processCuts.length > 0) this.#tell("the network is healed");
+    for (const { end } of this.#processCuts.splice(0)) end();
     for (const cut of this.#cuts.splice(0)) {
       for (const path of pathsOf(cut)) this.#datacenter.network.uncut(...path);
       this.#datacenter.observers.notify("pathsMended", ...cut, true);
     }
+  }
+
+  #cutNodes(side: readonly string[], others: readonly string[]): void {
+    const cut: Cut = [this.#nodesIn(side), this.#nodesIn(others)];
+    if (cut.some(({ length }) => length === 0)) return;
+    this.#cuts.push(cut);
+    for (const path of pathsOf(cut)) this.#datacenter.network.cut(...path);
+    this.#datacenter.observers.notify("pathsCut", ...cut, true);
+  }
+
+  #cutProcesses(side: readonly string[], others: readonly string[]): void {
+    const nodes = this.#nodesIn(others);
+    for (const process of nodes.length > 0 ? side : []) {
+      const end = this.#processOf(process)?.cutOff(`cannot reach ${nodes.join(", ")}`);
+      if (end !== undefined) this.#processCuts.push({ process, nodes, end });
+    }
+  }
+
+  #nodesIn(side: readonly string[]): NodeId[] {
+    return side.filter((name): name is NodeId => this.names.includes(name as NodeId));
+  }
+
+  /** If a node has the same name, the node is meant. */
+  #processOf(name: string): ScriptedProcess | undefined {
+    return this.names.includes(name as NodeId) ? undefined : this.#processes().get(name);
+  }
+
+  /** Strikes in this very instant. A process that has struck itself stops at the wait. */
+  async #atOnce(what: string, task: () => unknown): Promise<void> {
+    this.#tell(what);
+    await task();
+    await this.#until(() => true, { what });
   }
 
   #leadsMajority({ name, raft, isPaused }: SimComputer): boolean {
@@ -157,7 +242,12 @@ export class ScriptedCluster implements SimulatedCluster {
     const computer = this.#datacenter.computers.find((each) => each.name === name);
     if (computer !== undefined) return computer;
     const hint = "then" in Object(name) ? "; an `await` is missing" : "";
-    throw new RangeError(`${name} is none of the nodes ${this.names.join(", ")}${hint}`);
+    const spawned = [...this.#processes().keys()];
+    const others =
+      spawned.length === 0 || spawned.includes(name)
+        ? ""
+        : ` or the processes ${spawned.join(", ")}`;
+    throw new RangeError(`${name} is none of the nodes ${this.names.join(", ")}${others}${hint}`);
   }
 }
 

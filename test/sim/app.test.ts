@@ -286,7 +286,7 @@ describe.each(["cairn", "kafkajs"] as const)("with %s", (name) => {
     const { story } = await failureOf(
       simulateApp({ seed: "1", faults }, app, { runsTwice: false }),
     );
-    return story.map((line) => line.slice(12)).join("\n");
+    return story.map((line) => line.slice(12).replace(/ \(until .*/, "")).join("\n");
   };
 
   test("a story has rebalances, deliveries, appends and commits", async () => {
@@ -420,7 +420,9 @@ describe("a failure", () => {
 });
 
 test("an exploration stops after its time, but runs at least one seed", async () => {
-  expect(await exploreApp(async () => undefined, { forMs: 0 })).toMatchObject({ seeds: 1 });
+  const app: App = ({ spawn, mark }) => spawn("worker", () => mark("here"));
+  const report = await exploreApp(app, { forMs: 0, print: () => undefined });
+  expect(report).toMatchObject({ seeds: 1, isSwept: false });
 });
 
 test.each(Array.from({ length: cases(3) }, (_, n) => n))(

@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { FEATURE_LEVEL_DEFAULT } from "../../../src/base/features.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { warnOfUnknown } from "../../../src/client/options.ts";
 import { validateKinds } from "../../plan/fault-kinds.ts";
 import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";
@@ -46,8 +47,11 @@ export interface AppFault {
   readonly forMs: number;
   /** The fault goes on beyond `forMs` if the program has longer timeouts. */
   readonly outlastsTimeouts?: boolean;
-  /** Without `at`: which spawned process it strikes, modulo their number. Default 0. */
-  readonly process?: number;
+  /**
+   * The name of the process that it strikes. Without `at`, it may also be a number, which counts the
+   * spawned processes from 0, modulo their number; the default is 0.
+   */
+  readonly process?: string | number;
   /** The nodes that `node-crash`, `power-loss` or `partition` strikes; 0 is n0. Default: the leader. */
   readonly nodes?: readonly number[];
   /** The fault strikes the process that reaches this point. */
@@ -66,6 +70,15 @@ export interface AppPlan {
   readonly nodes?: number;
   /** Options of the nodes, such as `segmentBytesMax`, as in a plan file. */
   readonly options?: PlanDraft["options"];
+  /** The run passes even if no fault strikes. Seeds and generators set it, because they miss by design. */
+  readonly mayMiss?: boolean;
+}
+
+/** A plan as a test writes it. */
+export interface AppPlanDraft extends Omit<AppPlan, "seed" | "faults"> {
+  readonly seed: string | number;
+  /** Default: none. The default of `atMs` is 0. */
+  readonly faults?: readonly (Omit<AppFault, "atMs"> & { readonly atMs?: number })[];
 }
 
 /** What plans are drawn. */
@@ -93,6 +106,13 @@ const CHOSEN_FAULTS_MAX = 6;
 const OUTAGES_MS = [100, 1000, 3000];
 const NODES = 3;
 const DEPLOYMENTS_MAX = 3;
+const DEPLOYMENT_POINTS: readonly AppPoint[] = [
+  "timer",
+  "timer",
+  "mark",
+  "before-append",
+  "before-commit",
+];
 const AT_MS_MAX = 5000;
 const PROCESSES_MAX = 60;
 const MIB = 1024 * 1024;
@@ -136,6 +156,25 @@ function durationOf(prng: Prng, at: AppPoint | "time", kind: AppFault["kind"], d
   return { forMs: LONG_MS + extraMs, outlastsTimeouts: true };
 }
 
+/** The kinds that a sweep tries at a point. A chosen kind is also tried at every request and mark. */
+export function kindsAt(at: AppPoint, chosen: AppChoices["kinds"]): AppFault["kind"][] {
+  const usual = Object.keys(WEIGHTS[at]) as AppFault["kind"][];
+  if (DEPLOYMENT_POINTS.includes(at)) usual.push("deploy");
+  if (chosen === undefined) return usual;
+  const isRequest = at.endsWith("append") || at.endsWith("commit");
+  return [...new Set(chosen)].filter((kind) => isRequest || at === "mark" || usual.includes(kind));
+}
+
+/** A sweep tries one duration of each kind. A long fault ends after the `earlier` ones of its plan. */
+export function sweptDurationOf(
+  kind: AppFault["kind"],
+  earlier: number,
+): Pick<AppFault, "forMs" | "outlastsTimeouts"> {
+  if (kind === "crash" || kind === "deploy") return { forMs: 100 };
+  if (strikesCluster({ kind })) return { forMs: 3000 };
+  return { forMs: LONG_MS + 5000 * earlier, outlastsTimeouts: true };
+}
+
 function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
   const { at, kind } = prng.pick(aims);
   const what = { kind, ...durationOf(prng, at, kind, drawnMs) };
@@ -147,7 +186,7 @@ function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
 }
 
 function drawDeployment(prng: Prng): AppFault {
-  const at = prng.pick(["timer", "timer", "mark", "before-append", "before-commit"] as const);
+  const at = prng.pick(DEPLOYMENT_POINTS);
   const nth = prng.between(1, prng.pick([4, 16, 64]));
   return { kind: "deploy", forMs: prng.pick(SHORT_DURATIONS_MS), atMs: 0, at, nth };
 }
@@ -186,7 +225,7 @@ function drawChosenFault(
 }
 
 /** A plan of these choices, without faults. Throws BadPlan. */
-function emptyPlanOf(seed: string, { kinds = [], nodes, ...others }: AppChoices): AppPlan {
+export function emptyPlanOf(seed: string, { kinds = [], nodes, ...others }: AppChoices): AppPlan {
   const [other] = Object.keys(others);
   if (other !== undefined) throw new BadPlan(`${other}: the options are kinds and nodes`);
   validateKinds(kinds, Object.keys(FAULTS));
@@ -194,7 +233,7 @@ function emptyPlanOf(seed: string, { kinds = [], nodes, ...others }: AppChoices)
 }
 
 export function drawAppPlan(seed: string, choices: AppChoices = {}): AppPlan {
-  const empty = emptyPlanOf(seed, choices);
+  const empty = { ...emptyPlanOf(seed, choices), mayMiss: true };
   const prng = new Prng(seed).fork("sim.app");
   if (choices.kinds !== undefined) {
     const length = choices.kinds.length === 0 ? 0 : prng.between(2, CHOSEN_FAULTS_MAX);
@@ -214,7 +253,7 @@ export function appPlans(
   fc: Pick<FastCheckModule, "record" | "array" | "nat" | "constantFrom" | "noShrink" | "noBias">,
   choices: AppChoices = {},
 ): Arbitrary<AppPlan> {
-  const empty = emptyPlanOf("1", choices);
+  const empty = { ...emptyPlanOf("1", choices), mayMiss: true };
   const seeds = fc.noShrink(fc.nat()).map(String);
   const fault = fc
     .record({ seed: seeds, forMs: fc.constantFrom(...DURATIONS_MS) })
@@ -237,10 +276,10 @@ export function appPlans(
 const FAULT = z
   .looseObject({
     kind: z.enum(Object.keys(FAULTS)),
-    atMs: z.number().min(0),
+    atMs: z.number().min(0).optional(),
     forMs: z.number().min(0),
     outlastsTimeouts: z.boolean().optional(),
-    process: z.int().min(0).optional(),
+    process: z.union([z.string(), z.int().min(0)]).optional(),
     nodes: z.array(z.int().min(0)).min(1).optional(),
     at: z.enum(Object.keys(POINTS)).optional(),
     nth: z.int().min(1).optional(),
@@ -253,18 +292,32 @@ const FAULT = z
   );
 
 const PLAN = z
-  .object({ seed: z.string(), faults: z.array(FAULT), nodes: z.int().min(1).max(7).default(NODES) })
+  .object({
+    seed: z.union([z.string(), z.number()]),
+    faults: z.array(FAULT).default([]),
+    nodes: z.int().min(1).max(7).default(NODES),
+    options: z.unknown().optional(),
+    mayMiss: z.boolean().optional(),
+  })
   .refine(
     ({ faults, nodes }) => faults.every((fault) => Math.max(0, ...(fault.nodes ?? [])) < nodes),
     "a fault names a node that the plan does not have; the first node is 0",
   );
 
 /** Throws BadPlan. A misspelt fault would otherwise never strike, and the run would pass. */
-export function appPlanOf(seedOrPlan: string | number | AppPlan): AppPlan {
+export function appPlanOf(seedOrPlan: string | number | AppPlanDraft): AppPlan {
   if (["string", "number"].includes(typeof seedOrPlan)) return drawAppPlan(String(seedOrPlan));
   const { error } = PLAN.safeParse(seedOrPlan);
   if (error !== undefined) throw new BadPlan(z.prettifyError(error));
-  return seedOrPlan as AppPlan;
+  const draft = seedOrPlan as AppPlanDraft;
+  if (draft.faults === undefined && "mishaps" in draft)
+    throw new BadPlan("this plan is for runPlan; draw those for simulateApp with appPlans");
+  warnOfUnknown("a plan", draft, Object.keys(PLAN.shape));
+  const faults = (draft.faults ?? []).map((fault) => {
+    warnOfUnknown("a fault", fault, Object.keys(FAULT.shape));
+    return { ...fault, atMs: fault.atMs ?? 0 };
+  });
+  return { ...draft, seed: String(draft.seed), faults };
 }
 
 /** A cluster without other clients. It is never healed, because the run ends with the program. */

@@ -9,31 +9,45 @@ import type { Computer, Observer } from "../../observe/observer.ts";
 import { describeViolation } from "../../observe/report.ts";
 import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../../run.ts";
+import { AppMachines, MACHINE_PROPERTY, type MachineOptions } from "./app-machines.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
-import { CURRENT } from "./process.ts";
+import type { App } from "./app-tools.ts";
+import { CURRENT, type Phase } from "./process.ts";
+import { provideConsole } from "./runtime/app-console.ts";
 import { provideCrypto } from "./runtime/app-crypto.ts";
 import { provideFetch } from "./runtime/app-fetch.ts";
 import { provideTimers } from "./runtime/app-timers.ts";
 import { provideProcess } from "./runtime/process-object.ts";
 import { watchRealResources } from "./runtime/real-resources.ts";
 import { provideVitestTimers } from "./runtime/vitest-timers.ts";
-import { Story } from "./story.ts";
-import { type App, type Failure, Supervisor } from "./supervisor.ts";
-import { Traffic } from "./traffic.ts";
+import { Story } from "./story/story.ts";
+import { Traffic } from "./story/traffic.ts";
+import { type Failure, Supervisor } from "./supervisor.ts";
+import type { SweptFault, Visit } from "./visits.ts";
 
-export interface RunLimits {
+export interface RunSettings {
   readonly limitMs: number;
   readonly longestTimeoutMs: number;
   readonly checksCluster: boolean;
+  readonly own: MachineOptions;
+  /** Whether the visits of timers get their sites, which costs a stack trace each. */
+  readonly namesSites?: boolean;
+  /** Whether what the program prints also reaches the real console. */
+  readonly isEchoed?: boolean;
 }
 
-export interface Outcome {
+export interface Outcome
+  extends Readonly<Pick<Supervisor, "services" | "usesCluster" | "endsInFault">> {
   readonly plan: AppPlan;
   readonly story: Story;
   readonly report: RunReport;
   readonly struck: readonly AppFault[];
-  /** How many the program has spawned. */
-  readonly processes: number;
+  readonly visits: readonly Visit[];
+  readonly phases: ReadonlyMap<string, readonly Phase[]>;
+  /** How long the program has run. */
+  readonly endMs: number;
+  /** The run has a state machine, which got no record. */
+  readonly isMachineIdle: boolean;
   readonly failure: Failure | null;
 }
 
@@ -53,25 +67,32 @@ class AppHost extends ProgramHost {
 export async function runApp(
   plan: AppPlan,
   app: App,
-  limits: RunLimits,
+  settings: RunSettings,
   observers: readonly Observer[] = [],
 ): Promise<Outcome> {
   let failure: Failure | null = null;
-  let struck: ReadonlySet<AppFault> = new Set();
-  let processes = 0;
+  // It stays undefined if a state machine throws before the program begins.
+  let started: Supervisor | undefined;
+  const clusterPlan = clusterPlanOf(plan);
+  const machines =
+    settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
   const fetchBefore = globalThis.fetch;
   const program = async (environment: Environment): Promise<void> => {
     const { loop, prng } = environment;
-    const supervisor = new Supervisor(world, environment, story);
+    const supervisor = new Supervisor(world, environment, story, machines);
     const { strikes } = supervisor;
-    struck = strikes.struck;
-    strikes.sawTimeout(limits.longestTimeoutMs);
+    started = supervisor;
+    strikes.sawTimeout(settings.longestTimeoutMs);
     host.traffic = new Traffic(story, loop, (ms) => strikes.sawTimeout(ms));
     loop.bind = (task) => {
       const process = CURRENT.getStore();
       return () => CURRENT.run(process, task);
     };
-    provideTimers(loop);
+    provideTimers(loop, settings.namesSites);
+    provideConsole(loop, settings.isEchoed === true, (text) => {
+      const name = CURRENT.getStore()?.name ?? "a hook or state machine";
+      story.printed(`${name} prints: ${text}`);
+    });
     provideVitestTimers(loop, (text) => supervisor.warn(CURRENT.getStore(), text));
     provideFetch(loop, fetchBefore);
     provideCrypto(loop, prng);
@@ -79,8 +100,10 @@ export async function runApp(
     syncBuiltinESMExports();
     const describeRealResources = watchRealResources(loop);
     await sleep(START_MS);
-    failure = await supervisor.run(app, plan.faults, limits.limitMs, describeRealResources);
-    processes = supervisor.spawned;
+    failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
+    // The machines of followers get the last records with the next heartbeat.
+    if (machines !== null && failure === null)
+      await sleep(2 * clusterPlan.options.heartbeatIntervalMs);
     world.observers.notify("atEnd");
     world.finish();
   };
@@ -90,19 +113,29 @@ export async function runApp(
   };
   const host = new AppHost(new Map([["the program", program]]));
   const all = [host, { noticed }, ...observers];
-  const checkersOf = limits.checksCluster ? safetyCheckersFor : () => [];
-  const { world, reportOf } = prepareRun(clusterPlanOf(plan), all, null, null, checkersOf);
+  const checkersOf = settings.checksCluster ? safetyCheckersFor : () => [];
+  const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, checkersOf);
   const story = new Story(world);
   const verdict = await host.run(world).finally(() => CURRENT.disable());
   assert(verdict !== null, "a run ends with a verdict");
   const report = reportOf(verdict);
+  const struck = started?.strikes.struck ?? new Map<SweptFault, AppFault>();
+  // A fault of a sweep that has missed only delays `healed`. So does one that waits for too many visits.
+  const plain = ({ only, ...fault }: SweptFault): AppFault =>
+    only === undefined ? fault : { ...fault, nth: (started?.strikes.visits.length ?? 0) + 1 };
   return {
-    plan,
+    plan: { ...plan, faults: plan.faults.map((fault) => struck.get(fault) ?? plain(fault)) },
     story,
     report,
     failure: failureOfCluster(report) ?? failure,
-    processes,
-    struck: plan.faults.filter((one) => struck.has(one)),
+    struck: plan.faults.flatMap((fault) => struck.get(fault) ?? []),
+    visits: started?.strikes.visits ?? [],
+    services: started?.services ?? [],
+    phases: started?.phases ?? new Map(),
+    endMs: started?.endMs ?? story.nowMs,
+    usesCluster: started?.usesCluster ?? false,
+    endsInFault: started?.endsInFault ?? false,
+    isMachineIdle: machines?.hasApplied === false,
   };
 }
 
@@ -111,6 +144,8 @@ function failureOfCluster(report: RunReport): Failure | null {
   // A node has thrown, or a timer that belongs to no process.
   if (report.verdict === "crash")
     return { code: "threw", cause: report.violation.facts.join("\n") };
+  if (report.violation.property === MACHINE_PROPERTY)
+    return { code: "machine", cause: `${report.violation.facts[0]}` };
   const blame =
     "This is a bug in Cairn or in its simulator, not in your program. Please report it.";
   return { code: "violation", cause: [...describeViolation(report), blame].join("\n") };

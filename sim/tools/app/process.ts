@@ -51,10 +51,25 @@ class Gate {
   }
 }
 
+/** A stretch of time in the picture of a process. */
+export interface Phase {
+  readonly kind: "life" | "owner" | "frozen" | "cut";
+  readonly what: string;
+  readonly fromMs: number;
+  /** Absent while it lasts. */
+  toMs?: number;
+  /** What has ended a life by force. */
+  crash?: string;
+}
+
 export interface ProcessPorts {
   readonly loop: EventLoop;
+  /** The time since the start of the program. */
+  nowMs(): number;
+  /** Whether a script has separated the process from this node. */
+  isCutFrom(node: string): boolean;
   /** A fault may strike the process before this returns. */
-  reached(process: Process, point: AppPoint, mark?: string): void;
+  reached(process: Process, point: AppPoint, site?: string): void;
   /** A timer's callback or another listener has thrown. */
   threw(process: Process, error: unknown): void;
 }
@@ -64,6 +79,11 @@ export class Process implements Line {
   brokenUntil = 0;
   /** A fault has outlasted its timeouts, so its clients may give up. */
   isOutlasted = false;
+  /** Its function has returned. Its timers and connections may go on. */
+  hasReturned = false;
+  /** When it last did more than the housekeeping of clients. Returning and leaving a group reset it. */
+  workedAtMs: number | null = null;
+  readonly phases: Phase[] = [];
   readonly name: string;
   readonly everything: Gate;
   readonly answers: Gate;
@@ -78,10 +98,56 @@ export class Process implements Line {
     this.#ports = ports;
     this.everything = new Gate(ports.loop);
     this.answers = new Gate(ports.loop);
+    this.begin("life", "runs");
   }
 
   get isDead(): boolean {
     return this.#isDead;
+  }
+
+  /** Whether a fault of the plan keeps answers from it, or it is frozen. */
+  get isDeaf(): boolean {
+    return !this.everything.isOpen || this.isIn("cut");
+  }
+
+  isIn(kind: Phase["kind"]): boolean {
+    return this.phases.some((phase) => phase.kind === kind && phase.toMs === undefined);
+  }
+
+  /** Returns the function that ends the phase. */
+  begin(kind: Phase["kind"], what: string): () => void {
+    const phase: Phase = { kind, what, fromMs: this.#ports.nowMs() };
+    this.phases.push(phase);
+    return () => {
+      phase.toMs ??= this.#ports.nowMs();
+    };
+  }
+
+  /** Ends all phases. `crash` says why, unless the process has exited by itself. */
+  endPhases(crash: string | null): void {
+    for (const phase of this.phases) {
+      phase.toMs ??= this.#ports.nowMs();
+      if (phase.kind === "life" && crash !== null) phase.crash = crash;
+    }
+  }
+
+  /** Returns the function that lets it go on. */
+  freeze(): () => void {
+    const [open, end] = [this.everything.close(), this.begin("frozen", "is frozen")];
+    return () => {
+      end();
+      open();
+    };
+  }
+
+  noteWork(): void {
+    this.workedAtMs = this.#ports.nowMs();
+  }
+
+  isCutFrom(node: string): boolean {
+    const isCut = this.#ports.isCutFrom(node);
+    this.isOutlasted ||= isCut;
+    return isCut;
   }
 
   run(task: () => void): void {
@@ -95,13 +161,14 @@ export class Process implements Line {
   }
 
   /** Runs `task` after whatever fault is aimed at this point. */
-  pass(point: AppPoint | null, task: () => void, mark?: string): void {
-    if (point !== null) this.reach(point, mark);
+  pass(point: AppPoint | null, task: () => void, site?: string): void {
+    if (point !== null) this.reach(point, site);
     this.run(task);
   }
 
-  reach(point: AppPoint, mark?: string): void {
-    if (!this.#isDead && this.everything.isOpen) this.#ports.reached(this, point, mark);
+  reach(point: AppPoint, site?: string): void {
+    if (point !== "timer") this.noteWork();
+    if (!this.#isDead && this.everything.isOpen) this.#ports.reached(this, point, site);
   }
 
   send(request: string | number | null, task: () => void): void {

@@ -1,24 +1,16 @@
 // Runs a user's own program under one plan, and checks that the plan determines the run.
 
+import { warnOfUnknown } from "../../../src/client/options.ts";
+import type { StateMachine } from "../../../src/state/state-machine.ts";
 import type { MarkCounts } from "../../observe/coverage-marks.ts";
-import { AppDrawing } from "./app-drawing.ts";
-import { failureOf } from "./app-failure.ts";
-import { type AppPlan, appPlanOf } from "./app-plan.ts";
-import { type Outcome, type RunLimits, runApp } from "./app-run.ts";
-import type { App } from "./supervisor.ts";
-
-export interface AppOptions {
-  /** The virtual time that the program may take after the last fault. Default five minutes. */
-  readonly limitMs?: number;
-  /** A timeout of the program that the simulator cannot see, such as a lease. Long faults outlast it. */
-  readonly longestTimeoutMs?: number;
-  /** False leaves out the second run, which checks that the plan determines the run. */
-  readonly runsTwice?: boolean;
-  /** False leaves out the checkers of Cairn's own safety, which saves time and memory. */
-  readonly checksCluster?: boolean;
-  /** An SVG file into which the run is drawn, whether it passes or fails. */
-  readonly draw?: string;
-}
+import { warnOfWeakTest } from "../warnings.ts";
+import { APP_OPTIONS, type AppOptions, settingsOf } from "./app-options.ts";
+import { type AppFault, type AppPlan, type AppPlanDraft, appPlanOf } from "./app-plan.ts";
+import { type Outcome, type RunSettings, runApp } from "./app-run.ts";
+import type { App } from "./app-tools.ts";
+import { missedIn, warnOfGaps, whyUnproven } from "./proof.ts";
+import { AppDrawing } from "./story/app-drawing.ts";
+import { failureOf } from "./story/app-failure.ts";
 
 export interface AppReport {
   /** The faults and what the program has logged, one line each. */
@@ -27,9 +19,10 @@ export interface AppReport {
   readonly digest: string;
   /** How often the cluster has reached each rare situation, such as `snapshot-installed`. */
   readonly marks: MarkCounts;
+  /** The faults of the plan that have not struck. */
+  readonly missed: readonly AppFault[];
 }
 
-const LIMIT_MS = 300_000;
 const ADVICE =
   "Create all state inside the function. If a library keeps some, as nanoid does, and a replay " +
   "need not be exact, pass { runsTwice: false }.";
@@ -38,40 +31,63 @@ const ADVICE =
  * Runs the program twice, to see that the seed determines the run. Rejects with an AppFailure.
  * No other code of this process runs in the meantime.
  */
-export async function simulateApp(
-  seedOrPlan: string | number | AppPlan,
-  app: App,
-  options: AppOptions = {},
+export async function simulateApp<M extends StateMachine = StateMachine>(
+  seedOrPlan: string | number | AppPlanDraft,
+  app: App<M>,
+  options: AppOptions<M> = {},
 ): Promise<AppReport> {
-  const { draw } = options;
-  const drawing = new AppDrawing();
-  const observers = draw === undefined ? [] : drawing.observers;
-  const outcome = await runApp(appPlanOf(seedOrPlan), app, limitsOf(options), observers);
-  if (draw !== undefined) drawing.write(draw, outcome);
-  await judge(outcome, app, options);
+  warnOfUnknown("simulateApp", options, APP_OPTIONS);
+  const settings = { ...settingsOf(app as App, options), isEchoed: true };
+  const outcome = await runAndDraw(appPlanOf(seedOrPlan), app as App, settings, options.draw);
+  await judge(outcome, app as App, options);
+  warnOfGaps(outcome);
+  if (typeof seedOrPlan === "object" && seedOrPlan.faults === undefined && !outcome.usesCluster)
+    warnOfWeakTest(
+      "a run had no faults. Pass the seed alone to draw some, or `faults: []` to ask for none.",
+    );
   const { digest, marks } = outcome.report;
-  return { story: outcome.story.headlines, digest, marks };
+  return { story: outcome.story.headlines, digest, marks, missed: missedIn(outcome) };
 }
 
-export function limitsOf({
-  limitMs = LIMIT_MS,
-  longestTimeoutMs = 0,
-  checksCluster = true,
-}: AppOptions): RunLimits {
-  for (const [name, ms] of Object.entries({ limitMs, longestTimeoutMs }))
-    if (!Number.isFinite(ms) || ms < 0)
-      throw new RangeError(`${name} must be 0 or more, not ${ms}`);
-  return { limitMs, longestTimeoutMs, checksCluster };
+export async function runAndDraw(
+  plan: AppPlan,
+  app: App,
+  settings: RunSettings,
+  file?: string,
+): Promise<Outcome> {
+  if (file === undefined) return runApp(plan, app, settings);
+  const drawing = new AppDrawing();
+  const outcome = await runApp(plan, app, settings, drawing.observers);
+  drawing.write(file, outcome);
+  return outcome;
 }
 
-/** Throws an AppFailure if the run has failed, or if a second one differs. */
-export async function judge(first: Outcome, app: App, options: AppOptions): Promise<void> {
-  if (options.runsTwice !== false) {
-    const difference = firstDifference(first, await runApp(first.plan, app, limitsOf(options)));
-    const cause = `The program is not deterministic. Two runs of this plan ${difference}\n${ADVICE}`;
-    if (difference !== null) throw failureOf(first, { code: "not-deterministic", cause }, options);
+/** Throws an AppFailure if the run has failed or proves nothing, or if a second one differs. */
+export async function judge(
+  first: Outcome,
+  app: App,
+  options: AppOptions,
+  run?: number,
+): Promise<void> {
+  const { failure } = first;
+  // A program that hangs may wait for a real file or module, which has arrived before a second run.
+  const hangs = failure?.code === "never-ends" || failure?.code === "never-reached";
+  if (options.runsTwice !== false && !hangs) {
+    const difference = firstDifference(
+      first,
+      await runApp(first.plan, app, settingsOf(app, options)),
+    );
+    const own =
+      failure === null
+        ? ""
+        : `\nThe first run has failed with ${String(Object(failure.cause).message ?? failure.cause)}`;
+    const cause = `The program is not deterministic. Two runs of this plan ${difference}${own}\n${ADVICE}`;
+    if (difference !== null)
+      throw failureOf(first, { code: "not-deterministic", cause }, options, run);
   }
-  if (first.failure !== null) throw failureOf(first, first.failure, options);
+  if (failure !== null) throw failureOf(first, failure, options, run);
+  const cause = whyUnproven(first);
+  if (cause !== null) throw failureOf(first, { code: "proves-nothing", cause }, options);
 }
 
 function firstDifference(first: Outcome, second: Outcome): string | null {

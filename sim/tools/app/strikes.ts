@@ -13,12 +13,13 @@ import {
   strikesCluster,
 } from "./app-plan.ts";
 import { CURRENT, type Process } from "./process.ts";
-import type { Story } from "./story.ts";
+import type { Story } from "./story/story.ts";
+import { isCounted, type SweptFault, type Visit } from "./visits.ts";
 
 /** The processes that faults can strike. */
 export interface Targets {
-  /** The nth that was spawned, modulo their number; null if it does not run. */
-  nth(nth: number): Process | null;
+  /** By its name, or the nth that was spawned, modulo their number; null if it does not run. */
+  find(which: string | number): Process | null;
   has(process: Process): boolean;
   /** Returns the function that starts it again. */
   crash(process: Process): () => void;
@@ -27,18 +28,21 @@ export interface Targets {
 }
 
 interface Aimed {
-  readonly fault: AppFault;
+  readonly fault: SweptFault;
   left: number;
+  /** The visits of its point so far, at any site. */
+  seen: number;
 }
 
 /** How long a fault waits for its point: until after the handover that an early crash causes. */
-const AIM_MS = 45_000;
+export const AIM_MS = 45_000;
 /** A longer timeout means "for ever", which no fault can outlast. */
 const TIMEOUT_MS_MAX = 15 * 60_000;
 
 export class Strikes {
-  /** The faults that have found a target. */
-  readonly struck: Set<AppFault> = new Set();
+  /** The faults that have found a target, each with the form in which a plan repeats it. */
+  readonly struck: Map<SweptFault, AppFault> = new Map();
+  readonly visits: Visit[] = [];
   /** Resolves when all faults are over. */
   readonly healed: Promise<void>;
   readonly #world: World;
@@ -47,6 +51,9 @@ export class Strikes {
   readonly #targets: Targets;
   readonly #aimed = new Set<Aimed>();
   #timeoutMs = 0;
+  #isOver = false;
+  /** The faults of processes that have begun and not ended. */
+  readonly #lasting = new Set<AppFault>();
   #unfinished = 0;
   #heal: () => void = () => undefined;
 
@@ -67,14 +74,20 @@ export class Strikes {
     for (const fault of faults) {
       const { at, atMs, nth = 1, process = 0 } = fault;
       if (at === undefined) {
-        this.#after(atMs, () => this.#begin(fault, this.#targets.nth(process), ""));
+        this.#after(atMs, () => this.#begin(fault, this.#targets.find(process), ""));
         continue;
       }
-      const aimed = { fault, left: nth };
+      const aimed = { fault, left: nth, seen: 0 };
       if (atMs === 0) this.#aimed.add(aimed);
       else this.#after(atMs, () => this.#aimed.add(aimed));
       this.#after(atMs + AIM_MS, () => this.#aimed.delete(aimed) && this.#finish());
     }
+  }
+
+  /** No fault begins or ends after this. Returns whether one still holds a process. */
+  stop(): boolean {
+    this.#isOver = true;
+    return this.#lasting.size > 0;
   }
 
   /** The program has a timeout of this length. */
@@ -82,20 +95,31 @@ export class Strikes {
     if (ms <= TIMEOUT_MS_MAX) this.#timeoutMs = Math.max(this.#timeoutMs, ms);
   }
 
-  reached(process: Process, point: AppPoint, mark?: string): void {
-    const waiting = [...this.#aimed].filter(({ fault }) => {
-      if (fault.at !== point || (fault.mark ?? mark) !== mark) return false;
-      // For any other process it would be one more crash.
-      if (fault.kind === "deploy" && process.events.listenerCount("SIGTERM") === 0) return false;
-      return strikesCluster(fault) || this.#targets.has(process);
-    });
+  reached(process: Process, point: AppPoint, site?: string): void {
+    const visit: Visit = {
+      ms: this.#story.nowMs,
+      process: process.name,
+      point,
+      site,
+      isTarget: this.#targets.has(process),
+      hearsSigterm: process.events.listenerCount("SIGTERM") > 0,
+    };
+    this.visits.push(visit);
+    const counting = [...this.#aimed].filter(({ fault }) => isCounted(fault, visit));
+    const waiting = counting.filter(
+      ({ fault: { only } }) => only === undefined || only.site === site,
+    );
+    for (const aimed of counting) aimed.seen++;
     for (const aimed of waiting) aimed.left--;
     const due = waiting.find(({ left }) => left <= 0);
     if (due === undefined) return;
     this.#aimed.delete(due);
-    const where = mark === undefined ? POINTS[point] : `${POINTS[point]} "${mark}"`;
+    visit.struck = due.fault.kind;
+    const where = point === "mark" ? `${POINTS.mark} "${site}"` : POINTS[point];
     const whose = strikesCluster(due.fault) ? ` of ${process.name}` : "";
     CURRENT.run(undefined, () => this.#begin(due.fault, process, `, ${where}${whose}`));
+    const { only, ...plain } = due.fault;
+    if (only !== undefined) this.struck.set(due.fault, { ...plain, nth: due.seen });
   }
 
   #begin(fault: AppFault, process: Process | null, where: string): void {
@@ -104,18 +128,19 @@ export class Strikes {
     const forMs = Math.ceil(Math.max(fault.forMs, leastMs));
     let end = (): void => undefined;
     for (const target of targetsOf(fault, process)) {
-      this.struck.add(fault);
+      this.struck.set(fault, fault);
+      if (!strikesCluster(fault)) this.#lasting.add(fault);
       this.#story.headline(`${target} ${FAULTS[kind]} for ${forMs / 1000} s${where}`);
     }
     if (strikesCluster(fault)) this.#strikeCluster(fault, forMs);
     else if (process !== null && kind === "deploy") {
-      this.#targets.deploy(process, (start) => this.#endAfter(forMs, start));
+      this.#targets.deploy(process, (start) => this.#endAfter(fault, forMs, start));
       return;
     } else if (process !== null) {
       process.isOutlasted ||= outlastsTimeouts;
       end = this.#strike(process, kind, forMs);
     }
-    this.#endAfter(forMs, end);
+    this.#endAfter(fault, forMs, end);
   }
 
   #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {
@@ -129,8 +154,9 @@ export class Strikes {
       this.#world.strike({ kind: "crash", node, how, effect: null, atMs: 0, downMs: forMs });
   }
 
-  #endAfter(forMs: number, end: () => void): void {
+  #endAfter(fault: AppFault, forMs: number, end: () => void): void {
     this.#after(forMs, () => {
+      this.#lasting.delete(fault);
       end();
       this.#finish();
     });
@@ -139,15 +165,24 @@ export class Strikes {
   /** Returns what ends the fault. */
   #strike(process: Process, kind: AppFault["kind"], forMs: number): () => void {
     if (kind === "crash") return this.#targets.crash(process);
+    if (kind === "pause") {
+      const thaw = process.freeze();
+      return () => {
+        thaw();
+        if (!process.isDead && !process.isIn("frozen"))
+          this.#story.event(`${process.name} runs again`);
+      };
+    }
     const until = this.#world.now + forMs * 1000;
-    const gate = kind === "pause" ? process.everything : process.answers;
-    const open = kind === "pause" || kind === "no-answers" ? gate.close() : null;
+    const open = kind === "no-answers" ? process.answers.close() : null;
     if (open === null) process.cutUntil = Math.max(process.cutUntil, until);
     if (kind === "disconnected") process.brokenUntil = Math.max(process.brokenUntil, until);
-    const what = kind === "pause" ? "runs again" : "hears from the cluster again";
+    const endPhase = process.begin("cut", FAULTS[kind]);
     return () => {
-      if (!process.isDead) this.#story.event(`${process.name} ${what}`);
+      endPhase();
       open?.();
+      if (!process.isDead && !process.isDeaf)
+        this.#story.event(`${process.name} hears from the cluster again`);
     };
   }
 
@@ -156,7 +191,7 @@ export class Strikes {
   }
 
   #after(ms: number, task: () => void): void {
-    this.#loop.after(Math.ceil(ms * 1000), task);
+    this.#loop.after(Math.ceil(ms * 1000), () => this.#isOver || task());
   }
 }
 

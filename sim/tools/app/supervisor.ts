@@ -1,106 +1,117 @@
 // Runs a user's program and the processes that it spawns, starts those again after a crash, and ends
 // them all with the run.
 
-import type { CairnClient, ConnectOptions } from "../../../src/client/client.ts";
 import { type Environment, sleep } from "../../programs/program-host.ts";
 import {
   describeStatuses,
   ScriptedCluster,
-  type SimulatedCluster,
+  type ScriptedProcess,
 } from "../../scripts/scripted-cluster.ts";
-import { NeverReached, type Until, Waits } from "../../scripts/waits.ts";
+import { NeverReached, Waits } from "../../scripts/waits.ts";
 import type { World } from "../../world.ts";
+import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
-import { CURRENT, Process } from "./process.ts";
-import { type KafkaOptions, kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
+import type { App, AppTools } from "./app-tools.ts";
+import { CURRENT, type Phase, Process } from "./process.ts";
+import { kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
 import type { ProcessEvents } from "./runtime/process-object.ts";
-import type { Story } from "./story.ts";
+import type { Story } from "./story/story.ts";
 import { Strikes } from "./strikes.ts";
-
-export interface AppTools {
-  /** A client of the simulated cluster. It belongs to the process that calls this. */
-  connect(options?: Omit<ConnectOptions, "addresses" | "credentials">): CairnClient;
-  /** Finds the leader, and kills, restarts and partitions nodes. */
-  readonly cluster: SimulatedCluster;
-  /** Waits until a condition holds. It is checked after every event, or every 100 ms if it is async. */
-  readonly until: Until;
-  /** For kafkajs: `new Kafka({ ...kafka })`. A connection belongs to the process that opens it. */
-  readonly kafka: KafkaOptions;
-  /**
-   * Runs `main` as a process that faults can strike. After a crash it is called again. Variables
-   * outside of it survive, like a database. Resolves when it has returned.
-   */
-  spawn(name: string, main: () => Promise<void>): Promise<void>;
-  /** Crashes the spawned process that awaits this, at exactly this point. */
-  crash(): Promise<never>;
-  /** Await it at a point where faults should strike. It takes no time otherwise. */
-  mark(name: string): Promise<void>;
-  /**
-   * Calls `hook` when the calling process crashes or the run ends, or at once if that has happened.
-   * The restart waits for it. Returns the function that removes it.
-   */
-  onCrash(hook: () => unknown): () => void;
-  /** Adds a line to the story of the run. */
-  log(text: string): void;
-  /** Resolves when the last fault of the plan is over. */
-  readonly healed: Promise<void>;
-}
-
-/** Sets up the test, and throws if the result is wrong. Only the faults of the cluster strike it. */
-export type App = (tools: AppTools) => Promise<void>;
 
 export type Failure =
   | { readonly code: "threw"; readonly cause: unknown }
   | { readonly code: "never-reached"; readonly cause: NeverReached }
-  | { readonly code: "never-ends" | "violation"; readonly cause: string };
+  | { readonly code: "never-ends" | "violation" | "machine"; readonly cause: string };
 
 interface Service {
   readonly name: string;
-  readonly main: () => Promise<void>;
+  readonly main: () => Promise<unknown>;
   /** Resolves what `spawn` has returned. */
   readonly ended: () => void;
-  /** Null while it is down, and once it has returned. */
+  /** Null while it is down, and once it has exited. */
   process: Process | null;
+  /** A script has killed it, so only the script starts it again. */
+  isHeld?: boolean;
   /** Set from a deployment's SIGTERM until the process has ended. */
   down?: ((start: () => void) => void) | undefined;
 }
 
 const RESTART_MS = 100;
+/** A process that has returned counts as ended when it has done no work for this long. */
+const IDLE_MS = 15_000;
 /** From SIGTERM to SIGKILL, as in Kubernetes. */
 const GRACE_MS = 30_000;
 /** How long the hooks may take at the end of a run. */
 const HOOKS_MS = 60_000;
 
+const LAZY_IMPORT =
+  "If the program waits for an import(), import that module at the top of the test file.";
+
 export class Supervisor implements ProcessEvents {
   readonly strikes: Strikes;
+  /** The program has a script, which needs the nodes that it expects. */
+  usesCluster = false;
+  /** The program ended while a fault of the plan held one of its processes. */
+  endsInFault = false;
+  /** When the program ended; null while it runs. */
+  endMs: number | null = null;
+  readonly #world: World;
+  readonly #machines: AppMachines | null;
+  /** The partitions of scripts, by process. They outlast its restarts. */
+  readonly #cuts: (readonly [string, Phase])[] = [];
   readonly #environment: Environment;
   readonly #story: Story;
   readonly #waits: Waits;
-  readonly #cluster: SimulatedCluster;
+  readonly #cluster: ScriptedCluster;
   readonly #services: Service[] = [];
   readonly #processes: Process[] = [];
   readonly #hooks: Promise<void>[] = [];
   #failure: Failure | null = null;
-  #isOver = false;
   #stop: () => void = () => undefined;
 
-  constructor(world: World, environment: Environment, story: Story) {
+  constructor(world: World, environment: Environment, story: Story, machines: AppMachines | null) {
+    this.#world = world;
+    this.#machines = machines;
     this.#environment = environment;
     this.#story = story;
     const describeState = () => describeStatuses(world.nodes);
     this.#waits = new Waits(environment.loop, describeState, () => CURRENT.getStore());
     const tell = (line: string) => story.headline(line);
-    this.#cluster = new ScriptedCluster(world.datacenter, this.#waits.until, tell);
+    this.#cluster = new ScriptedCluster(
+      world.datacenter,
+      this.#waits.until,
+      tell,
+      () => new Map(this.#services.map((service) => [service.name, this.#scripted(service)])),
+    );
     this.strikes = new Strikes(world, environment.loop, story, {
-      nth: (nth) => this.#services[nth % this.#services.length]?.process ?? null,
-      has: (process) => this.#serviceOf(process) !== undefined,
-      crash: (process) => this.#crash(this.#serviceOf(process) as Service),
+      find: (which) => {
+        const services = this.#services;
+        const service =
+          typeof which === "string"
+            ? services.findLast(({ name }) => name === which)
+            : services[which % services.length];
+        return service?.process && this.#isRunning(service.process) ? service.process : null;
+      },
+      // A periodic job rests for longer than IDLE_MS, and then reaches its points again.
+      has: (process) =>
+        this.#serviceOf(process) !== undefined &&
+        (!process.hasReturned || process.workedAtMs !== null),
+      crash: (process) => this.#crash(this.#serviceOf(process) as Service, "crashes"),
       deploy: (process, down) => this.#deploy(this.#serviceOf(process) as Service, down),
     });
   }
 
-  get spawned(): number {
-    return this.#services.length;
+  /** What the program has spawned, each with the source code of its function. */
+  get services(): { readonly name: string; readonly source: string }[] {
+    return this.#services.map(({ name, main }) => ({ name, source: `${main}` }));
+  }
+
+  /** By the name of the process, over all its lives. */
+  get phases(): Map<string, Phase[]> {
+    const all = new Map<string, Phase[]>(this.#processes.map(({ name }) => [name, []]));
+    for (const { name, phases } of this.#processes) all.get(name)?.push(...phases);
+    for (const [name, phase] of this.#cuts) all.get(name)?.push(phase);
+    return all;
   }
 
   /** Ends with the program, or with the first failure of any process. `hints` may explain a hang. */
@@ -121,7 +132,8 @@ export class Supervisor implements ProcessEvents {
     });
     // Rejections of the last event are found when it has ended.
     await new Promise<void>((next) => loop.after(0, next));
-    this.#isOver = true;
+    this.endMs = this.#story.nowMs;
+    this.endsInFault = this.strikes.stop();
     for (const process of this.#processes) void this.#kill(process);
     await Promise.race([Promise.all(this.#hooks), sleep(HOOKS_MS)]);
     return this.#failure;
@@ -129,8 +141,18 @@ export class Supervisor implements ProcessEvents {
 
   #tools(): AppTools {
     const { connect } = this.#environment;
+    const useCluster = (): ScriptedCluster => {
+      this.usesCluster = true;
+      return this.#cluster;
+    };
     return {
-      cluster: this.#cluster,
+      get cluster() {
+        return useCluster();
+      },
+      machines: async () => {
+        if (this.#machines === null) throw new Error("machines: pass the option `machine`");
+        return this.#machines.caughtUp(this.#world.nodes, this.#waits.until);
+      },
       until: this.#waits.until,
       healed: this.strikes.healed,
       kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
@@ -140,6 +162,10 @@ export class Supervisor implements ProcessEvents {
       },
       spawn: (name, main) =>
         new Promise((ended) => {
+          if (typeof main !== "function")
+            throw new TypeError(
+              'spawn: pass a name and a function, as in spawn("worker", () => work())',
+            );
           const service = { name, main, ended, process: null };
           this.#services.push(service);
           this.#start(service);
@@ -168,9 +194,43 @@ export class Supervisor implements ProcessEvents {
     };
   }
 
-  #launch(name: string, main: () => Promise<void>, ended: () => void, service?: Service): void {
+  #scripted(service: Service): ScriptedProcess {
+    const kill = (): void => {
+      service.isHeld = true;
+      if (service.process !== null) this.#crash(service, "is killed");
+    };
+    return {
+      kill,
+      restart: async () => {
+        kill();
+        await Promise.all(this.#hooks);
+        service.isHeld = false;
+        if (service.process === null) this.#start(service);
+      },
+      pause: () => {
+        if (service.process === null) return () => undefined;
+        service.process.isOutlasted = true;
+        return service.process.freeze();
+      },
+      cutOff: (what) => {
+        const phase: Phase = { kind: "cut", what, fromMs: this.#story.nowMs };
+        this.#cuts.push([service.name, phase]);
+        return () => {
+          phase.toMs = this.#story.nowMs;
+        };
+      },
+    };
+  }
+
+  #isRunning({ hasReturned, workedAtMs }: Process): boolean {
+    return !hasReturned || (workedAtMs !== null && this.#story.nowMs - workedAtMs < IDLE_MS);
+  }
+
+  #launch(name: string, main: () => Promise<unknown>, ended: () => void, service?: Service): void {
     const process = new Process(name, {
       loop: this.#environment.loop,
+      nowMs: () => this.#story.nowMs,
+      isCutFrom: (node) => this.#cluster.separates(name, node),
       reached: (...point) => this.strikes.reached(...point),
       threw: (_, error) => {
         if (!process.events.emit("uncaughtException", error)) this.#threw(process, error);
@@ -188,13 +248,13 @@ export class Supervisor implements ProcessEvents {
 
   #start(service: Service): void {
     const ended = (): void => {
-      if (service.down !== undefined) this.#crash(service);
+      if (service.down !== undefined) this.#crash(service, null);
       else {
-        service.process = null;
+        Object.assign(service.process as Process, { hasReturned: true, workedAtMs: null });
         service.ended();
       }
     };
-    if (!this.#isOver) this.#launch(service.name, service.main, ended, service);
+    if (this.endMs === null) this.#launch(service.name, service.main, ended, service);
   }
 
   #serviceOf(process: Process | undefined): Service | undefined {
@@ -208,13 +268,15 @@ export class Supervisor implements ProcessEvents {
   }
 
   /** Returns the function that starts it again. During a deployment, the deployment does that. */
-  #crash(service: Service): () => void {
+  #crash(service: Service, why: string | null): () => void {
     const { process, down } = service;
     service.process = null;
     service.down = undefined;
+    process?.endPhases(why);
     const hooks = this.#kill(process as Process);
     const start = () =>
       void hooks.then(() => {
+        if (service.isHeld || service.process !== null || this.endMs !== null) return;
         this.#story.event(`${service.name} starts again`);
         this.#start(service);
       });
@@ -232,8 +294,9 @@ export class Supervisor implements ProcessEvents {
     service.down = down;
     const kill = (why: string) => {
       if (process.isDead) return;
-      this.#story.event(`${service.name} is killed: ${why}`);
-      this.#crash(service);
+      const crash = this.#isRunning(process) ? `is killed: ${why}` : null;
+      this.#story.event(`${service.name} ${crash ?? "has stopped its work, and ends"}`);
+      this.#crash(service, crash);
     };
     // A signal never interrupts running code.
     loop.after(0, () =>
@@ -246,7 +309,7 @@ export class Supervisor implements ProcessEvents {
 
   #restart(service: Service, why: string): void {
     this.#story.headline(`${service.name} ${why}`);
-    CURRENT.run(undefined, () => setTimeout(this.#crash(service), RESTART_MS));
+    CURRENT.run(undefined, () => setTimeout(this.#crash(service, why), RESTART_MS));
   }
 
   #threw(process: Process, error: unknown): void {
@@ -267,17 +330,35 @@ export class Supervisor implements ProcessEvents {
   }
 
   #timeIsUp(limitMs: number, hints: readonly string[]): void {
-    if (this.#isOver) return;
-    const names = this.#services.flatMap(({ process }) => process?.name ?? []);
+    if (this.endMs !== null) return;
+    const names = this.#services.flatMap(({ process }) =>
+      process && this.#isRunning(process) ? process.name : [],
+    );
     const why = [
       `The program has not ended within ${limitMs / 1000} s after the plan's last fault (limitMs).`,
       `Still running: ${["main", ...names].join(", ")}.`,
       ...hints,
+      ...this.#describeSilence(names, limitMs),
     ].join(" ");
     const cause = this.#waits.unfinished(why);
     this.#failure ??=
       cause === null ? { code: "never-ends", cause: why } : { code: "never-reached", cause };
     this.#stop();
+  }
+
+  /** Names what a process that does nothing may be waiting for, which the simulator cannot see. */
+  #describeSilence(names: readonly string[], limitMs: number): string[] {
+    const isSilent = (name: string): boolean =>
+      (this.strikes.visits.findLast(({ process }) => process === name)?.ms ?? 0) <
+      this.#story.nowMs - limitMs / 2;
+    const hasCrashed = (name: string): boolean =>
+      this.#processes.some((each) => each.name === name && each.isDead);
+    const restarted = names.find((name) => isSilent(name) && hasCrashed(name));
+    if (restarted !== undefined)
+      return [
+        `${restarted} was restarted, and has long made no append, commit or short wait. Modules survive a crash, so it may wait for a lock or a limiter that its earlier life holds. Create those inside the process.`,
+      ];
+    return this.strikes.struck.size === 0 && ["main", ...names].some(isSilent) ? [LAZY_IMPORT] : [];
   }
 
   warn(process: Process | undefined, text: string): void {
@@ -313,7 +394,7 @@ export class Supervisor implements ProcessEvents {
     if (service === undefined) return;
     if (code !== 0 || service.down) this.#restart(service, `exits with code ${code}`);
     else {
-      this.#crash(service);
+      this.#crash(service, null);
       service.ended();
     }
   }

@@ -30,7 +30,7 @@ async function run(story: Story, simulate: typeof simulateApp): Promise<Service>
   }
   let service!: Service;
   await simulate(
-    { seed: `${story.seed}`, faults },
+    { seed: `${story.seed}`, faults, mayMiss: true },
     (tools) => {
       service = new Service(story, tools);
       return service.run();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type App, simulateApp } from "../../../sim/sim.ts";
-import { CALM, failureOf } from "./helpers.ts";
+import { CALM, failureOf, ONCE } from "./helpers.ts";
 
 test("a mock of fetch answers, and the real one advises a mock", async () => {
   const app: App = async () => expect(await (await fetch("data:,")).json()).toEqual({ price: 3 });
@@ -40,4 +40,24 @@ test.each<[string, (isDue: () => boolean, timeout: number) => Promise<unknown>]>
     expect.stringContaining("Vitest stops waiting after 1 s"),
     expect.stringContaining("main throws"),
   ]);
+});
+
+test("a lazy import fails with its remedy", async () => {
+  const app: App = async () => void (await import("../worker-tools.ts?lazy" as string));
+  const { code, message } = await failureOf(simulateApp(CALM, app, { limitMs: 1000 }));
+  expect(code).toBe("never-ends");
+  expect(message).toContain("import that module at the top");
+  await vi.dynamicImportSettled();
+});
+
+test("a lock that has survived a crash is named as a suspect", async () => {
+  let lock: Promise<unknown> = Promise.resolve();
+  const app: App = ({ spawn, crash }) =>
+    spawn("worker", () => {
+      lock = lock.then(crash);
+      return lock;
+    });
+  await expect(simulateApp(CALM, app, { ...ONCE, limitMs: 1000 })).rejects.toThrow(
+    /worker was restarted.*Modules survive a crash/,
+  );
 });

@@ -11,6 +11,7 @@ import FakeTimers from "@sinonjs/fake-timers";
 import { TIMER_MS_MAX } from "../../../../src/client/client-time.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 import { CURRENT } from "../process.ts";
+import { callSiteOf } from "./call-site.ts";
 
 type Task = (...args: unknown[]) => void;
 
@@ -28,6 +29,8 @@ const RealDate = Date;
 
 /** A Timeout of Node.js. It rings in an event of its own, and only while its process runs. */
 class Timer {
+  /** The lines of the program that have set it, if the run names them. */
+  site: string | undefined;
   readonly #loop: EventLoop;
   readonly #task: () => void;
   readonly #micros: number;
@@ -51,6 +54,11 @@ class Timer {
     this.refresh();
   }
 
+  /** Such a timer may stand for a call to a database. The others are the housekeeping of clients. */
+  get isPoint(): boolean {
+    return this.#hasRef && !this.#repeats && this.#isShort;
+  }
+
   refresh(): this {
     const setting = ++this.#setting;
     const isSet = () => !this.#isCleared && setting === this.#setting;
@@ -61,10 +69,8 @@ class Timer {
     };
     this.#loop.after(this.#micros, () => {
       if (!isSet()) return;
-      // The others are the housekeeping of clients. These may stand for a call to a database.
-      const isAwaited = this.#hasRef && !this.#repeats && this.#isShort;
       if (this.#owner === undefined) ring();
-      else this.#owner.pass(isAwaited ? "timer" : null, ring);
+      else this.#owner.pass(this.isPoint ? "timer" : null, ring, this.site);
     });
     return this;
   }
@@ -94,7 +100,7 @@ class Timer {
 }
 
 /** Call it inside the run, whose end restores everything. */
-export function provideTimers(loop: EventLoop): void {
+export function provideTimers(loop: EventLoop, namesSites = false): void {
   loop.atEnd(syncBuiltinESMExports);
   const clock = FakeTimers.install({ now: loop.wallMs, toNotFake: ["nextTick", "queueMicrotask"] });
   loop.atEnd(() => clock.uninstall());
@@ -102,18 +108,22 @@ export function provideTimers(loop: EventLoop): void {
   loop.replace(globalThis, "Date", virtualDateOf(loop));
 
   const numbered: Timer[] = [];
-  const set =
-    (repeats: boolean) =>
-    (task: Task, ms = 0, ...args: unknown[]) => {
+  const set = (repeats: boolean) =>
+    function setTimer(task: Task, ms = 0, ...args: unknown[]): Timer {
       if (typeof task !== "function") throw new TypeError("a timer needs a function");
       const scope = new AsyncResource("Timeout");
-      return new Timer(
+      const timer = new Timer(
         loop,
         () => scope.runInAsyncScope(task, undefined, ...args),
         Number(ms),
         repeats,
         numbered,
       );
+      const owner = CURRENT.getStore();
+      if (timer.isPoint && (namesSites || owner?.hasReturned)) timer.site = callSiteOf(setTimer);
+      // A process whose own code still waits for something is at work, even if it has returned.
+      if (timer.site !== undefined && owner?.hasReturned) owner.noteWork();
+      return timer;
     };
   const clear = (timer: Timer | NodeJS.Timeout | number | string) => {
     if (timer instanceof Timer) timer.close();

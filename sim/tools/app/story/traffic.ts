@@ -2,24 +2,29 @@
 // their appends, deliveries, commits and rebalances into the story, and tells a process which point
 // it has reached before the answer gets there.
 
-import { decodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
-import { type Draft, isMarker } from "../../../src/entries/entry.ts";
-import type { GroupOffset } from "../../../src/entries/groups.ts";
-import type { TopicPlace } from "../../../src/entries/topics.ts";
+import { decodeTopicLists } from "../../../../src/entries/consumer-protocol.ts";
+import { type Draft, isMarker } from "../../../../src/entries/entry.ts";
+import type { GroupOffset } from "../../../../src/entries/groups.ts";
+import type { TopicPlace } from "../../../../src/entries/topics.ts";
 import {
   DEFAULT_PLACE,
   type FetchPart,
   type PartitionEntries,
-} from "../../../src/ports/client-requests.ts";
-import type { Answer, ClientRequest } from "../../cluster/requests.ts";
-import type { EventLoop } from "../../programs/event-loop.ts";
-import type { AppPoint } from "./app-plan.ts";
-import type { Process } from "./process.ts";
+} from "../../../../src/ports/client-requests.ts";
+import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import type { EventLoop } from "../../../programs/event-loop.ts";
+import type { AppPoint } from "../app-plan.ts";
+import type { Process } from "../process.ts";
 import type { Story } from "./story.ts";
 
 type Of<Union, Kind> = Extract<Union, { kind: Kind }>;
 
 const nameOf = ({ name, partition }: TopicPlace) => `${name}/${partition}`;
+
+/** A request that is on its way takes effect, whatever happens to its sender. */
+const lateNoteOf = (process: Process): string =>
+  process.isDead || process.isIn("frozen") ? "sent before it stopped" : "";
+const UNHEARD = "the fault keeps this from it";
 
 export class Traffic {
   readonly #story: Story;
@@ -29,7 +34,7 @@ export class Traffic {
   /** By the partition's id. */
   readonly #names = new Map<number, string>([[0, nameOf(DEFAULT_PLACE)]]);
   /** What each process last heard of its partitions, by group. */
-  readonly #shares = new Map<Process, Map<string, string>>();
+  readonly #shares = new Map<Process, Map<string, { text: string; end?: () => void }>>();
 
   constructor(story: Story, loop: EventLoop, sawTimeout: (ms: number) => void) {
     this.#story = story;
@@ -59,8 +64,11 @@ export class Traffic {
     if (asked === undefined) return undefined;
     this.#asked.delete(answer.requestId);
     const point = this.#tell(asked.process, asked.request, answer);
+    const { request } = asked;
+    const isAppend = point === "after-append" && request.kind === "append";
+    const topic = isAppend ? (request.topic ?? DEFAULT_PLACE).name : undefined;
     // A node is in its turn now.
-    if (point !== null) this.#loop.soon(() => asked.process.reach(point));
+    if (point !== null) this.#loop.soon(() => asked.process.reach(point, topic));
     return asked.process;
   }
 
@@ -74,7 +82,7 @@ export class Traffic {
   }
 
   #tell(process: Process, request: ClientRequest, answer: Answer): AppPoint | null {
-    if (request.kind === "append") return this.#changed(process.name, request, answer);
+    if (request.kind === "append") return this.#changed(process, request, answer);
     if (process.isDead) return null;
     if (request.kind === "group-member") return this.#member(process, request, answer);
     if (request.kind === "fetch" && answer.kind === "fetched")
@@ -85,40 +93,51 @@ export class Traffic {
     return null;
   }
 
-  #delivered({ name }: Process, { topic, from }: FetchPart, { entries }: PartitionEntries): void {
+  #delivered(process: Process, { topic, from }: FetchPart, { entries }: PartitionEntries): void {
     const spans = entries.filter((entry) => !isMarker(entry)).map((one) => one.partition ?? one);
     const [first, last] = [spans[0], spans.at(-1)];
     if (first === undefined || last === undefined) return;
-    const text = `the cluster delivers ${nameOf(topic)} to ${name},`;
-    this.#story.offsets(text, Math.max(from, first.offset), last.offset + last.count - 1);
+    process.noteWork();
+    const text = `the cluster delivers ${nameOf(topic)} to ${process.name},`;
+    this.#story.offsets(
+      text,
+      Math.max(from, first.offset),
+      last.offset + last.count - 1,
+      process.isDeaf ? UNHEARD : "",
+    );
   }
 
-  #changed(who: string, request: Of<ClientRequest, "append">, answer: Answer): AppPoint | null {
+  #changed(
+    process: Process,
+    request: Of<ClientRequest, "append">,
+    answer: Answer,
+  ): AppPoint | null {
     const { control, count } = request.draft;
+    const [who, note] = [process.name, lateNoteOf(process)];
     if (answer.kind === "fault" && answer.fault.code !== "not-leader") {
       const what = control === undefined ? "an append" : `a ${control.kind} change`;
       this.#story.routine(`${what} by ${who} fails: ${answer.fault.code}`);
     }
     if (answer.kind !== "appended") return null;
-    if (control !== undefined) return this.#committed(who, control) ? "after-commit" : null;
+    if (control !== undefined) return this.#committed(who, control, note) ? "after-commit" : null;
     if (answer.duplicate) return null;
     const { name } = request.topic ?? DEFAULT_PLACE;
     const text = `${who} appends to ${name}/${answer.partition ?? 0},`;
-    this.#story.offsets(text, answer.offset, answer.offset + count - 1);
+    this.#story.offsets(text, answer.offset, answer.offset + count - 1, note);
     return "after-append";
   }
 
   /** False if the entry is no commit. */
-  #committed(who: string, control: NonNullable<Draft["control"]>): boolean {
+  #committed(who: string, control: NonNullable<Draft["control"]>, note: string): boolean {
     const tell = (verb: string, offsets: readonly GroupOffset[]) => {
       for (const { partition, offset } of offsets) {
         const text = `${who} ${verb} ${this.#names.get(partition) ?? "a partition"} up to`;
-        this.#story.position(text, offset);
+        this.#story.position(text, offset, note);
       }
     };
     if (control.kind === "cursor" && control.offset !== null) {
       const text = `${who} commits the cursor ${control.name} up to`;
-      this.#story.position(text, control.offset);
+      this.#story.position(text, control.offset, note);
       return true;
     }
     if (control.kind !== "group" && control.kind !== "transaction") return false;
@@ -126,7 +145,7 @@ export class Traffic {
     if (change.kind === "commit") tell("commits", change.offsets);
     if (change.kind === "offsets") tell("is about to commit", change.commit.offsets);
     if (change.kind !== "end") return change.kind === "commit";
-    this.#story.routine(`${who} ${change.outcome}s a transaction`);
+    this.#story.routine(`${who} ${change.outcome}s a transaction${note && ` (${note})`}`);
     for (const { offsets } of change.commits) tell("commits", offsets);
     return change.outcome === "commit";
   }
@@ -134,10 +153,15 @@ export class Traffic {
   #member(process: Process, asked: Of<ClientRequest, "group-member">, answer: Answer) {
     const { group } = asked.request;
     const heard = this.#shareIn(answer);
-    const shares = this.#shares.get(process) ?? new Map<string, string>();
-    if (heard === null || shares.get(group) === heard.text) return null;
-    this.#shares.set(process, shares.set(group, heard.text));
-    this.#story.event(`${process.name} ${heard.text} in the group ${group}`);
+    if (answer.kind === "group-member" && answer.answer.kind === "left") process.workedAtMs = null;
+    else process.noteWork();
+    const shares = this.#shares.get(process) ?? new Map();
+    if (heard === null || shares.get(group)?.text === heard.text) return null;
+    shares.get(group)?.end?.();
+    const end = heard.point === "after-handover" ? process.begin("owner", heard.text) : undefined;
+    this.#shares.set(process, shares.set(group, { text: heard.text, end }));
+    const note = process.isDeaf ? ` (${UNHEARD})` : "";
+    this.#story.event(`${process.name} ${heard.text} in the group ${group}${note}`);
     return heard.point;
   }
 

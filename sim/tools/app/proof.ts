@@ -1,0 +1,74 @@
+// Decides whether a single run that has passed proves what its plan asks for. A written plan whose
+// faults all miss proves nothing; lesser gaps cause a warning.
+
+import { warnOfWeakTest } from "../warnings.ts";
+import { type AppFault, strikesCluster } from "./app-plan.ts";
+import type { Outcome } from "./app-run.ts";
+import { AIM_MS } from "./strikes.ts";
+
+const POINTS_SHOWN = 20;
+
+export const ONLY_SPAWNED =
+  "Faults of processes strike only the functions that you pass to `spawn`.";
+
+export function missedIn({ plan, struck }: Outcome): AppFault[] {
+  return plan.faults.filter((fault) => !struck.includes(fault));
+}
+
+/** Why the run proves nothing; null if it proves something. */
+export function whyUnproven(outcome: Outcome): string | null {
+  const { plan, struck, isMachineIdle } = outcome;
+  if (plan.mayMiss === true && struck.length > 0) return null;
+  if (isMachineIdle)
+    return "The state machine got no record. Append to `default`, or to one of its `topics`.";
+  if (plan.mayMiss === true || plan.faults.length === 0 || struck.length > 0) return null;
+  return [
+    "No fault of the plan has struck, so the run proves nothing.",
+    ...describeReach(outcome),
+    "If you generate plans whose faults may miss, give them `mayMiss: true`.",
+  ].join("\n");
+}
+
+export function warnOfGaps(outcome: Outcome): void {
+  const { plan, services, visits, struck } = outcome;
+  if (plan.mayMiss !== true) {
+    for (const fault of missedIn(outcome))
+      warnOfWeakTest(`this fault of the plan has not struck: ${JSON.stringify(fault)}`);
+    return;
+  }
+  if (plan.faults.length === 0) return;
+  if (services.length === 0 && !plan.faults.some(strikesCluster))
+    warnOfWeakTest(`no fault of a plan can strike this program. ${ONLY_SPAWNED}`);
+  // The faults themselves may have delayed a process by this much.
+  const delayMs = struck.reduce((sum, { forMs }) => sum + forMs, 0);
+  for (const { name } of services) {
+    const first = visits.find(({ process }) => process === name);
+    if (first !== undefined && first.ms >= AIM_MS + delayMs)
+      warnOfWeakTest(
+        `"${name}" begins its work after drawn faults have stopped waiting. Use exploreApp, which aims at that work.`,
+      );
+  }
+}
+
+/** What the program has offered to the faults. */
+function describeReach({ services, visits, endMs }: Outcome): string[] {
+  const times = new Map<string, number[]>();
+  for (const { process, point, site, ms } of visits) {
+    const name = `${process}: ${point}${point === "mark" ? ` "${site}"` : ""}`;
+    if (!times.has(name)) times.set(name, []);
+    times.get(name)?.push(Math.floor(ms));
+  }
+  const lines = [...times].map(([name, all]) =>
+    all.length === 1
+      ? `  ${name}, at ${all[0]} ms`
+      : `  ${name}, ${all.length} times from ${all[0]} to ${all.at(-1)} ms`,
+  );
+  return [
+    `The program ran for ${Math.floor(endMs)} ms, and reached ${lines.length > 0 ? "these points:" : "no point."}`,
+    ...lines.slice(0, POINTS_SHOWN),
+    `A fault waits for its point for ${AIM_MS / 1000} s from its atMs.`,
+    services.length === 0
+      ? ONLY_SPAWNED
+      : `The processes are ${services.map(({ name }) => `"${name}"`).join(", ")}.`,
+  ];
+}

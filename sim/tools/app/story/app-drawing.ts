@@ -1,0 +1,57 @@
+// Draws a run with a user's program: a lane for each process, and below them the cluster. Its clock
+// is that of the story, which begins with the program.
+
+import { mkdirSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import type { Instant, RequestId } from "../../../../src/base/ids.ts";
+import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import { drawingOf } from "../../../observe/drawing.ts";
+import { DrawingRecorder } from "../../../observe/drawing-recorder.ts";
+import type { Computer, Stage } from "../../../observe/observer.ts";
+import { START_MS } from "../app-plan.ts";
+import type { Outcome } from "../app-run.ts";
+import { laneOf } from "./process-lane.ts";
+
+const shifted = (at: Instant): Instant => Math.max(0, at - START_MS * 1000) as Instant;
+
+/** The calls of a program are not in the run's history, so appends are counted at the nodes. */
+export class AppDrawing extends DrawingRecorder {
+  readonly #appends = new Set<RequestId>();
+
+  override attach(stage: Stage): void {
+    super.attach(
+      new Proxy(stage, {
+        get: (_, name) => (name === "now" ? shifted(stage.now) : Reflect.get(stage, name)),
+      }),
+    );
+  }
+
+  offered(_: Computer, request: ClientRequest): void {
+    if (request.kind === "append") this.#appends.add(request.requestId);
+  }
+
+  answered(_: Computer, answer: Answer): void {
+    if (!this.#appends.delete(answer.requestId)) return;
+    if (answer.kind !== "fault") this.appendEnded("ok");
+    else this.appendEnded(answer.fault.code === "outcome-unknown" ? "unknown" : "fail");
+  }
+
+  write(file: string, { plan, failure, report, phases, visits, endMs }: Outcome): void {
+    const name = `seed ${plan.seed}`;
+    const title = failure === null ? `PASS ${name}` : `FAIL ${name}: ${failure.code}`;
+    for (const { incidents } of this.tracks)
+      for (const [nth, incident] of incidents.entries())
+        incidents[nth] = { ...incident, at: shifted(incident.at) };
+    const violation = report.violation && { ...report.violation, at: shifted(report.violation.at) };
+    const shown = { ...report, violation, simulatedMs: endMs };
+    const lanes = [...phases].map(([process, own]) =>
+      laneOf(
+        process,
+        own,
+        visits.filter((visit) => visit.process === process && visit.point !== "timer"),
+      ),
+    );
+    mkdirSync(path.dirname(file), { recursive: true });
+    writeFileSync(file, drawingOf(this, shown, name, title, lanes));
+  }
+}
