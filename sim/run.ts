@@ -54,6 +54,8 @@ export interface RunReport {
   readonly counts: Counts;
   /** How often the run reached each rare situation. */
   readonly marks: MarkCounts;
+  /** With a state machine of yours: how often the nodes have called `apply` and `restore`. */
+  readonly machine?: { readonly applies: number; readonly restores: number };
 }
 
 /**
@@ -119,6 +121,7 @@ export function prepareRun<M extends StateMachine>(
       simulatedMs: Math.round(world.now / 1000),
       counts,
       marks: marks.counts,
+      ...(machines instanceof MachineWatch && { machine: machines.calls }),
     };
   };
   return { world, reportOf };

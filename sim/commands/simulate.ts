@@ -11,8 +11,10 @@ import { shrink } from "../shrink/shrink.ts";
 import { drawProtocolPlan } from "../tools/protocol/protocol-plan.ts";
 import {
   type AnyProtocol,
+  type ProtocolObserver,
   type ProtocolReport,
   runProtocol,
+  runSilently,
 } from "../tools/protocol/protocol-run.ts";
 import { ProtocolTimeline } from "../tools/protocol/protocol-timeline.ts";
 import { ProtocolTrace } from "../tools/protocol/protocol-trace.ts";
@@ -38,7 +40,7 @@ interface Options {
   readonly verbose?: boolean;
 }
 
-const EXITS = { pass: 0, safety: 1, liveness: 2, crash: 3 } as const;
+const EXITS = { pass: 0, safety: 1, liveness: 2, crash: 3, unknown: 4 } as const;
 const FIRST_ROWS = 20;
 const LAST_ROWS = 30;
 const SHRINK_RUNS_MAX = 2000;
@@ -60,7 +62,10 @@ export async function simulate(
     .option("--out <file>", "where the shrunk plan of a failure goes", "shrunk.json")
     .option("--page <file>", "write an HTML page that plays the run; with --seed or --plan")
     .option("--verbose", "print all rows")
-    .addHelpText("after", "\nExit: 0 pass, 1 safety, 2 liveness, 3 crash, 64 usage");
+    .addHelpText(
+      "after",
+      "\nExit: 0 pass, 1 safety, 2 liveness, 3 crash, 4 nothing proved, 64 usage",
+    );
   return runCommand(command, args, print, async () => {
     const options = command.opts<Options>();
     const plan =
@@ -96,6 +101,8 @@ async function show(
 }
 
 function summaryOf({ seed, verdict, violation }: ProtocolReport): string {
+  if (verdict === "unknown")
+    return `UNKNOWN seed ${seed}: no fault has struck, so the run proves nothing`;
   if (violation === null) return `PASS seed ${seed}`;
   const at = (violation.atMs / 1000).toFixed(3);
   return `FAIL seed ${seed}: ${verdict}, after ${at} s: ${violation.what}`;
@@ -110,10 +117,16 @@ async function search(
 ): Promise<number> {
   const progress = new Progress();
   const end = options.from + options.seeds;
+  const seen = { faults: 0, events: 0, answers: 0 };
+  const stepped: ProtocolObserver["stepped"] = (_, { kind }) => {
+    if (kind !== "start") seen.events++;
+  };
   for (let seed = options.from; seed < end; seed++) {
     progress.show(`seed ${seed} of ${end - 1}`);
     const plan = drawProtocolPlan(String(seed), protocol.processes);
-    const report = runProtocol(protocol, plan);
+    const report = runProtocol(protocol, plan, [{ stepped }]);
+    seen.faults += plan.mishaps.length - report.missed.length;
+    seen.answers += report.calls.filter(({ answeredAt }) => answeredAt !== null).length;
     if (report.violation === null) continue;
     progress.end();
     print(summaryOf(report));
@@ -127,20 +140,30 @@ async function search(
     return exit;
   }
   progress.end();
+  if (seen.faults === 0 || seen.events === 0) {
+    const why =
+      seen.faults === 0 ? "no fault has struck" : "the processes got no event but `start`";
+    print(`UNKNOWN ${plural(options.seeds, "seed")}: ${why}, so the search proves nothing`);
+    return EXITS.unknown;
+  }
+  // Some protocols take requests only as prompts, and never answer.
+  const checksAnswers = `${protocol.invariant} ${protocol.atEnd}`.includes("answer");
+  if (checksAnswers && seen.answers === 0)
+    print("warning: no request was answered, so an invariant about answers has checked nothing");
   print(`PASS ${plural(options.seeds, "seed")}: from ${options.from} to ${end - 1}`);
   return 0;
 }
 
 /** The smallest plan that fails with the same verdict. A plan that passes stays as it is. */
 export function shrinkProtocolPlan(protocol: AnyProtocol, plan: Plan): Plan {
-  const { verdict } = runProtocol(protocol, plan);
+  const { verdict } = runSilently(protocol, plan);
   if (verdict === "pass") return plan;
   const endsAt = performance.now() + SHRINK_MS_MAX;
   const budget = { runsMax: SHRINK_RUNS_MAX, isOver: () => performance.now() > endsAt };
   const stillFails = (smaller: Plan): number | null => {
     // The protocol decides how many processes it needs.
     if (smaller.nodes !== plan.nodes) return null;
-    const report = runProtocol(protocol, smaller);
+    const report = runSilently(protocol, smaller);
     return report.verdict === verdict ? (report.violation?.atMs ?? 0) : null;
   };
   return shrink(plan, stillFails, budget).plan;

@@ -23,6 +23,8 @@ export interface OwnMachine<M extends StateMachine = StateMachine> {
 }
 
 export class MachineWatch<M extends StateMachine> implements Observer {
+  /** How often the nodes have called `apply` and `restore`. */
+  readonly calls = { applies: 0, restores: 0 };
   readonly #own: OwnMachine<M>;
   readonly #living = new Map<string, M>();
   #stage: Stage | null = null;
@@ -45,11 +47,13 @@ export class MachineWatch<M extends StateMachine> implements Observer {
       topics: machine.topics,
       apply: (head, body, place) => {
         this.#hasChanged = true;
+        this.calls.applies++;
         checkNothing(machine.apply(head, body, place));
       },
       snapshot: () => machine.snapshot(),
       restore: (snapshot) => {
         this.#hasChanged = true;
+        this.calls.restores++;
         checkNothing(machine.restore(snapshot));
       },
     };

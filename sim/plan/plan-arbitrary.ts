@@ -6,7 +6,7 @@
 import type * as FastCheck from "fast-check";
 import { type ShrinkSteps, shrinkSteps } from "../shrink/shrink.ts";
 import type { PlanChoices } from "./fault-kinds.ts";
-import { BadPlan, type Plan, planOf } from "./plan.ts";
+import { BadPlan, NO_ROWS, type Plan, planOf } from "./plan.ts";
 import { encodeBriefly } from "./plan-draft.ts";
 import type { Profile } from "./profiles.ts";
 import { drawUnmixedPlan } from "./swarm.ts";
@@ -71,6 +71,8 @@ export function plans(
   /** Prints the plan as a file. */
   function shownAs(plan: Plan, context: unknown): FastCheck.Value<Plan> {
     const named = { ...plan };
+    // Shrinking drops the rows, but the plan must not count as a written one whose faults must strike.
+    if (plan.rows === undefined) Object.defineProperty(named, "rows", { value: NO_ROWS });
     Object.defineProperty(named, fc.toStringMethod, { value: () => encodeBriefly(plan, HOW) });
     return new fc.Value<Plan>(named, context);
   }

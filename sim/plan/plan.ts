@@ -28,7 +28,7 @@ const options = z
     readsWaitingMax: z.int().min(1).default(256),
     recentEntriesMax: z.int().min(1).optional(),
     segmentBytesMax: z.int().min(1024).default(65_536),
-    indexEntriesMax: z.int().min(16).default(1024),
+    indexEntriesMax: z.int().min(4).default(1024),
     preallocateBytes: count.default(16_384),
     cacheBytesMax: count.default(65_536),
     /** The pieces in which the log works (src/base/log-sizes.ts). Absent: those of a real node. */
@@ -753,7 +753,7 @@ const planForm = z
     seed: z.string().min(1),
     /** Why this plan is kept, for people. */
     why: z.array(z.string()).default([]),
-    /** The rows of sim/plan/table.ts from which it was drawn, for people. */
+    /** The rows of sim/plan/table.ts from which it was drawn. Only a written plan lacks them. */
     rows: z.record(z.enum(["setup", "workloads", "faults"]), z.array(z.string())).optional(),
     nodes: z.int().min(1).max(7),
     /** The first nodes that bootstrap the cluster; the others wait to be added. Null: all nodes. */
@@ -1027,6 +1027,9 @@ export function decodePlan(text: string): Plan {
 export function encodePlan(plan: Plan): string {
   return encodeDraft(planForm.parse(plan));
 }
+
+/** The `rows` of a plan that was drawn without the table. */
+export const NO_ROWS: Plan["rows"] = { setup: [], workloads: [], faults: [] };
 
 export function encodeDraft(draft: PlanDraft): string {
   const rows = (list: readonly unknown[]) =>

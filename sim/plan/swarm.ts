@@ -155,6 +155,8 @@ class Planner {
         left--;
       }
     }
+    // A full segment causes a checkpoint, from which a crashed node restores its state machine.
+    if (kinds.includes("crash")) Object.assign(this.#decisions.options, { indexEntriesMax: 4 });
     return this.#finish({ healAtMs });
   }
 

@@ -1,9 +1,11 @@
 // A user's state machine and invariant in a run: if the invariant holds, the run passes; if not, it
 // fails under the name that the user gave.
 
+import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { type EntryHead, planOf, runPlan, type StateMachine } from "../../sim/sim.ts";
+import { type EntryHead, planOf, plans, runPlan, type StateMachine } from "../../sim/sim.ts";
+import { watchWarnings } from "./app/helpers.ts";
 
 const plan = planOf({
   format: 1,
@@ -105,4 +107,27 @@ test("a machine that returns promises ends the run with the reason", () => {
   const report = runPlan(plan, [], { machine });
   expect(report.verdict).toBe("crash");
   expect(report.violation?.facts.join(" ")).toContain("it returned a promise");
+});
+
+test("plans with crashes restore a machine whose records are short", () => {
+  const values = {
+    encode: (record: number) => Buffer.from(`${record}`),
+    decode: (value: Uint8Array) => Number(Buffer.from(value).toString()),
+  };
+  const own = { machine: () => new Count(), values };
+  const drawn = fc.sample(plans(fc, { kinds: ["partition", "crash"] }), 10);
+  expect(drawn.some((each) => runPlan(each, [], own).machine?.restores)).toBe(true);
+});
+
+test("a run says when its faults or records have not met the machine", () => {
+  const warnings = watchWarnings();
+  const machine = () => Object.assign(new Count(), { topics: ["elsewhere"] });
+  const own = { machine, invariants: () => "wrong" };
+  const early = { ...plan, healAtMs: 900, faults: [] };
+  expect(runPlan(early, [], own)).toMatchObject({ verdict: "unknown", machine: { applies: 0 } });
+  expect(warnings()).toMatch(
+    /no field "faults".*no option "invariants".*got no record.*has not struck/s,
+  );
+  expect(() => runPlan({ seed: "1", faults: [] } as never)).toThrow("this plan is for simulateApp");
+  expect(() => runPlan(plan, own as never)).toThrow("a list of observers");
 });

@@ -1,6 +1,7 @@
 // What processes of other protocols can rely on: their disk, their clock, and clear errors.
 
 import { expect, test } from "vitest";
+import { simulate } from "../../sim/commands/simulate.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import type {
   Process,
@@ -11,9 +12,10 @@ import type {
 import { runProtocol } from "../../sim/tools/protocol/protocol-run.ts";
 import { decodeValues, encodeValue } from "../../sim/tools/protocol/stored-values.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
+import { watchWarnings } from "./app/helpers.ts";
 
-type Event = ProcessEvent<unknown, unknown>;
-type Output = ProcessOutput<unknown, unknown>;
+type Event = ProcessEvent;
+type Output = ProcessOutput;
 
 function protocolOf(step: Process["step"], deadline: number | null = null): Protocol {
   return {
@@ -104,4 +106,36 @@ test("a protocol needs no clients, and its invariant remembers within one run on
   for (const _ of [1, 2])
     expect(runProtocol(protocol, plan)).toMatchObject({ verdict: "pass", calls: [] });
   expect(beginnings).toBe(2);
+});
+
+test("a written plan whose crash waits for a write that never comes proves nothing", () => {
+  const warnings = watchWarnings();
+  const effect = { of: "write-at", edge: "after", nth: 1 };
+  const waiting = planOf({ ...plan, mishaps: [{ ...plan.mishaps[0], atMs: 200, effect }] });
+  const idle = { ...protocolOf(() => []), atend: () => "missing" };
+  expect(runProtocol(idle, waiting)).toMatchObject({ verdict: "unknown", missed: waiting.mishaps });
+  expect(warnings()).toMatch(/no option "atend".*has not struck/s);
+  const writing = protocolOf(() => [{ kind: "write", key: "a", value: 1 }]);
+  expect(runProtocol(writing, waiting)).toMatchObject({ verdict: "pass", missed: [] });
+});
+
+test("a misspelt output ends the run", () => {
+  const { violation } = runProtocol(
+    protocolOf(() => [{ kind: "reply" } as never]),
+    plan,
+  );
+  expect(violation?.what).toContain('the kind "reply"');
+});
+
+test("a search says when the processes did nothing, or answered nothing", async () => {
+  const lines: string[] = [];
+  const search = (protocol: Protocol) =>
+    simulate(protocol, ["--seeds", "3"], (line) => lines.push(line));
+  const { request: _, ...unasked } = protocolOf(() => []);
+  const mute: Protocol = {
+    ...protocolOf(() => []),
+    invariant: ({ calls }) => (calls.some(({ answer }) => answer === "no") ? "refused" : null),
+  };
+  expect([await search(unasked), await search(mute)]).toEqual([4, 0]);
+  expect(lines.join("\n")).toMatch(/^UNKNOWN .*\nwarning: no request was answered.*\nPASS/);
 });

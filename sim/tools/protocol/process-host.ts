@@ -203,6 +203,10 @@ export class ProcessHost extends SimServer {
       case "answer":
         // The run itself passes the answer to the client.
         return;
+      default:
+        throw new Error(
+          `an output has the kind ${JSON.stringify(Object(output).kind)}; the kinds are send, write, sync and answer`,
+        );
     }
   }
 

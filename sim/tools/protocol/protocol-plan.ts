@@ -2,7 +2,7 @@
 // node of Cairn. An append in the plan is one request of the protocol's clients.
 
 import { Prng } from "../../../src/base/prng.ts";
-import { type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
+import { NO_ROWS, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import { drawFaults, drawUnmixedPlan } from "../../plan/swarm.ts";
 import { isCommonKind } from "../../world/common-faults.ts";
 
@@ -17,6 +17,7 @@ export function drawProtocolPlan(seed: string, processes: number): Plan {
   return planOf({
     format: 1,
     seed,
+    rows: NO_ROWS,
     nodes: processes,
     network,
     disk: { ...disk, capacityBytes: 0 },

@@ -4,6 +4,7 @@
 import type { DiskOperation } from "../../../src/base/disk.ts";
 import type { Instant, NodeId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import { warnOfUnknown } from "../../../src/client/options.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
 import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
@@ -13,19 +14,26 @@ import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { nameOf } from "../../world/server.ts";
 import { SimNetwork } from "../../world/sim-network.ts";
 import { Timeline } from "../../world/timeline.ts";
+import { checkPlan, isProven } from "../plan-proof.ts";
+import { warnOfWeakTest } from "../warnings.ts";
 import { type HostParts, ProcessHost, type ProcessWitness } from "./process-host.ts";
 import type { Process, Protocol, ProtocolCall, ProtocolView } from "./protocol.ts";
 
 /** A run of a protocol. Equal plans give equal reports. */
 export interface ProtocolReport {
   readonly seed: string;
-  /** "safety": the invariant did not hold. "liveness": something was missing at the end. */
-  readonly verdict: "pass" | "safety" | "liveness" | "crash";
+  /**
+   * "safety": the invariant did not hold. "liveness": something was missing at the end. "unknown": no
+   * fault of a written plan has struck.
+   */
+  readonly verdict: "pass" | "safety" | "liveness" | "crash" | "unknown";
   /** What was wrong, and when in milliseconds; null if the run passed. */
   readonly violation: { readonly what: string; readonly atMs: number } | null;
   /** 16 hex digits over all events. */
   readonly digest: string;
   readonly steps: number;
+  /** The faults of the plan that have not struck. */
+  readonly missed: readonly PlannedFault[];
   readonly calls: readonly ProtocolCall[];
 }
 
@@ -40,6 +48,14 @@ export interface ProtocolObserver extends Partial<ProcessWitness> {
 
 /** After the last fault, and before `atEnd` is called. */
 const SETTLE_MICROS = 10_000_000;
+const FIELDS: readonly (keyof Protocol)[] = [
+  "processes",
+  "process",
+  "request",
+  "invariant",
+  "atEnd",
+  "describe",
+];
 const CLIENT_DELAY_MICROS = 300;
 
 // biome-ignore lint/suspicious/noExplicitAny: a protocol of any messages can run
@@ -47,6 +63,25 @@ export type AnyProtocol = Protocol<any, any, any, any>;
 
 /** Runs a plan with the processes of a protocol. Equal plans give equal reports. */
 export function runProtocol(
+  protocol: AnyProtocol,
+  plan: Plan,
+  observers: readonly ProtocolObserver[] = [],
+): ProtocolReport {
+  checkPlan(plan);
+  if (protocol.constructor === Object) warnOfUnknown("a protocol", protocol, FIELDS);
+  if (plan.nodes !== protocol.processes)
+    warnOfWeakTest(
+      `the protocol has ${protocol.processes} processes, but its plan runs ${plan.nodes}`,
+    );
+  const report = runSilently(protocol, plan, observers);
+  if (report.verdict !== "pass") return report;
+  return isProven(plan, (fault) => !report.missed.includes(fault))
+    ? report
+    : { ...report, verdict: "unknown" };
+}
+
+/** As `runProtocol`, without its checks and warnings. Shrinking tries many plans that prove nothing. */
+export function runSilently(
   protocol: AnyProtocol,
   plan: Plan,
   observers: readonly ProtocolObserver[] = [],
@@ -67,6 +102,8 @@ export class ProtocolRun {
   readonly #armed = new ArmedCrashes();
   readonly #random: () => number;
   readonly #memory = new Map<unknown, unknown>();
+  /** The faults that have struck. A crash at a disk operation is known by its `effect`. */
+  readonly #struck = new Set<object>();
   #asked = 0;
   #steps = 0;
   #isHealed = false;
@@ -124,7 +161,10 @@ export class ProtocolRun {
     }
     const { verdict, violation } = this.#failure ?? { verdict: "pass", violation: null };
     const [digest, steps] = [this.#digest.toString(), this.#steps];
-    return { seed: this.#plan.seed, verdict, violation, digest, steps, calls: this.calls };
+    const missed = this.#plan.mishaps.filter(
+      (fault) => !this.#struck.has((fault.kind === "crash" && fault.effect) || fault),
+    );
+    return { seed: this.#plan.seed, verdict, violation, digest, steps, missed, calls: this.calls };
   }
 
   view(): ProtocolView<Process> {
@@ -153,6 +193,8 @@ export class ProtocolRun {
   }
 
   #strike(fault: PlannedFault): void {
+    if (isCommon(fault) || (fault.kind === "crash" && fault.effect === null))
+      this.#struck.add(fault);
     if (isCommon(fault)) this.#mishaps.begin(fault);
     else if (fault.kind === "crash") {
       const { node, how, downMs, effect } = fault;
@@ -171,8 +213,10 @@ export class ProtocolRun {
   /** False if the process is gone. */
   #effect(host: ProcessHost, operation: DiskOperation, edge: "before" | "after"): boolean {
     const struck = this.#armed.due(host, operation, edge);
-    if (struck !== null) this.#crash(host, struck.how, struck.downMs);
-    return struck === null;
+    if (struck === null) return true;
+    this.#struck.add(struck.effect);
+    this.#crash(host, struck.how, struck.downMs);
+    return false;
   }
 
   /** Ends all faults. From here on the processes have to reach what `atEnd` asks for. */

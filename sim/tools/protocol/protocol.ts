@@ -8,7 +8,7 @@
 export type Random = () => number;
 
 /** What happens to a process. */
-export type ProcessEvent<Message, Request> =
+export type ProcessEvent<Message = unknown, Request = unknown> =
   /** The first event of each life. */
   | {
       readonly kind: "start";
@@ -29,7 +29,7 @@ export type ProcessEvent<Message, Request> =
   | { readonly kind: "deadline" };
 
 /** What a process does. The outputs of one step are performed in their order. */
-export type ProcessOutput<Message, Answer> =
+export type ProcessOutput<Message = unknown, Answer = unknown> =
   | { readonly kind: "send"; readonly to: string; readonly message: Message }
   /** Stores a value under a key. Until a `sync` has completed, a power loss may undo it. */
   | { readonly kind: "write"; readonly key: string; readonly value: unknown }
