@@ -1,10 +1,11 @@
-# The image of an agent: Node.js, the libraries that it is linked with, and Cairn. It has no shell and
-# no package manager. Run in the repository, with Docker 25 or newer:
+# The image of an agent: Node.js, the libraries that it is linked with, an init, and Cairn. It has no
+# shell and no package manager. Run in the repository, with Docker 25 or newer:
 #
 #   docker build --file deploy/Dockerfile --tag cairn .
 
 # The index in memory needs mmap-io, which cannot be built for Node.js 24 and later.
 FROM node:22-bookworm AS build
+RUN test -x /usr/bin/tini || (apt-get update && apt-get install -y --no-install-recommends tini)
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
@@ -22,10 +23,10 @@ RUN npm rebuild mmap-io && node scripts/build.mjs && npm prune --omit=dev --igno
 # as any user, so all may write to a new volume.
 RUN mkdir -p /image/etc /image/opt/cairn /image/usr/bin /own/certs /own/data \
  && chmod 1777 /own/certs /own/data \
- && cp -L "$(command -v node)" /usr/bin/env /image/usr/bin/ \
+ && cp -L "$(command -v node)" /usr/bin/env /usr/bin/tini /image/usr/bin/ \
  && ldd /image/usr/bin/* node_modules/mmap-io/build/binding/Release/*/*.node node_modules/@node-rs/*-gnu/*.node \
   | grep -o '/[^ :]*\.so[^ :]*' | sort -u | xargs cp -L --parents --target-directory=/image \
- && cp -r --parents /usr/share/doc/libc6/copyright /usr/share/doc/libstdc++6/copyright /image \
+ && cp -r --parents /usr/share/doc/libc6/copyright /usr/share/doc/libstdc++6/copyright /usr/share/doc/tini/copyright /image \
  && echo 'hosts: files dns' > /image/etc/nsswitch.conf \
  && echo 'cairn:x:10001:10001::/data:/sbin/nologin' > /image/etc/passwd \
  && echo 'cairn:x:10001:' > /image/etc/group \
@@ -44,5 +45,7 @@ VOLUME /data
 EXPOSE 8400
 HEALTHCHECK --start-period=5m --start-interval=1s \
   CMD ["node", "-e", "fetch('http://127.0.0.1:9464/livez').then(({ ok }) => process.exit(ok ? 0 : 1))"]
-ENTRYPOINT ["cairn"]
+# The watchdog ends a hung agent with SIGKILL, which the first process of a container would ignore.
+# With -s, tini also works below another init.
+ENTRYPOINT ["tini", "-s", "--", "cairn"]
 CMD ["agent"]

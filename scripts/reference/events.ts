@@ -6,7 +6,7 @@ import path from "node:path";
 /** Functions that log an event, beside those that are called with a level. */
 const LOGS = /^(notice|audit|tell|report|warn|log|stopWith|logger\.(debug|info|warn|error))$/;
 /** Levels, and how the file of known members failed. */
-const OTHER_WORDS = new Set(["debug", "info", "warn", "error", "unreadable", "unwritten"]);
+const OTHER_WORDS = new Set(["debug", "info", "warn", "error", "fatal", "unreadable", "unwritten"]);
 
 /** What stands between the parenthesis that ends at `from` and its partner, without inner ones. */
 function argumentsAt(text: string, from: number): string {

@@ -42,6 +42,7 @@ import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
 import { finishSettingAside, setLogAside } from "./superseded-log.ts";
 import { notifyReady } from "./systemd.ts";
+import { startWatchdog } from "./watchdog/watchdog.ts";
 
 /** Calls in progress get this share of the stop timeout to finish. */
 const GRACE_SHARE = 0.5;
@@ -79,6 +80,7 @@ export async function runAgent(
   checkFirstStart(config);
   const security = await AgentSecurity.open(config);
   const log = openAgentLog(config.logLevel, { node: config.nodeName, pid: process.pid });
+  startWatchdog(log.logger);
   const { dataDir, stopTimeoutMs } = config;
   const missing = missingFolders(dataDir);
   // The previous process may take that long to exit.
