@@ -13,12 +13,22 @@ export interface S3Server {
   readonly store: MemoryStore;
   /** The only access key that is accepted. */
   accessKey: string;
+  /** Requests for other regions are redirected, before their bodies are read. */
+  region?: string;
   /** Answers in place of the store. */
   fault: ((response: ServerResponse) => void) | null;
 }
 
 export function refuse(response: ServerResponse, status: number, code: string): void {
   response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`);
+}
+
+/** Answers as Amazon does, unless the request is signed for `region`. */
+export function isRedirected(response: ServerResponse, region: string): boolean {
+  if (response.req.headers.authorization?.includes(`/${region}/s3/`)) return false;
+  response.setHeader("x-amz-bucket-region", region).setHeader("connection", "close");
+  refuse(response, 301, "PermanentRedirect");
+  return true;
 }
 
 /** Until the test ends, the environment leads the SDK to this server and nowhere else. */
@@ -43,10 +53,11 @@ export async function serveS3(store = new MemoryStore()): Promise<S3Server> {
   return s3;
 }
 
-async function answer(s3: S3Server, request: IncomingMessage, response: ServerResponse) {
+export async function answer(s3: S3Server, request: IncomingMessage, response: ServerResponse) {
   const { store, fault, accessKey } = s3;
   const { pathname, searchParams: query } = new URL(request.url ?? "", s3.endpoint);
   const key = pathname.split("/").slice(2).join("/");
+  if (s3.region !== undefined && isRedirected(response, s3.region)) return;
   const body = await request.toArray().then(Buffer.concat, () => null);
   if (body === null) return response.destroy();
   if (fault !== null) return fault(response);

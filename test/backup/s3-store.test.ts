@@ -137,6 +137,33 @@ test("the profile's region signs requests until the server refuses it", async ()
   expect(regions).toEqual(["eu-west-9", "us-east-1", "us-east-1"]);
 });
 
+test.each([100, 3_000_000, 30_000_000])(
+  "an upload of %i bytes follows a redirect to another region",
+  async (bytes) => {
+    const s3 = await serveS3();
+    vi.stubEnv("AWS_REGION", "us-east-1");
+    s3.region = "eu-west-1";
+    const { store } = await bucketAt(s3.endpoint);
+    await store.put("a", Buffer.alloc(bytes));
+    expect((await s3.store.get("a"))?.length).toBe(bytes);
+    delete s3.region;
+    s3.fault = (response) => response.end(response.req.headers.authorization);
+    expect(Buffer.from((await store.get("a")) ?? []).toString()).toContain("/eu-west-1/");
+  },
+);
+
+test.each(["eu-west-1", "not/a.region"])(
+  "endless redirects to %s end with advice",
+  async (region) => {
+    const s3 = await serveS3();
+    vi.stubEnv("AWS_REGION", "us-east-1");
+    s3.fault = (response) =>
+      refuse(response.setHeader("x-amz-bucket-region", region), 301, "PermanentRedirect");
+    const { store } = await bucketAt(s3.endpoint);
+    await expect(store.put("a", Buffer.from("x"))).rejects.toThrow("another region");
+  },
+);
+
 test("an upload has the host, encryption and storage class of the settings", async () => {
   const s3 = await serveS3();
   const lookup = vi.spyOn(dns, "lookup").mockImplementation((...args: unknown[]) => {

@@ -267,7 +267,7 @@ export class S3Store implements ObjectStore, RangeStore {
     return { Bucket: this.#bucket, Key: this.#prefix + key };
   }
 
-  /** A client keeps the credentials that it has found. After a refusal, a new one looks again. */
+  /** Makes a second attempt with a new client after a refusal or a redirect. */
   async #request<Result>(
     watch: Watch | undefined,
     attempt: (watch: Watch) => Promise<Result>,
@@ -282,16 +282,27 @@ export class S3Store implements ObjectStore, RangeStore {
     try {
       return await attempt({ ...watch, signal: first.signal });
     } catch (error) {
-      const isRefused = [400, 401, 403].includes(statusOf(error)) && !isTemporary(error);
-      if (!isRefused || nameOf(error) === "InvalidObjectState") throw error;
+      const config = this.#configAfter(error, used);
+      if (config === null) throw error;
       first.abort();
-      // The profile may be meant for Amazon, so a server that refuses its region gets the usual one.
-      const region = used.region === ANY_REGION ? this.#profileRegion : ANY_REGION;
-      const isOfRegion =
-        this.#profileRegion !== null && /Region|Authorization|Signature/.test(nameOf(error));
-      this.#renewClient(isOfRegion && region !== null ? { ...used, region } : this.#config);
+      this.#renewClient(config);
       return attempt(watch);
     }
+  }
+
+  /** The settings with which a new client may succeed after this error, or null. */
+  #configAfter(error: unknown, used: S3ClientConfig): S3ClientConfig | null {
+    // The SDK could follow the redirect itself, but would send a body that it has already used up.
+    const named = bucketRegionOf(error);
+    if (named !== null && named !== used.region) return { ...used, region: named };
+    // A client keeps the credentials that it has found. A new one looks again.
+    const isRefused = [400, 401, 403].includes(statusOf(error)) && !isTemporary(error);
+    if (!isRefused || nameOf(error) === "InvalidObjectState") return null;
+    // The profile may be meant for Amazon, so a server that refuses its region gets the usual one.
+    const region = used.region === ANY_REGION ? this.#profileRegion : ANY_REGION;
+    const isOfRegion =
+      this.#profileRegion !== null && /Region|Authorization|Signature/.test(nameOf(error));
+    return isOfRegion && region !== null ? { ...used, region } : this.#config;
   }
 
   #renewClient(config: S3ClientConfig): void {
@@ -336,10 +347,20 @@ async function regionOfProfile(): Promise<string | null> {
   })();
 }
 
+/** The region to which the server redirects, or null. Amazon's newer regions do that with 400. */
+function bucketRegionOf(error: unknown): string | null {
+  const region = headerOf(error, "x-amz-bucket-region");
+  return [301, 307, 400].includes(statusOf(error)) && /^[a-z0-9-]+$/.test(region) ? region : null;
+}
+
+function headerOf(error: unknown, name: string): string {
+  const { $response } = Object(error) as { $response?: { headers?: Record<string, string> } };
+  return $response?.headers?.[name] ?? "";
+}
+
 /** Retry-After has seconds or a date. Without it, a rate limit gets a second, as R2 needs for each key. */
 function retryAfterMsOf(error: unknown): number {
-  const { $response } = Object(error) as { $response?: { headers?: Record<string, string> } };
-  const given = $response?.headers?.["retry-after"] ?? "";
+  const given = headerOf(error, "retry-after");
   const ms = /^\d+$/.test(given) ? 1000 * Number(given) : Date.parse(given) - Date.now();
   if (ms > 0) return Math.min(ms, RETRY_AFTER_MS_MAX);
   return statusOf(error) === TOO_MANY_REQUESTS ? 1000 : 0;
@@ -392,7 +413,7 @@ function configOf(
     ...(region === undefined ? {} : { region }),
     // Other servers rarely have a host name for each bucket.
     ...(endpoint === null
-      ? { followRegionRedirects: true }
+      ? {}
       : {
           endpoint: endpoint.replace(BUCKET_HOST, "//"),
           forcePathStyle: !endpoint.includes(BUCKET_HOST),
