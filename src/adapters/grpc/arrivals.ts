@@ -103,7 +103,8 @@ export function afterEachChunk(stream: ServerHttp2Stream, arrived: () => void): 
   const push = stream.push.bind(stream);
   stream.push = (chunk) => {
     const hasRoom = push(chunk);
-    arrived();
+    // Node.js pushes null in the middle of closing the stream, when no call may be refused.
+    if (chunk !== null) arrived();
     return hasRoom;
   };
 }

@@ -1,6 +1,7 @@
 // Counts the request bytes of the calls that grpc-js serves (see direct-calls.ts). It has no option
 // for that, so this reads the fields of its call. library-check.ts makes sure that they exist.
 
+import { finished } from "node:stream";
 import { type ServerInterceptor, status as Status } from "@grpc/grpc-js";
 import { assert } from "../../base/assert.ts";
 import { type Arrivals, afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
@@ -54,7 +55,9 @@ export function withArrivals(arrivals: Arrivals, intercept: ServerInterceptor): 
         const mayHaveRun = method.requestStream || stream.readableEnded;
         intercepted.sendStatus(mayHaveRun ? STREAM_REFUSED : grpcStatusOf(TOO_MUCH_ARRIVES));
         stream.removeAllListeners("data").resume();
-        setImmediate(() => stream.close());
+        // With unsent data, `close` would put off the reset. Node.js then loops for ever if the
+        // stream is destroyed meanwhile.
+        finished(stream, { readable: false }, () => setImmediate(() => stream.close()));
       },
     };
     const keep = (message: Buffer): Buffer => {

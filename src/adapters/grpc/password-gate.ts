@@ -56,7 +56,7 @@ export class PasswordGate {
       isWaiting = false;
       this.#arrivals.remove(arriving);
       this.#verdicts.set(stream, verdict);
-      if (stream.destroyed || stream.closed) stream.destroy();
+      if (stream.destroyed || stream.closed) setImmediate(() => stream.destroy());
       else begin();
     };
     const arriving = {

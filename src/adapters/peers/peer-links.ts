@@ -69,7 +69,8 @@ const CLOSE_MS = 1000;
 
 interface Dialing {
   readonly link: LinkId;
-  readonly socket: Socket;
+  /** The TLS socket, once there is one: the socket below must not be destroyed during its events. */
+  socket: Socket;
   readonly timer: NodeJS.Timeout;
 }
 
@@ -273,6 +274,7 @@ export class PeerLinks implements Network {
       // names.
       checkServerIdentity: () => undefined,
     });
+    dialing.socket = secure;
     secure.on("error", (error) => this.#giveUp(dialing, `${address}: ${error.message}`));
     secure.on("close", () => this.#giveUp(dialing, `${address} closed the connection`));
     secure.once("secureConnect", () => {

@@ -31,7 +31,8 @@ export class Connections {
 
   destroy(): void {
     this.#isDestroyed = true;
-    for (const controller of this.#controllers) controller.abort();
+    // The caller may be in an event of a TLS socket, during which the one below must not be destroyed.
+    for (const controller of this.#controllers) setImmediate(() => controller.abort());
   }
 }
 
