@@ -8,6 +8,7 @@ import { json } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 
 import { listenOn } from "../adapters/sockets/listening.ts";
+import { closeIfUnread } from "../adapters/sockets/stalled-clients.ts";
 import type { ConnectOptions } from "../client/client.ts";
 import { describeError } from "../terminal/exit.ts";
 import { apiOf } from "./api.ts";
@@ -16,6 +17,7 @@ import { CONTENT_POLICY, pageFiles } from "./page.ts";
 import type { Api } from "./view/model.ts";
 
 const BODY_BYTES_MAX = 1024 * 1024;
+const REQUEST_MS_MAX = 60_000;
 const NO_TOKEN = "Open the address that Cairn printed, and then this link again.";
 
 export interface ConsoleServer {
@@ -34,11 +36,12 @@ interface Reply {
 export async function serveConsole(cluster: ConnectOptions, port: number): Promise<ConsoleServer> {
   const token = randomBytes(18).toString("base64url");
   const files = pageFiles();
-  const server = createServer();
+  const server = createServer({ requestTimeout: REQUEST_MS_MAX });
   const bound = await listenOn(server, { host: "127.0.0.1", port });
   const monitor = new Monitor(cluster);
   const api = apiOf(monitor);
   server.on("request", (request, response) => {
+    closeIfUnread(response);
     const send = ({ status = 200, type, content }: Reply): void => {
       response.writeHead(status, {
         "content-type": `${type}; charset=utf-8`,

@@ -13,6 +13,7 @@ import {
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from "node:http2";
+import type { Socket } from "node:net";
 
 /** More unsent bytes than this stop the sender, as a full socket does. */
 const UNSENT_BYTES_MAX = 256 * 1024;
@@ -32,10 +33,12 @@ export function gatherWrites(call: object): (sent: () => void) => void {
   return stream === null ? (sent) => sent() : new GatheredWrites(stream).whenSent;
 }
 
-/** Drops what a stream of reads has not sent. Its client sees UNAVAILABLE. */
+/**
+ * Drops what a stream of reads has not sent. Its client sees UNAVAILABLE. Call it from a timer, never
+ * from an event of the session: `close` flushes the session, which Node.js does not survive there.
+ */
 export function resetStream(stream: ServerHttp2Stream): void {
-  // direct-calls.ts would destroy the stream before its reset is sent.
-  stream.removeAllListeners("aborted").on("error", ignore);
+  stream.on("error", ignore);
   stream.close(constants.NGHTTP2_REFUSED_STREAM);
   stream.destroy();
 }
@@ -184,7 +187,7 @@ function joined(messages: readonly Buffer[]): readonly Buffer[] {
   return parts;
 }
 
-// ---- windows ----
+// ---- sessions and their windows ----
 
 /** What HTTP/2 allows without a setting. */
 const WINDOW_BYTES_MIN = 65_535;
@@ -196,11 +199,8 @@ const SHARES = 32;
  * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
  */
 export function widenWindows(server: object, bytesMax: number): void {
-  const holder = server as { createHttp2Server: (...args: unknown[]) => Http2Server };
-  const make = holder.createHttp2Server;
   let given = 0;
-  holder.createHttp2Server = function (...args) {
-    const made = make.apply(this, args);
+  onHttp2Server(server, (made) => {
     made.prependListener("session", (session: ServerHttp2Session) => {
       const bytes = Math.floor((bytesMax - given) / SHARES);
       if (bytes <= WINDOW_BYTES_MIN) return;
@@ -211,6 +211,28 @@ export function widenWindows(server: object, bytesMax: number): void {
       session.settings({ initialWindowSize: bytes });
       session.setLocalWindowSize(bytes);
     });
+  });
+}
+
+/** Calls `opened` with each new session and its socket. `session.socket` could not be destroyed. */
+export function onSession(
+  server: object,
+  opened: (socket: Socket, session: Http2Session) => void,
+): void {
+  onHttp2Server(server, (made) => {
+    // Node.js emits "session" from its own listener of "connection".
+    made.prependListener("connection", (socket: Socket) => {
+      made.once("session", (session) => opened(socket, session));
+    });
+  });
+}
+
+function onHttp2Server(server: object, created: (made: Http2Server) => void): void {
+  const holder = server as { createHttp2Server: (...args: unknown[]) => Http2Server };
+  const make = holder.createHttp2Server;
+  holder.createHttp2Server = function (...args) {
+    const made = make.apply(this, args);
+    created(made);
     return made;
   };
 }

@@ -10,13 +10,14 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
+import { DeadSessions } from "../sockets/dead-sessions.ts";
 import { LoginTable } from "../sockets/login-table.ts";
 import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { Arrivals } from "./arrivals.ts";
 import { serveDirectly } from "./direct-calls.ts";
-import { widenWindows } from "./gathered-writes.ts";
+import { onSession, widenWindows } from "./gathered-writes.ts";
 import { clusterGuardOf, guardOf, serveMethods } from "./grpc-gate.ts";
 import { type CallGuard, type CallWatcher, watchCalls } from "./grpc-interceptor.ts";
 import { grpcMethods } from "./grpc-methods.ts";
@@ -89,6 +90,7 @@ export class GrpcServer {
   readonly #unread: UnreadAnswers;
   readonly #connections = new Set<Duplex>();
   readonly #expiring: SharedInterval;
+  readonly #deadSessions: DeadSessions;
   #isClosed = false;
   /** Called when the last connection has closed. */
   #emptied: () => void = () => undefined;
@@ -146,6 +148,7 @@ export class GrpcServer {
     // TlsAcceptor does the TLS handshake before grpc-js gets the connection; `getAuthContext` works
     // nevertheless.
     widenWindows(this.#server, options.arrivingBytesMax);
+    onSession(this.#server, (socket, session) => this.#deadSessions.watch(socket, session));
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     const opened = (socket: TLSSocket) =>
       this.#serve(socket, !passwords?.logins.awaitsLogin(socket, () => this.#loggedIn(socket)));
@@ -157,6 +160,7 @@ export class GrpcServer {
       tls === null
         ? null
         : new TlsAcceptor({ tls, handshakeMsMax, isCertificateOptional, opened, refused });
+    this.#deadSessions = new DeadSessions();
     this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => {
       service.expire();
       passwords?.endRevoked();
@@ -221,6 +225,7 @@ export class GrpcServer {
     this.#server.tryShutdown(() => undefined);
     await this.#untilDone(graceMs);
     this.#expiring.stop();
+    this.#deadSessions.stop();
     this.#server.forceShutdown();
     for (const socket of this.#connections) socket.destroy();
   }

@@ -47,6 +47,11 @@ export class BodyReader {
         : ["record-bytes-max", recordBytesMax];
   }
 
+  /** The memory of the bodies that are being received or decompressed. */
+  get bytes(): number {
+    return this.#bytes + this.#unpackingBytes;
+  }
+
   async read(
     request: IncomingMessage,
     response: ServerResponse,

@@ -21,6 +21,7 @@ import { listenOn, whenItSends } from "../sockets/listening.ts";
 import { LoginTable } from "../sockets/login-table.ts";
 import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
+import { closeIfUnread, endWith } from "../sockets/stalled-clients.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { PASSWORD_OF_PAGE, refusalOfPage } from "./foreign-pages.ts";
@@ -64,6 +65,8 @@ export interface RestServerOptions extends BodyLimits {
   readonly handshakeMsMax: number;
   /** Timeout for receiving a request with its body. */
   readonly requestMsMax: number;
+  /** How long a client may read nothing of its response. Default 60 s. */
+  readonly idleMsMax?: number;
   /** After this time a connection is closed with the next answer; 0 for never. */
   readonly ageMsMax: number;
   /** Is notified of refused connections. */
@@ -119,11 +122,11 @@ export class RestServer {
     });
     this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
       const answer = rawAnswerOf(this.#refusalOf(error.code));
-      if (socket.writable) socket.end(answer);
+      if (socket.writable) endWith(socket, answer);
       else socket.destroy();
     });
     this.#server.on("connect", (_request, socket) => {
-      socket.end(rawAnswerOf(new HttpRefusal(501, UNIMPLEMENTED, "this is not a proxy")));
+      endWith(socket, rawAnswerOf(new HttpRefusal(501, UNIMPLEMENTED, "this is not a proxy")));
     });
     const serve = (request: IncomingMessage, response: ServerResponse) =>
       void this.#serve(request, response);
@@ -226,6 +229,7 @@ export class RestServer {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.#openRequests++;
     response.once("close", () => this.#openRequests--);
+    closeIfUnread(response, this.#options.idleMsMax);
     // "close" follows, which ends the call.
     response.on("error", () => undefined);
     request.on("error", () => undefined);

@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type Condition, explainProblem } from "../../base/problems.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
+import { closeIfUnread } from "../sockets/stalled-clients.ts";
 
 export interface MetricsServerOptions {
   readonly host: string;
@@ -51,6 +52,7 @@ export class MetricsServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    closeIfUnread(response);
     if (request.method !== "GET" && request.method !== "HEAD") {
       response.setHeader("allow", "GET, HEAD");
       answer(response, 405, "only GET and HEAD are allowed\n");

@@ -34,7 +34,7 @@ export const LIMITS = {
   "first-byte-ms": { standard: 5000, low: 10, high: 600_000 },
   /** How long a TLS handshake may take, on every port; SASL gets as long again. */
   "handshake-ms": { standard: 10_000, low: 10, high: 600_000 },
-  /** A connection without calls is closed after this time. */
+  /** A connection without calls is closed after this time, and so is one whose REST response is not read. */
   "idle-ms": { standard: 900_000, low: 1000, high: 86_400_000 },
   /** Clients must reconnect, with a valid certificate, after this time. 0: never. */
   "age-ms": { standard: 0, low: 0, high: 604_800_000 },

@@ -149,6 +149,7 @@ export function restBoundsOf({ limits, recordBytesMax }: AgentConfig): RestBound
     connectionsMax: limits["rest-connections"],
     handshakeMsMax: limits["handshake-ms"],
     requestMsMax: limits["rest-request-ms"],
+    idleMsMax: limits["idle-ms"],
     ageMsMax: limits["age-ms"],
   };
 }

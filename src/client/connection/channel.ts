@@ -35,6 +35,7 @@ import {
   reasonOf,
 } from "./connection-errors.ts";
 import { Connections, dialerTarget } from "./dialer.ts";
+import { watchForResets } from "./missed-resets.ts";
 import { alarmOnSilence, LARGE_REQUEST_BYTES } from "./silence.ts";
 
 /** Contents of PEM files. */
@@ -563,6 +564,7 @@ function clientOf(
           hasCertificate(credentials) ? pemOf(credentials.cert) : null,
           { checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate) },
         );
+  if (credentials !== null) watchForResets(channelCredentials);
   // By RFC 6066 an IP address is no server name, and Node warns about one. Another name is sent
   // instead; the certificate is still checked for the address.
   const name = isIP(host) === 0 ? {} : { "grpc.ssl_target_name_override": NAME_FOR_ADDRESSES };
