@@ -13,6 +13,7 @@ const FOLDERS = {
   slow: ["backup", "gossip", "offload"],
   sim: ["sim", "properties"],
   e2e: ["e2e", "examples"],
+  connections: ["connections"],
   interop: ["interop", "deploy"],
   deep: ["deep"],
 };
@@ -42,12 +43,12 @@ function suite(name: string, include: string[], exclude: string[] = []) {
       include,
       exclude,
       // Files share a process, with its loaded and optimized code, unless they run other programs.
-      isolate: name === "e2e" || name === "interop",
+      isolate: ["e2e", "connections", "interop"].includes(name),
       server: { deps: { external: [/\/dist\//] } },
       // Simulated runs take a tenth less with these.
       execArgv: ["--max-semi-space-size=64", "--always-sparkplug"],
       setupFiles: "test/effort.ts",
-      testTimeout: cases(name === "sim" ? 300_000 : 120_000),
+      testTimeout: cases(name === "sim" || name === "connections" ? 300_000 : 120_000),
       hookTimeout: 120_000,
       // The default of one second would assert a time.
       expect: { poll: { timeout: 60_000 } },

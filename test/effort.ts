@@ -5,6 +5,9 @@ import fc from "fast-check";
 
 const effort = Number(process.env["CAIRN_EFFORT"] ?? 1);
 
+/** Whether tests take the time to try everything. */
+export const IS_DEEP: boolean = effort > 1;
+
 /** So many random cases, of a test that takes `count` each time. */
 export function cases(count: number): number {
   return Math.ceil(count * effort);

@@ -1,5 +1,5 @@
 # What takes too long for each change: new seeds, the canaries, the deep tests with upgrades from
-# the released commits, and the tests with outside programs.
+# the released commits, connections that break at every step, and the tests with outside programs.
 name: Nightly
 
 on:
@@ -64,6 +64,24 @@ jobs:
       - run: npm run test:deep
         env:
           CAIRN_REQUIRE_ALL: "1"
+
+  # Sockets and HTTP/2 differ between the versions of Node.js.
+  connections:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24]
+    container: node:${{ matrix.node }}-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm run test:connections
+        env:
+          CAIRN_EFFORT: "10"
 
   interop:
     runs-on: ubuntu-24.04

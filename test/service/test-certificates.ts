@@ -31,8 +31,11 @@ export class TestCertificates {
     return new TestCertificates(directory, await createAuthority(directory, "Test CA"));
   }
 
-  async server(host = "127.0.0.1"): Promise<Pems> {
-    const name = host === "127.0.0.1" ? "server" : `server-${host}`;
+  server(host = "127.0.0.1"): Promise<Pems> {
+    return this.node(host === "127.0.0.1" ? "server" : `server-${host}`, host);
+  }
+
+  async node(name: string, host = "127.0.0.1"): Promise<Pems> {
     await createNodeCertificate(this.#authority, this.directory, name, [host]);
     return this.pemsOf(name);
   }
