@@ -1,6 +1,6 @@
-// Recognizes a socket whose reset Node.js has missed. If a write of HTTP/2 over TLS meets a reset,
-// Node.js drops the error, stops reading, and waits for its next write for ever. No event reports that,
-// so the gRPC server and the client both poll.
+// Recognizes a TLS socket whose reset Node.js has missed. If a write of the handshake or of HTTP/2 meets
+// a reset, Node.js drops the error, and its next write never completes. No event reports that, so the
+// servers and the client poll.
 
 /** How often to call `isReset`. */
 export const RESET_POLL_MS = 1000;

@@ -10,7 +10,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { LogService } from "../../service/log-service.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
-import { DeadSessions } from "../sockets/dead-sessions.ts";
+import { watchSession } from "../sockets/dead-sockets.ts";
 import { LoginTable } from "../sockets/login-table.ts";
 import { type PasswordCheck, PasswordLogins } from "../sockets/password-logins.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
@@ -90,7 +90,6 @@ export class GrpcServer {
   readonly #unread: UnreadAnswers;
   readonly #connections = new Set<Duplex>();
   readonly #expiring: SharedInterval;
-  readonly #deadSessions: DeadSessions;
   #isClosed = false;
   /** Called when the last connection has closed. */
   #emptied: () => void = () => undefined;
@@ -148,7 +147,7 @@ export class GrpcServer {
     // TlsAcceptor does the TLS handshake before grpc-js gets the connection; `getAuthContext` works
     // nevertheless.
     widenWindows(this.#server, options.arrivingBytesMax);
-    onSession(this.#server, (socket, session) => this.#deadSessions.watch(socket, session));
+    onSession(this.#server, watchSession);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     const opened = (socket: TLSSocket) =>
       this.#serve(socket, !passwords?.logins.awaitsLogin(socket, () => this.#loggedIn(socket)));
@@ -160,7 +159,6 @@ export class GrpcServer {
       tls === null
         ? null
         : new TlsAcceptor({ tls, handshakeMsMax, isCertificateOptional, opened, refused });
-    this.#deadSessions = new DeadSessions();
     this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => {
       service.expire();
       passwords?.endRevoked();
@@ -225,7 +223,6 @@ export class GrpcServer {
     this.#server.tryShutdown(() => undefined);
     await this.#untilDone(graceMs);
     this.#expiring.stop();
-    this.#deadSessions.stop();
     this.#server.forceShutdown();
     for (const socket of this.#connections) socket.destroy();
   }

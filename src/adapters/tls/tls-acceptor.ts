@@ -15,6 +15,7 @@ import {
   type TLSSocket,
 } from "node:tls";
 
+import { watchTlsSocket } from "../sockets/dead-sockets.ts";
 import { readCertificates, writeCertificates } from "./pem-certificates.ts";
 import { whyUntrusted } from "./tls-trust.ts";
 
@@ -75,6 +76,7 @@ export class TlsAcceptor {
         return;
       }
       socket.getPeerCertificate = (() => certificate) as TLSSocket["getPeerCertificate"];
+      watchTlsSocket(socket);
       opened(socket);
     });
     this.#server.on("tlsClientError", (error, socket) => {
