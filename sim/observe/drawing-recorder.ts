@@ -46,7 +46,7 @@ const INCIDENTS = ["crash", "stop", "disk-lost", "disk-replaced", "write-lost", 
 export class DrawingRecorder implements Observer {
   readonly tracks: Track[] = [];
   readonly cuts: Cut[] = [];
-  readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault }[] = [];
+  readonly mishaps: { readonly at: Instant; readonly fault: PlannedFault | string }[] = [];
   /** The highest commit index of any node, each time it grew. */
   readonly commits: Extent[] = [];
   readonly answers: { readonly at: Instant; readonly outcome: Outcome }[] = [];

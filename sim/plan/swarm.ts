@@ -156,7 +156,9 @@ class Planner {
       }
     }
     // A full segment causes a checkpoint, from which a crashed node restores its state machine.
-    if (kinds.includes("crash")) Object.assign(this.#decisions.options, { indexEntriesMax: 4 });
+    // Small segments nearly double the work, so only half of the plans get them.
+    if (kinds.includes("crash") && this.#prng.chance(1, 2))
+      Object.assign(this.#decisions.options, { indexEntriesMax: 4 });
     return this.#finish({ healAtMs });
   }
 

@@ -115,7 +115,7 @@ test("plans with crashes restore a machine whose records are short", () => {
     decode: (value: Uint8Array) => Number(Buffer.from(value).toString()),
   };
   const own = { machine: () => new Count(), values };
-  const drawn = fc.sample(plans(fc, { kinds: ["partition", "crash"] }), 10);
+  const drawn = fc.sample(plans(fc, { kinds: ["partition", "crash"] }), 40);
   expect(drawn.some((each) => runPlan(each, [], own).machine?.restores)).toBe(true);
 });
 

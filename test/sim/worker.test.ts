@@ -251,7 +251,7 @@ test.each([
     const cuts = numbers(3).map(
       (n) => ({ kind: "cut-off", atMs: 1000 + n * 4000, forMs: 2000, process: 0 }) as const,
     );
-    await simulateApp({ seed: "1", faults: cuts }, async ({ connect, spawn }) => {
+    await simulateApp({ seed: "1", faults: cuts, mayMiss: !looks }, async ({ connect, spawn }) => {
       const [client, stop] = [connect(), new AbortController()];
       await fill(client, 1, 1);
       let count = 0;

@@ -133,7 +133,11 @@ export class Supervisor implements ProcessEvents {
     // Rejections of the last event are found when it has ended.
     await new Promise<void>((next) => loop.after(0, next));
     this.endMs = this.#story.nowMs;
-    this.endsInFault = this.strikes.stop();
+    this.endsInFault =
+      this.strikes.stop() &&
+      this.#services.some(
+        ({ process }) => process === null || (process.isDeaf && this.#isRunning(process)),
+      );
     for (const process of this.#processes) void this.#kill(process);
     await Promise.race([Promise.all(this.#hooks), sleep(HOOKS_MS)]);
     return this.#failure;

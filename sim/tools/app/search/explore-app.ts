@@ -145,20 +145,19 @@ class Search {
     const { kinds, nodes, machine } = this.#options;
     const full = await this.#run(plan);
     // A program that is meant for seeds may wait for one of their faults.
-    if (sweeps || full.failure?.code !== "never-reached") {
-      if (full.failure !== null) await this.#fail(full);
-      await judge(full, this.#app, this.#options);
-    }
+    const awaitsFault = !sweeps && full.failure?.code === "never-reached";
+    if (full.failure !== null && !awaitsFault) await this.#fail(full);
     this.#count(full);
     // PERF: one node sends no heartbeats, which makes a long fault five times cheaper.
     const needsNodes = nodes !== undefined || machine !== undefined || full.usesCluster;
-    const lean =
+    const alone =
       sweeps && !needsNodes && full.services.length > 0
         ? await this.#run({ ...plan, nodes: 1 })
         : null;
     // The program may count its brokers.
-    if (lean === null || lean.failure !== null) return new Sweep(this.#coverage, kinds, full, full);
-    this.#count(lean);
+    const lean = alone?.failure === null ? alone : full;
+    if (lean !== full) this.#count(lean);
+    if (!awaitsFault) await judge(lean, this.#app, this.#options);
     return new Sweep(this.#coverage, kinds, full, lean);
   }
 
@@ -183,8 +182,13 @@ class Search {
   async #run(plan: AppPlan): Promise<Outcome> {
     // No timer fires during a run, so the runner's timeout gets its turn here.
     await setImmediate();
-    this.#options.signal?.throwIfAborted();
-    this.#test.signal?.throwIfAborted();
+    const stop = [this.#options.signal, this.#test.signal].find((signal) => signal?.aborted);
+    if (stop !== undefined) {
+      this.#print(
+        `exploreApp: stopped after ${plural(this.#counts.runs, "run")}. Give the test a longer timeout, such as 120_000.`,
+      );
+      throw stop.reason;
+    }
     if (this.#elapsedMs >= this.#progressAtMs) {
       this.#progressAtMs = this.#elapsedMs + PROGRESS_MS;
       this.#print(`exploreApp: ${plural(this.#counts.runs, "run")} so far`);
@@ -245,7 +249,7 @@ class Search {
     const { runs, pairs, seeds, faults } = this.#counts;
     const { report } = this.#coverage;
     const lines = [
-      `exploreApp: ${plural(runs, "run")} passed with ${plural(faults, "fault")}, including ${plural(pairs, "pair")} and ${plural(seeds, "seed")}`,
+      `exploreApp: ${plural(runs, "run")} passed, including ${plural(pairs, "pair")} and ${plural(seeds, "seed")}; ${plural(faults, "fault")} struck`,
       ...report.flatMap(describeCoverage),
     ];
     if (report.every(({ processes }) => processes[0] === "main"))

@@ -10,6 +10,7 @@ import { DrawingRecorder } from "../../../observe/drawing-recorder.ts";
 import type { Computer, Stage } from "../../../observe/observer.ts";
 import { START_MS } from "../app-plan.ts";
 import type { Outcome } from "../app-run.ts";
+import type { Phase } from "../process.ts";
 import { laneOf } from "./process-lane.ts";
 
 const shifted = (at: Instant): Instant => Math.max(0, at - START_MS * 1000) as Instant;
@@ -42,6 +43,7 @@ export class AppDrawing extends DrawingRecorder {
     for (const { incidents } of this.tracks)
       for (const [nth, incident] of incidents.entries())
         incidents[nth] = { ...incident, at: shifted(incident.at) };
+    for (const [process, own] of phases) for (const phase of own) this.#markFault(process, phase);
     const violation = report.violation && { ...report.violation, at: shifted(report.violation.at) };
     const shown = { ...report, violation, simulatedMs: endMs };
     const lanes = [...phases].map(([process, own]) =>
@@ -53,5 +55,13 @@ export class AppDrawing extends DrawingRecorder {
     );
     mkdirSync(path.dirname(file), { recursive: true });
     writeFileSync(file, drawingOf(this, shown, name, title, lanes));
+  }
+
+  /** Adds a phase to the row of faults, if a fault has begun or ended it. */
+  #markFault(process: string, { kind, what, fromMs, toMs = 0, crash }: Phase): void {
+    const mark = (ms: number, text: string): void =>
+      void this.mishaps.push({ at: (ms * 1000) as Instant, fault: `${process} ${text}` });
+    if (crash !== undefined) mark(toMs, crash);
+    if (kind === "frozen" || kind === "cut") mark(fromMs, what);
   }
 }
