@@ -9,7 +9,7 @@ import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect, fromProfile } from "../../src/exports/client.ts";
 import { blocksOf } from "../deploy/page.ts";
 import { mainFile, Running, repository, start, useFolder } from "../e2e/program.ts";
-import { withSeed } from "../effort.ts";
+import { cases, withSeed } from "../effort.ts";
 
 const pages = [
   "README.md",
@@ -17,6 +17,7 @@ const pages = [
   "docs/workers.md",
   "docs/embedding.md",
   "docs/transactions.md",
+  "docs/simulate-your-own.md",
 ];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
@@ -109,7 +110,9 @@ test.each([
 test("the tests of the page on testing pass", { timeout: 600_000 }, async () => {
   const text = readFileSync(path.join(repository, "docs/testing.md"), "utf8");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
-    writeFileSync(path.join(folder, `${at}.test.ts`), withSeed(block));
+    // A whole sweep takes half a minute, so it runs only with more effort.
+    const source = cases(1) > 1 ? block : block.replace("{ sweep: true }", "{ forMs: 5000 }");
+    writeFileSync(path.join(folder, `${at}.test.ts`), withSeed(source));
   }
   // As for an installed package.
   const config = "export default { test: { server: { deps: { external: [/dist/] } } } };";

@@ -39,8 +39,6 @@ test("the corrected program has none", () => {
 });
 
 test("the property test is a program", () => {
-  const protocol = program
-    .slice(program.indexOf("class Register"))
-    .replace("process.exitCode = await simulate(", "const protocol = (");
+  const protocol = program.slice(0, program.indexOf("process.exitCode"));
   expect(run("property.mjs", `${protocol}\n${property}`)).toContain("Property failed after");
 });
