@@ -13,3 +13,9 @@ test("only a Kafka producer's retry with the same sequence may have other bytes"
     expect(isSameBatch(stored, { ...sent, ...other }, true)).toBe(false);
   expect(isSameBatch({ ...stored, producerId: 7 }, { ...sent, producerId: 7 }, true)).toBe(false);
 });
+
+test("other bytes under the sequence of a producer that is not kafkajs are no retry", () => {
+  const stored = { bodyCrc: 1, producerId: 2 ** 51, epoch: 0, sequence: 5 };
+  expect(isSameBatch(stored, stored, true)).toBe(true);
+  expect(isSameBatch(stored, { ...stored, bodyCrc: 2 }, true)).toBe(false);
+});

@@ -211,35 +211,3 @@ test("an unknown producer begins anywhere, but does not overtake a batch that wa
   expect(await from(2, 1)).toEqual([-ERROR.outOfOrderSequenceNumber]);
   expect([await from(2, 0), await from(2, 1)]).toEqual([[2], [3]]);
 });
-
-test("new records of kafkajs are stored even if it reuses a sequence number", async () => {
-  const name = "reused";
-  await cluster.client.createTopic(name);
-  const { producerId } = await client.send(InitProducerId, { transactionalId: null });
-  let time = 0;
-  const send = async (sequence: number, value: string, more = {}) => {
-    const record = {
-      offsetDelta: 0,
-      timestampDelta: 0,
-      key: null,
-      value: Buffer.from(value),
-      headers: [],
-      ...more,
-    };
-    const body = encodeKafkaBody([record], ++time, { producerId, epoch: 0, sequence });
-    const partitionData = [{ index: 0, records: Buffer.concat([kafkaPrefix(body, 0, -1), body]) }];
-    const { responses } = await client.send(
-      Produce,
-      { acks: -1, topicData: [{ name, partitionData }] },
-      7,
-    );
-    return responses[0]?.partitionResponses[0]?.baseOffset;
-  };
-  expect([await send(0, "a"), await send(0, "a")]).toEqual([0, 0]);
-  expect([await send(0, "b"), await send(1, "c"), await send(1, "c")]).toEqual([1, 2, 2]);
-  expect(await send(1, "c", { key: Buffer.from("k") })).toBe(3);
-  expect(await send(1, "c", { headers: [{ name: "h", value: null }] })).toBe(4);
-  expect(await fetchFrom(name, [0])).toEqual(["a,b,c,c,c"]);
-  await cluster.client.topic(name).trim(5, { partition: 0 });
-  expect(await send(1, "c")).toBe(2);
-});

@@ -7,6 +7,7 @@ import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts
 import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
 import { KAFKA_PRODUCER_MIN } from "../../../src/entries/record-batch.ts";
 import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
+import { isOrdinaryProducer } from "../../../src/kafka/broker/producer-ids.ts";
 import { BACKLOG_FULL } from "../../../src/node/offload/offloading.ts";
 import { needsKeys } from "../../../src/state/topic-state.ts";
 import type { Call } from "../../clients/history.ts";
@@ -454,10 +455,11 @@ function isSameTopic(topic: TopicVersion, info: TopicInfo, index: number): boole
 
 type BatchIdentity = Pick<EntryHead, "bodyCrc" | "producerId" | "epoch" | "sequence">;
 
-/** In Kafka's protocol only the sequence identifies a retry: kafkajs gives it new timestamps. */
+/** A retry has the same bytes, unless it may come from kafkajs, which gives it new timestamps. */
 export function isSameBatch(stored: BatchIdentity, sent: BatchIdentity, isRetry: boolean): boolean {
   if (stored.bodyCrc === sent.bodyCrc) return true;
-  if (!isRetry || sent.producerId < KAFKA_PRODUCER_MIN) return false;
+  if (!isRetry || sent.producerId < KAFKA_PRODUCER_MIN || isOrdinaryProducer(sent.producerId))
+    return false;
   return (["producerId", "epoch", "sequence"] as const).every((key) => stored[key] === sent[key]);
 }
 

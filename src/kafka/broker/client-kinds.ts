@@ -1,5 +1,5 @@
-// What the metadata says about a member that has stopped. Most clients keep trying a broker while it
-// is listed, so it leaves the list at once, as in Kafka. Three libraries need more.
+// Guesses a client's library from its name and its versions, for the workarounds that some libraries
+// need. A wrong guess may cost time, but never a promise: ../README.md lists each guess and its cost.
 
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
@@ -15,13 +15,23 @@ export function isLibrdkafka({ software, clientId }: Call): boolean {
   return /rdkafka|confluent-kafka|karafka|waterdrop/i.test(`${software} ${clientId}`);
 }
 
+const KAFKAJS_VERSIONS = { InitProducerId: 1, Metadata: 6, Produce: 7 } as const;
+
 /**
  * kafkajs stays with a dead follower for five minutes. It means to look for that follower among the
  * offline replicas, but looks for the leader. It also reuses sequence numbers
- * (records/reused-sequences.ts). It sends no name, and these versions.
+ * (records/reused-sequences.ts). It sends no name. Neither does Sarama, whose default client id is "sarama".
  */
-export function mayBeKafkajs({ software, version }: Call, api: "Metadata" | "Produce"): boolean {
-  return software === "" && version === (api === "Metadata" ? 6 : 7);
+export function mayBeKafkajs(
+  { software, version, clientId }: Call,
+  api: keyof typeof KAFKAJS_VERSIONS,
+): boolean {
+  return software === "" && version === KAFKAJS_VERSIONS[api] && clientId !== "sarama";
+}
+
+/** A consumer of kafka-python throws if its connection is closed (leaderless.ts). */
+export function mayBePythonConsumer({ software, clientId }: Call): boolean {
+  return software.startsWith("kafka-python ") && !clientId?.startsWith("kafka-python-producer");
 }
 
 /** franz-go asks the leader again after 30 minutes. */

@@ -6,6 +6,7 @@ import { Metadata } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
 import { FindCoordinator } from "../protocol/group-apis.ts";
 import type { Api, RequestOf, ResponseOf } from "../protocol/schema.ts";
+import { mayBePythonConsumer } from "./client-kinds.ts";
 import { CATCH_UP, clusterOf } from "./cluster.ts";
 import { NO_COORDINATOR } from "./groups/coordinator.ts";
 import type { Call } from "./handler.ts";
@@ -38,8 +39,4 @@ export function responseWithoutLeader(
   // The client also throws if a response has only one topic, and that has an error.
   if (topics.length === 1) topics.push(...topics);
   return { brokers, clusterId: id, topics } satisfies ResponseOf<typeof Metadata>;
-}
-
-function mayBePythonConsumer({ software, clientId }: Call): boolean {
-  return software.startsWith("kafka-python ") && !clientId?.startsWith("kafka-python-producer");
 }

@@ -4,6 +4,7 @@
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { decodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
 import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
+import { isOrdinaryProducer } from "../../../src/kafka/broker/producer-ids.ts";
 import { DescribeGroups, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
 import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
 import { Running } from "../../e2e/program.ts";
@@ -134,6 +135,7 @@ describe.each(Object.entries(LACKS))("%s", (name, lacks) => {
       await new Driver("produce", codec, acks).write(sent).close();
       const { compression, producerId } = await batchAt((nth + 1) * sent.length - 1);
       expect([compression, producerId >= 0]).toEqual([nth, acks === -1]);
+      if (acks === -1) expect(isOrdinaryProducer(producerId)).toBe(name !== "kafkajs");
     }
     const expected = CODECS.flatMap(() => sent).map((record, offset) => {
       const time = lacks.includes("own times") ? expect.any(Number) : TIME + (offset % sent.length);

@@ -21,14 +21,13 @@ import type { FoundPartition } from "../../../state/topic-state.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { Produce } from "../../protocol/record-apis.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
-import { mayBeKafkajs } from "../client-kinds.ts";
 import { type Result as Failure, resultOf } from "../errors.ts";
 import { fillsRoomyFrame } from "../frames.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
 import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
 import { aheadMsMax } from "./partitions.ts";
-import { type BatchConditions, verifyRetry } from "./reused-sequences.ts";
+import { type BatchConditions, mayReuseSequences, verifyRetry } from "./reused-sequences.ts";
 
 /** The response for one partition. It is filled in when the node answers. */
 interface Result {
@@ -184,7 +183,7 @@ class BatchAppends {
       }
       if (--this.#open === 0) this.#resolve?.();
     };
-    const isSuspect = draft.producerId !== 0 && mayBeKafkajs(this.#call, "Produce");
+    const isSuspect = mayReuseSequences(this.#call, draft);
     node.append(
       null,
       draft,

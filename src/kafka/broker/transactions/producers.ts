@@ -38,6 +38,7 @@ import {
   type RightOf,
   serve,
 } from "../handler.ts";
+import { drawProducerId } from "../producer-ids.ts";
 import {
   allows,
   asIs,
@@ -172,13 +173,13 @@ function epochOf(request: {
   return { producerId: request.producerId, epoch: request.producerEpoch };
 }
 
-/** A producer id has 52 random bits. Without transactions it needs neither a right nor an entry. */
+/** A producer id is random. Without transactions it needs neither a right nor an entry. */
 async function initProducerId(
   request: RequestOf<typeof InitProducerId>,
   call: Call,
 ): Promise<Reply<typeof InitProducerId>> {
   const { transactionalId: id, transactionTimeoutMs: timeoutMs } = request;
-  const newProducerId = 2 ** 52 + (call.random() >>> 12) * 2 ** 32 + call.random();
+  const newProducerId = drawProducerId(request, call);
   if (id === null) return { producerId: newProducerId, producerEpoch: 0 };
   if (id === "") return failed(ERROR.invalidRequest);
   if (!isTransactionTimeout(timeoutMs)) return failed(ERROR.invalidTransactionTimeout);

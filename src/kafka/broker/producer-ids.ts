@@ -1,0 +1,43 @@
+// The ids of Kafka's producers. An id is random, and its range says whether the producer may be
+// kafkajs, which needs records/reused-sequences.ts. A connection cannot show that, because kafkajs
+// sends its handshake only once, to any member. The id comes with every batch, also to a new leader.
+//
+//   from 2^52   kafkajs, producers with a transactional id, and all that got their id from 0.4 or earlier
+//   from 2^51   all other producers
+//   from 2^50   substitutes, under which the leader stores a batch that reuses a sequence number
+
+import type { InitProducerId } from "../protocol/record-apis.ts";
+import type { RequestOf } from "../protocol/schema.ts";
+import { mayBeKafkajs } from "./client-kinds.ts";
+import type { Call } from "./handler.ts";
+
+const KAFKAJS_MIN = 2 ** 52;
+const ORDINARY_MIN = 2 ** 51;
+const SUBSTITUTE_MIN = 2 ** 50;
+const LOW_BITS = 2 ** 32;
+
+export function drawProducerId(
+  { transactionalId, transactionTimeoutMs }: RequestOf<typeof InitProducerId>,
+  call: Call,
+): number {
+  // Sarama uses the versions of kafkajs, but sends a timeout only with a transactional id.
+  const isKafkajs = mayBeKafkajs(call, "InitProducerId") && transactionTimeoutMs > 0;
+  // A transactional id keeps its producer id, and its next holder may be kafkajs.
+  const first = isKafkajs || transactionalId !== null ? KAFKAJS_MIN : ORDINARY_MIN;
+  return idFrom(first, call.random(), call.random());
+}
+
+/** Whether the producer is known not to be kafkajs, so that a sequence number identifies its batch. */
+export function isOrdinaryProducer(id: number): boolean {
+  return id >= ORDINARY_MIN && id < KAFKAJS_MIN;
+}
+
+/** The id of the substitute for a producer's batch. `hash` has 32 bits. */
+export function substituteIdOf(producerId: number, hash: number): number {
+  return idFrom(SUBSTITUTE_MIN, producerId, hash);
+}
+
+/** An id of the range that begins at `first`, and ends at twice that. */
+function idFrom(first: number, high: number, low: number): number {
+  return first + (high % (first / LOW_BITS)) * LOW_BITS + low;
+}
