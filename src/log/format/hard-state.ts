@@ -195,12 +195,15 @@ export class HardStateFile {
   #current: HardStateSlot;
   /** Number of the last write, whether it became durable or not. */
   #lastSequence: number;
+  /** The term and vote of that write. One slot may have them, so no later write takes them back. */
+  #lastVote: Pick<HardState, "term" | "votedFor">;
   readonly #mutex = new Mutex();
 
   /** `current` is durable in at least one slot. */
   constructor(current: HardStateSlot) {
     this.#current = current;
     this.#lastSequence = current.sequence;
+    this.#lastVote = current.hardState;
   }
 
   /** The durable state. */
@@ -217,7 +220,10 @@ export class HardStateFile {
     yield* this.#mutex.lock();
     try {
       this.#lastSequence++;
-      const next = { ...change(this.#current), sequence: this.#lastSequence };
+      const { term, votedFor } = this.#lastVote;
+      const hardState = { ...this.#current.hardState, term, votedFor };
+      const next = { ...change({ ...this.#current, hardState }), sequence: this.#lastSequence };
+      this.#lastVote = next.hardState;
       for (const slot of BOTH_SLOTS) {
         const write = () => perform(...writeSlots(next, [slot]));
         yield* this.space?.withReserve(write) ?? write();
