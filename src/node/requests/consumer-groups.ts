@@ -3,7 +3,15 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
-import type { Instant, LogIndex, NodeId, RequestId, Term } from "../../base/ids.ts";
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  millis,
+  type NodeId,
+  type RequestId,
+  type Term,
+} from "../../base/ids.ts";
 import { controlDraft } from "../../entries/control.ts";
 import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../entries/groups.ts";
 import {
@@ -17,7 +25,7 @@ import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
 import type { Clocks } from "../duties/clocks.ts";
 import type { Expiry } from "../duties/expiry.ts";
-import type { AnswerOutput } from "../output.ts";
+import type { OutputDraft } from "../output.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { placesOf } from "./group-reads.ts";
@@ -30,10 +38,12 @@ export interface GroupPeers {
   withoutTopics(): readonly NodeId[];
 }
 
+const WARNING_PAUSE = millis(60_000);
+
 export class ConsumerGroups {
   readonly #replica: Replica;
   readonly #clocks: Clocks;
-  readonly #output: AnswerOutput;
+  readonly #output: Pick<OutputDraft, "answer" | "notice">;
   readonly #peers: GroupPeers;
   readonly #expiry: Pick<Expiry, "makeRoom">;
   /** Followers take no larger entry. */
@@ -44,10 +54,11 @@ export class ConsumerGroups {
   /** Requests without an answer, with their groups. */
   readonly #waiting = new Map<RequestId, string>();
   #topicsChangedIndex = 0 as LogIndex;
+  #nextWarningAt = 0 as Instant;
 
   constructor(
     replica: Replica,
-    output: AnswerOutput,
+    output: Pick<OutputDraft, "answer" | "notice">,
     peers: GroupPeers,
     clocks: Clocks,
     options: Pick<NodeOptions, "batchBytesMax" | "groups">,
@@ -150,9 +161,22 @@ export class ConsumerGroups {
     for (;;) {
       const output = this.#machine.takeOutput();
       if (output === null) return;
-      for (const { id, answer } of output.answers) this.#answer(id, answer);
+      for (const { id, answer } of output.answers) {
+        if (answer.kind === "refused") this.#maybeWarn(now, id, answer.fault);
+        this.#answer(id, answer);
+      }
       for (const change of output.changes) this.#propose(now, change);
     }
+  }
+
+  /** Logs the refusal of a consumer with another protocol, because librdkafka does not show the reason. */
+  #maybeWarn(now: Instant, id: RequestId, fault: Fault): void {
+    if (fault.code !== "protocol-mismatch" || now < this.#nextWarningAt) return;
+    this.#nextWarningAt = after(now, WARNING_PAUSE);
+    const group = this.#waiting.get(id) ?? null;
+    const remedy =
+      "to change a group's protocol, stop all its consumers before you start the new ones";
+    this.#output.notice("warn", "group-protocol-refused", { group, why: fault.what, remedy });
   }
 
   #follow(now: Instant): void {
