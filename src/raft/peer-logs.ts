@@ -12,7 +12,11 @@
 //      can win an election does, so this rule needs no time limit.
 //   2. A log must not be behind that of a voter, because a voter that has crashed no longer knows
 //      which of its entries are committed. They may not be, and the voter may be unable to lead. So
-//      this holds only for a while after the voter's first report.
+//      this holds only for a while after the voter's first report. It also holds if the voter is
+//      down, because it may be restarting with the only copy.
+//
+// A report ends when this server commits the removal or replacement of its sender. It does not end
+// merely because the membership lacks the sender: that membership may have been rolled back, too.
 
 import {
   after,
@@ -22,7 +26,7 @@ import {
   type Micros,
   type Term,
 } from "../base/ids.ts";
-import { isVoterIn, MEMBERS_MAX, type Membership } from "../entries/cluster-members.ts";
+import { isVoterIn, MEMBERS_MAX, type Membership, nameOf } from "../entries/cluster-members.ts";
 import { type EntryId, isBehind } from "../entries/entry.ts";
 import type { RaftEvent } from "./protocol.ts";
 
@@ -43,6 +47,8 @@ interface PeerLog {
 export class PeerLogs {
   /** The peer for whose log an election was last held up; null once there is a leader. */
   awaited: MemberId | null = null;
+  /** Whether only rule 2 held it up, so that the wait ends by itself. */
+  isWaitLimited = false;
   readonly #logs = new Map<MemberId, PeerLog>();
   readonly #logEndTime: Micros;
 
@@ -64,15 +70,34 @@ export class PeerLogs {
     }
   }
 
+  /** Forgets the peers that a committed change of the membership has removed or replaced. */
+  membershipCommitted(before: Membership, now: Membership): void {
+    const added = now.members.filter(({ id }) => !lists(before, id));
+    for (const peer of this.#logs.keys()) {
+      if (lists(now, peer)) continue;
+      const isReplaced = added.some(({ id }) => nameOf(id) === nameOf(peer));
+      if (lists(before, peer) || isReplaced) this.#logs.delete(peer);
+    }
+  }
+
   /** Whether a log that ends at `last` may be elected. If not, `awaited` names the reason. */
   admit(now: Instant, last: EntryId, membership: Membership): boolean {
     this.awaited = null;
+    this.isWaitLimited = true;
     for (const [peer, log] of this.#logs) {
       // A log of a later term has diverged already, and the peer could never get its vote.
       const lacksCommit = last.index < log.commitIndex && last.term <= log.lastTerm;
       const countsEnd = now < log.endCountsUntil && isVoterIn(membership, peer);
       if (lacksCommit || (countsEnd && isBehind(last, log.end))) this.awaited = peer;
+      if (lacksCommit) {
+        this.isWaitLimited = false;
+        break;
+      }
     }
     return this.awaited === null;
   }
+}
+
+function lists({ members }: Membership, peer: MemberId): boolean {
+  return members.some(({ id }) => id === peer);
 }

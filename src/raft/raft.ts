@@ -127,6 +127,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return this.#server.commitIndex;
   }
 
+  /** The commit index to report to peers. Unlike `commitIndex` it includes RaftRestored.committed. */
+  get knownCommitIndex(): LogIndex {
+    return this.#server.knownCommitIndex;
+  }
+
   /** Whether the log lost durable entries and has not recovered: see lost-entries.ts. */
   get isMending(): boolean {
     return this.#server.loss !== 0;
@@ -146,6 +151,11 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   /** The peer for whose entries this server holds up an election: see peer-logs.ts. */
   get awaitedPeer(): MemberId | null {
     return this.#server.peerLogs.awaited;
+  }
+
+  /** Whether the wait for `awaitedPeer` ends by itself. */
+  get isWaitLimited(): boolean {
+    return this.#server.peerLogs.isWaitLimited;
   }
 
   /**

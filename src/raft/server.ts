@@ -146,9 +146,13 @@ export class Server {
     return floor !== "unknown" && !isBehind({ index: lastIndex, term: lastTerm }, floor);
   }
 
-  /** Whether the entry at `index` is known to be committed, now or from before the restart. */
+  /** The last entry that is known to be committed, now or from before the restart. */
+  get knownCommitIndex(): LogIndex {
+    return Math.max(this.#commitIndex, this.#committedBefore) as LogIndex;
+  }
+
   isCommitted(index: LogIndex): boolean {
-    return index <= this.#commitIndex || index <= this.#committedBefore;
+    return index <= this.knownCommitIndex;
   }
 
   /** Whether it may stand for election. For an exception see Follower.mayStand. */
@@ -218,6 +222,7 @@ export class Server {
     assert(at.index > this.#commitIndex, "a snapshot never goes back", at.index);
     this.journal.install(snapshot, this.#commitIndex);
     this.log.install(at);
+    this.peerLogs.membershipCommitted(this.configuration.committed, membership);
     this.configuration.installed(at.index, membership);
     this.#commitIndex = at.index;
     this.#termsSinceCommit = 0;
@@ -236,7 +241,10 @@ export class Server {
     this.#commitIndex = index;
     this.#termsSinceCommit = 0;
     this.log.committed(index);
+    const before = this.configuration.committed;
     this.configuration.commitRose(index);
+    const { committed } = this.configuration;
+    if (committed !== before) this.peerLogs.membershipCommitted(before, committed);
     return true;
   }
 
