@@ -8,6 +8,7 @@ import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
 import type { Notice } from "../../src/base/notice.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { nameOf as nameOfMember } from "../../src/entries/cluster-members.ts";
+import type { SettingChanges } from "../../src/entries/cluster-settings.ts";
 import type { Founding } from "../../src/entries/founding.ts";
 import type { GossipStatus } from "../../src/gossip/protocol.ts";
 import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
@@ -36,6 +37,7 @@ import type { SimGossipNetwork } from "../world/sim-gossip-network.ts";
 import type { SimEndpoint } from "../world/sim-network.ts";
 import { SIM_STORE_ADDRESS, type SimStore, type StoreSettings } from "../world/sim-store.ts";
 import { NODE_FILES } from "./node-files.ts";
+import { withOverstatedCommits } from "./node-frames.ts";
 import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
 import { loadedDisk } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
@@ -110,6 +112,10 @@ export class SimComputer extends SimServer implements Computer {
   backup: BackupFacts | null = null;
   /** Overrides the plan from the next start on; undefined: no change. */
   retentionMs: number | undefined = undefined;
+  /** The settings of the cluster in its configuration, from the next start on. */
+  firstSettings: SettingChanges | undefined = undefined;
+  /** From the next start on, its hellos report commits that no other node has. */
+  overstatesCommits = false;
   /** These settings hold from the next start on. Null: it has no store. */
   storeSettings: StoreSettings | null = {};
   readonly #shortFetches = new Set<RequestId>();
@@ -267,7 +273,7 @@ export class SimComputer extends SimServer implements Computer {
       clock,
       disk: this.disk,
       store: this.#plugStore(),
-      network: endpoint,
+      network: this.overstatesCommits ? withOverstatedCommits(endpoint) : endpoint,
       clients: { answer: (answer) => this.#answered(answer) },
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: prng.fork("node"),
@@ -596,6 +602,7 @@ function nodeOptionsOf(
     address,
     clusterId,
     retentionMs,
+    firstSettings,
     isRolledBack,
     place,
     storeSettings,
@@ -618,6 +625,7 @@ function nodeOptionsOf(
   return {
     ...bounds,
     ...(retentionMs === undefined ? {} : { retentionMs }),
+    ...(firstSettings && { firstSettings }),
     isCopy: isRolledBack,
     name,
     clusterId,

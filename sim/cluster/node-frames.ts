@@ -1,8 +1,11 @@
 // What the simulated network knows of the frames between nodes of Cairn.
 
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/base/ids.ts";
 import { peerIdentity } from "../../src/entries/cluster-members.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
+import { RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
+import type { Network } from "../../src/ports/network.ts";
 import type { FrameForms } from "../world/sim-network.ts";
 
 /** The sender has already limited the body; rules only read the head. */
@@ -25,3 +28,27 @@ function kindOf(frame: FrozenBytes): string {
 }
 
 export const NODE_FRAMES: FrameForms = { kindOf, identityOf: peerIdentity };
+
+/** More entries than any run appends. */
+const LOST_ENTRIES = 1_000_000;
+
+/**
+ * Makes a node's hellos look like those of a member that has diverged, because the others lost
+ * committed entries. A real loss would end the run at the checkers of safety.
+ */
+export function withOverstatedCommits(network: Network): Network {
+  return {
+    dial: (...call) => network.dial(...call),
+    close: (...call) => network.close(...call),
+    attach: (inbox) => network.attach(inbox),
+    send(link, parts) {
+      const sent = decodeMessage(freeze(concat(parts)), BODY_BYTES_MAX);
+      if (sent.kind !== "hello" || !sent.hello.clusterInfo?.reach) return network.send(link, parts);
+      const { lastIndex, lastTerm } = sent.hello.clusterInfo.reach;
+      const index = (lastIndex + LOST_ENTRIES) as LogIndex;
+      const reach = { commitIndex: index, lastIndex: index, lastTerm };
+      const hello = { ...sent.hello, clusterInfo: { ...sent.hello.clusterInfo, reach } };
+      return network.send(link, encodeHello(new RouteBytes(sent.route), hello));
+    },
+  };
+}

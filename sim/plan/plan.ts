@@ -690,6 +690,12 @@ const second = z.strictObject({
 const finalFault = z.discriminatedUnion("kind", [
   /** The volumes of all voters but the nth go back to snapshots. That one may restart, too. */
   z.strictObject({ kind: z.literal("old-volumes"), survivor: count, isRestarted: z.boolean() }),
+  /** Likewise, but the survivor restarts cleanly, reports its log, and is then down for a long time. */
+  z.strictObject({ kind: z.literal("stopped-survivor"), survivor: count }),
+  /** The leader reports entries that no other voter has, and then dies. */
+  z.strictObject({ kind: z.literal("dead-voter") }),
+  /** A follower reports commits that the cluster has lost. It is wiped and replaced, and the leader dies. */
+  z.strictObject({ kind: z.literal("stale-report") }),
   /** The leader crashes while each fsync takes an election timeout. */
   z.strictObject({ kind: z.literal("slow-syncs") }),
 ]);

@@ -103,7 +103,7 @@ export const WEIGHTS = {
   "new-address":                [    8,   14,   0,    0,     20,        0,        0,       0,   0],
   "clock-step":                 [    6,   12,   0,   30,     30,       30,       30,      20,  90],
   "clock-leap":                 [    4,    8,   0,   15,     15,       15,       15,       5,  25],
-  "shorter-retention":          [    2,    4,   0,    5,      5,        5,        5,       0,   5],
+  "shorter-retention":          [    8,    8,   0,    5,      5,        5,        5,       0,   5],
   "slow-disk":                  [    5,   10,   0,  130,     15,       20,        0,       0,  40],
   "slow-reads":                 [    8,   16,   0,   50,      0,        0,        0,       0,   0],
   "disk-stall":                 [    6,   14,   0,   30,      0,        0,        0,       0,   0],
@@ -172,6 +172,7 @@ export const WEIGHTS = {
   "final-blackout":             [   20,   30,   0,    0,      0,        0,        0,       0,   0],
   "old-volumes":                [   25,   25,   0,   25,      0,        0,        0,       0,   0],
   "slow-election":              [   12,   15,   0,   15,      0,        0,        0,       0,   0],
+  "peer-reports":               [   60,   60,   0,   25,      0,        0,        0,       0,   0],
   "idle-recovery":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "early-end":                  [  100,    0,   0,    0,      0,        0,        0,       0,   0],
 

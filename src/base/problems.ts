@@ -75,7 +75,7 @@ export const AGENT_PROBLEMS = {
     "give every member the same Kafka listeners and the same password-login",
   ),
   "record-limits-differ": fault(
-    "members have different limits for records, and each applies its own when it leads",
+    "members have different limits for records",
     "give every member the same retention-ms, retention-bytes and record-bytes-max",
   ),
   "store-differs": fault(
@@ -169,8 +169,8 @@ export const AGENT_PROBLEMS = {
     "restart it, or undo them",
   ),
   "setting-pending": warning(
-    "its configuration will change the whole cluster when it leads, and a retention then deletes records",
-    "apply it now with `cairn settings set`, or remove it and restart the agent",
+    "its configuration has a setting of the cluster that does not apply yet",
+    "apply it with `cairn settings set`, give it to all voters, or remove it and restart the agent",
   ),
   "setting-ignored": warning(
     "its configuration has other values than the cluster, whose values count",

@@ -30,6 +30,8 @@ export interface ClusterSetting {
   readonly low: number;
   readonly high: number;
   readonly help: string;
+  /** What a value below the standard deletes. */
+  readonly deletes?: string;
   /** The name of the same setting in a Kafka broker. */
   readonly kafka?: string;
   /** Kafka's value counts in units of this size. Absent: 1. */
@@ -53,6 +55,7 @@ const ROWS = {
     low: 1000,
     high: UNLIMITED,
     help: "topics delete records that are older",
+    deletes: "older records of all topics without a retention of their own",
     kafka: "log.retention.ms",
   },
   "topic-retention-bytes": {
@@ -61,6 +64,7 @@ const ROWS = {
     low: 1024,
     high: UNLIMITED,
     help: "size of each partition of a topic",
+    deletes: "the oldest records of all topics without a size limit of their own",
     kafka: "log.retention.bytes",
   },
   "topic-message-bytes": {
@@ -100,6 +104,7 @@ const ROWS = {
     low: 1000,
     high: UNLIMITED,
     help: "how long an expired object stays, for backups",
+    deletes: "expired objects that backups may need",
   },
   "offload-backlog-bytes": {
     unit: "bytes",
@@ -122,6 +127,7 @@ const ROWS = {
     low: 1,
     high: 1_000_000,
     help: "pairs of producer and partition",
+    deletes: "idle producers",
   },
   "producer-expiry-ms": {
     unit: "ms",
@@ -129,6 +135,7 @@ const ROWS = {
     low: 1000,
     high: UNLIMITED,
     help: "idle time after which a producer is forgotten",
+    deletes: "idle producers",
     kafka: "producer.id.expiration.ms",
   },
   "transactional-ids-max": {
@@ -137,6 +144,7 @@ const ROWS = {
     low: 1,
     high: 1_000_000,
     help: "transactional ids",
+    deletes: "idle transactional ids",
   },
   "transactional-id-expiry-ms": {
     unit: "ms",
@@ -144,6 +152,7 @@ const ROWS = {
     low: 1000,
     high: UNLIMITED,
     help: "idle time after which an id is forgotten",
+    deletes: "idle transactional ids",
     kafka: "transactional.id.expiration.ms",
   },
   "groups-max": {
@@ -152,6 +161,7 @@ const ROWS = {
     low: 1,
     high: 100_000,
     help: "consumer groups",
+    deletes: "the offsets of unused groups",
   },
   "group-offsets-max": {
     unit: "count",
@@ -159,6 +169,7 @@ const ROWS = {
     low: 1,
     high: 5_000_000,
     help: "committed offsets of all groups",
+    deletes: "the offsets of unused groups",
   },
   "offsets-expiry-ms": {
     unit: "ms",
@@ -166,6 +177,7 @@ const ROWS = {
     low: 1000,
     high: UNLIMITED,
     help: "how long an unused group keeps its offsets",
+    deletes: "the offsets of unused groups",
     kafka: "offsets.retention.minutes",
     kafkaUnit: 60_000,
   },
@@ -175,6 +187,7 @@ const ROWS = {
     low: 1000,
     high: DAY_MS,
     help: "least idle time before a full table forgets",
+    deletes: "idle producers and transactional ids",
   },
 } satisfies Record<string, ClusterSetting>;
 
@@ -189,6 +202,12 @@ export type SettingChanges = Readonly<Partial<Record<ClusterSettingName, number 
 
 export function isClusterSetting(name: string): name is ClusterSettingName {
   return Object.hasOwn(ROWS, name);
+}
+
+/** What this value deletes that the standard would keep; null if nothing. */
+export function deletedBy(name: ClusterSettingName, value: number): string | null {
+  const { standard, deletes = null } = CLUSTER_SETTINGS[name];
+  return value < standard ? deletes : null;
 }
 
 export function withStandards(changes: SettingChanges): ClusterSettings {

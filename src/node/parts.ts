@@ -21,6 +21,7 @@ import { TransactionDuty } from "./duties/transactions.ts";
 import { Handover } from "./health/handover.ts";
 import { Health } from "./health/health.ts";
 import { Setups } from "./health/setups.ts";
+import { VoterSettings } from "./health/voter-settings.ts";
 import { Withholding } from "./health/withholding.ts";
 import { Administration } from "./membership/administration.ts";
 import { AdmissionWatch } from "./membership/admission-watch.ts";
@@ -100,7 +101,7 @@ export function buildParts(
 
   const limits = new LimitWatch(context);
   const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.poll(now) });
-  const retention = new Retention(options, replica, clocks, notice);
+  const { settingDuties, setups, retention } = buildSettings(context, links);
   const helpers = { standing, admin, diskGuard, expiry, retention };
   const built = buildRequests(context, links, helpers);
   const { requests, forwarding, reads, backups, groups, offloading } = built;
@@ -116,7 +117,7 @@ export function buildParts(
     forwarding,
     bootstrap,
     level,
-    new FirstSettings(context),
+    ...settingDuties,
     new RecoveryWatch(replica, output, opened),
     comparison,
     new ScrubSchedule(options, replica),
@@ -139,12 +140,25 @@ export function buildParts(
     new Archiving(context, links),
     new CopiedLog(context),
     new MajorityWatch(replica, links, output),
-    new ElectionWatch(context),
+    new ElectionWatch(context, links),
     new AdmissionWatch(options, replica, links, output),
     ...handover.duties,
+    setups,
   ];
   const named = { links, peers, requests, bootstrap, comparison, entryRepair, offloading };
-  return { ...named, pins: transfer.pins, setups: handover.setups, duties };
+  return { ...named, pins: transfer.pins, setups, duties };
+}
+
+/** The parts that depend on what the voters were started with. */
+function buildSettings(context: NodeContext, links: Links) {
+  const { replica, clocks, output } = context;
+  const voters = new VoterSettings(context, links);
+  const firstSettings = new FirstSettings(context, voters);
+  return {
+    settingDuties: [voters, firstSettings],
+    setups: new Setups(context, links, firstSettings),
+    retention: new Retention(() => voters.retention, replica, clocks, output.notice.bind(output)),
+  };
 }
 
 interface HealthSources {
@@ -165,10 +179,8 @@ function buildHandover(context: NodeContext, links: Links, sources: HealthSource
     "wrong-store": sources.offloading.storeFault !== null,
   }));
   const handover = new Handover(context, health, diskGuard);
-  const setups = new Setups(context, links);
   return {
-    duties: [withholding, health, handover, setups],
-    setups,
+    duties: [withholding, health, handover],
     isPending: () => handover.isPending,
   };
 }
@@ -226,13 +238,14 @@ function clusterInfoOf(context: NodeContext): ClusterInfo {
   const { options, replica } = context;
   const { clusterId, founding, hasLog, state } = replica;
   const { committed, end } = state;
+  const commitIndex = replica.raft?.knownCommitIndex ?? committed.index;
   return {
     clusterId,
     isClusterIdGiven: options.isClusterIdDerived !== true,
     hasLog,
     founding,
     members: state.membership.members.map(({ id }) => nameOf(id)),
-    reach: { commitIndex: committed.index, lastIndex: end.index, lastTerm: end.term },
+    reach: { commitIndex, lastIndex: end.index, lastTerm: end.term },
     kafkaAddress: options.kafkaAddress,
     rack: options.rack ?? "",
     levels: { committed: state.featureLevel, accepted: acceptedLevel(context) },

@@ -26,6 +26,7 @@ import {
 } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import { type Membership, memberId, NO_MEMBERS } from "../entries/cluster-members.ts";
+import type { SettingChanges } from "../entries/cluster-settings.ts";
 import {
   type Draft,
   type Entry,
@@ -528,14 +529,14 @@ export class Replica implements Storage {
   }
 
   /** Writes the first entries of a new cluster. Only for an empty log. */
-  bootstrap(membership: Membership, featureLevel: number): void {
+  bootstrap(membership: Membership, featureLevel: number, settings: SettingChanges | null): void {
     const raft = this.#raft;
     assert(raft !== null && this.isEmpty, "only an empty log bootstraps a cluster");
     this.performRaft();
     if (this.#lastWriteId > this.#persistedId) return;
     const { term, votedFor } = raft.status();
     const hardState = { term: Math.max(term, BOOTSTRAP_TERM) as Term, votedFor };
-    const entries = bootstrapEntries(membership, featureLevel);
+    const entries = bootstrapEntries(membership, featureLevel, settings);
     // Raft does not exist until they are durable: nothing is answered before.
     this.#raft = null;
     const writeId = ++this.#lastWriteId as WriteId;

@@ -81,11 +81,16 @@ class Leader {
         this.trims.push(control?.kind === "trim" ? control.startOffset : -1);
       },
     };
-    const options = { ...SETTINGS, retentionMs: 3_600_000 } as never;
+    const options = { ...SETTINGS, retentionMs: 3_600_000 };
     const notice = (_: unknown, what: string) => void this.said.push(what);
     this.clocks = new Clocks(options, replica as never);
     this.sets(aheadMs);
-    this.retention = new Retention(options, replica as never, this.clocks, notice);
+    this.retention = new Retention(
+      () => ({ bytesMax: options.retentionBytes, ageMsMax: options.retentionMs }),
+      replica as never,
+      this.clocks,
+      notice,
+    );
     this.retention.start(this.now);
   }
 

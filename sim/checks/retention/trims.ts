@@ -22,7 +22,9 @@ export class Trims extends Checker {
   readonly #retention: TopicRetention;
   readonly #answering = new AnsweringVoters();
   /** Whether a leader may trim the default topic by itself. */
-  readonly #hasLimits: boolean;
+  #hasLimits: boolean;
+  /** How often a node is restarted with a limit. */
+  readonly #shortenings: number;
   /** The furthest trim of each partition that was requested or proposed, committed or not. */
   readonly #requested = new Map<number, number>();
   /** The topics that a client has asked to delete. */
@@ -35,8 +37,8 @@ export class Trims extends Checker {
   constructor(truth: GroundTruth, plan: Plan) {
     super();
     const { retentionBytes, retentionMs } = plan.options;
-    const isShortened = plan.mishaps.some(({ kind }) => kind === "shorten-retention");
-    this.#hasLimits = isShortened || retentionBytes !== null || retentionMs !== null;
+    this.#shortenings = plan.mishaps.filter(({ kind }) => kind === "shorten-retention").length;
+    this.#hasLimits = this.#shortenings > 1 || retentionBytes !== null || retentionMs !== null;
     this.#truth = truth;
     this.#retention = new TopicRetention(truth.topics, truth.committed, plan);
     truth.listen((node) => ({
@@ -63,6 +65,8 @@ export class Trims extends Checker {
   }
 
   raftChanged(node: Computer, raft: RaftStatus): void {
+    // The limit of a single node applies only if there is no other voter.
+    if (this.#shortenings > 0 && raft.membership.voters.length === 1) this.#hasLimits = true;
     this.#answering.raftChanged(this.stage, node, raft);
   }
 

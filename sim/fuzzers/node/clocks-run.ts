@@ -183,7 +183,12 @@ export class ClocksRun {
     const options = { retentionBytes: null, retentionMs: this.#limitMs } as NodeOptions;
     const notice: ReportNotice = () => undefined;
     this.#clocks = new Clocks({ electionTimeoutMax: millis(ELECTION_MS) }, replica);
-    this.#retention = new Retention(options, replica, this.#clocks, notice);
+    this.#retention = new Retention(
+      () => ({ bytesMax: options.retentionBytes, ageMsMax: options.retentionMs }),
+      replica,
+      this.#clocks,
+      notice,
+    );
     this.#logClock = new LogClock(replica, this.#clocks, notice);
     this.#verdicts = [];
     this.#logTimeSince = this.#now;

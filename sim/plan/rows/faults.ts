@@ -169,7 +169,8 @@ export const FAULTS = {
   "shorter-retention"(s) {
     const restart = { retentionMs: s.pick(300, 2000, 10_000), downMs: s.pick(20, 200) };
     s.avoid("final changes", "ending");
-    for (const node of s.nodes)
+    // The limit of one member alone must delete nothing.
+    for (const node of s.oneIn(2) ? s.nodes : [s.node()])
       s.strike(300 * node, { kind: "shorten-retention", node, ...restart });
   },
   "slow-disk": (s) => maybeStop(s, { kind: "slow-disk", ...spell(s), times: s.pick(5, 20, 80) }),

@@ -243,6 +243,13 @@ export const AFTER_HEALING = {
     s.require(s.settings.finalFault === undefined);
     s.set({ finalFault: { kind: "slow-syncs" } });
   },
+  "peer-reports"(s) {
+    const kind = s.pick("stopped-survivor", "dead-voter", "stale-report");
+    s.avoid("ending", "permanent failure", "several logs");
+    s.require(s.settings.finalFault === undefined);
+    if (kind === "stale-report") s.claim("lost log");
+    s.set({ finalFault: kind === "stopped-survivor" ? { kind, survivor: s.node() } : { kind } });
+  },
   "idle-recovery"(s) {
     s.avoid("several logs");
     s.set({ recoversIdle: true });

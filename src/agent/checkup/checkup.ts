@@ -203,7 +203,9 @@ export class Checkup {
     else if (Date.now() < backupFailedMs + backupEveryMs) yield { what: "backup-failed" };
     if (config.featureLevel < host.status().featureLevel)
       yield { what: "setting-ignored", detail: "feature-level" };
-    const inLog = host.survey?.()?.settings ?? {};
+    const { settings: inLog = {}, pendingSettings = [] } = host.survey?.() ?? {};
+    if (pendingSettings.length > 0)
+      yield { what: "setting-pending", detail: pendingSettings.join("; ") };
     for (const name of SETTINGS.keys()) {
       const field = fieldName(name) as keyof AgentConfig;
       const next = this.#next[field];
@@ -212,8 +214,6 @@ export class Checkup {
           yield { what: "setting-ignored", detail: name };
       } else if (!isDeepStrictEqual(next, config[field]))
         yield { what: "restart-needed", detail: name };
-      else if (isClusterSetting(name) && next !== null)
-        yield { what: "setting-pending", detail: name };
     }
   }
 

@@ -1,21 +1,47 @@
 // Writes the settings of the cluster that this node was started with into the log, each only if no
 // entry has ever named it. So a restart never undoes what an operator has changed since.
+//
+// An election must not decide a setting, so the leader waits until all voters have its value. Only
+// the bootstrap takes the values of one member, and only those that delete nothing.
 
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, NEVER, type WallMs } from "../../base/ids.ts";
-import { CLUSTER_SETTING_NAMES, formatSetting } from "../../entries/cluster-settings.ts";
+import { nameOf } from "../../entries/cluster-members.ts";
+import {
+  CLUSTER_SETTING_NAMES,
+  type ClusterSettingName,
+  deletedBy,
+  formatSetting,
+  type SettingChanges,
+} from "../../entries/cluster-settings.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { NodeContext } from "../context.ts";
+import type { VoterSettings } from "../health/voter-settings.ts";
 import type { Duty } from "./duties.ts";
+
+type Setting = readonly [name: ClusterSettingName, value: number];
+
+/** The settings that the first entries of a new cluster get; null if there are none. */
+export function bootstrapSettings(
+  given: SettingChanges | undefined,
+  featureLevel: number,
+): SettingChanges | null {
+  const harmless = listOf(given).filter((setting) => deletedBy(...setting) === null);
+  return harmless.length === 0 || featureLevel < AGEING_LEVEL ? null : Object.fromEntries(harmless);
+}
 
 export class FirstSettings implements Duty {
   readonly #context: NodeContext;
+  readonly #voters: VoterSettings;
+  readonly #given: readonly Setting[];
   /** Raft may refuse the proposal, for example during a leadership transfer. */
   #retryAt: Instant = NEVER;
   #hasCompared = false;
 
-  constructor(context: NodeContext) {
+  constructor(context: NodeContext, voters: VoterSettings) {
     this.#context = context;
+    this.#voters = voters;
+    this.#given = listOf(context.options.firstSettings);
   }
 
   get deadline(): Instant {
@@ -24,34 +50,70 @@ export class FirstSettings implements Duty {
 
   advance(now: Instant): void {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
-    const { replica, options } = this.#context;
-    const { firstSettings } = options;
-    if (firstSettings === undefined) return;
+    const { replica, options, output } = this.#context;
+    if (this.#given.length === 0) return;
     this.#warnOfIgnored();
     if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
     replica.settleEvents();
-    const known = replica.state.settings.changesAt();
-    const missing = Object.entries(firstSettings).filter(([name]) => !Object.hasOwn(known, name));
-    if (missing.length === 0 || replica.state.latestFeatureLevel < AGEING_LEVEL) return;
+    const due = this.#missing.filter((setting) => this.#obstacleTo(setting) === null);
+    if (due.length === 0 || replica.state.latestFeatureLevel < AGEING_LEVEL) return;
     this.#retryAt = after(now, options.electionTimeoutMax);
-    const changes = Object.fromEntries(missing);
+    output.notice("info", "settings-proposed", { settings: due.map(describe).join(" ") });
+    const changes = Object.fromEntries(due);
     replica.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs), () => undefined);
+  }
+
+  /** Says of each value that is not in the log what it waits for, and what it would delete. */
+  describePending(): string[] {
+    return this.#missing.flatMap((setting) => {
+      const [obstacle, deleted] = [this.#obstacleTo(setting), deletedBy(...setting)];
+      if (obstacle === null) return [];
+      return `${describe(setting)} ${obstacle}${deleted === null ? "" : `, and would delete ${deleted}`}`;
+    });
+  }
+
+  get #missing(): Setting[] {
+    const known = this.#context.replica.state.settings.changesAt();
+    return this.#given.filter(([name]) => !Object.hasOwn(known, name));
+  }
+
+  /** Why the value must not be proposed; null if it may be. */
+  #obstacleTo([name, value]: Setting): string | null {
+    const { state, founding } = this.#context.replica;
+    const dissenters = this.#voters.dissenters(name);
+    if (dissenters.length > 0) return `is not reported by ${dissenters.map(nameOf).join(" or ")}`;
+    // The other voters of the earlier cluster may have held this value back.
+    const isRestoredAlone = founding?.madeOf != null && state.membership.voters.length === 1;
+    return isRestoredAlone && deletedBy(name, value) !== null
+      ? "is held back after a restore or recovery"
+      : null;
   }
 
   /** Warns once, as soon as this node has an entry of the present term. */
   #warnOfIgnored(): void {
-    const { replica, options, output } = this.#context;
+    const { replica, output } = this.#context;
     const { committed, settings } = replica.state;
     if (this.#hasCompared || !replica.raft?.leader || committed.term !== replica.raft.term) return;
     this.#hasCompared = true;
     const known = settings.changesAt(committed.index);
-    for (const setting of CLUSTER_SETTING_NAMES) {
-      const [given, value] = [options.firstSettings?.[setting], settings.committed[setting]];
-      if (typeof given !== "number" || known[setting] === undefined || given === value) continue;
+    for (const [setting, given] of this.#given) {
+      const value = settings.committed[setting];
+      if (known[setting] === undefined || given === value) continue;
       const why =
         `the cluster already has the value ${formatSetting(setting, value)}: ` +
         `remove the setting from this agent, or, if the whole cluster should follow it, change it with \`cairn settings set ${setting}=${formatSetting(setting, given)}\``;
       output.notice("warn", "setting-ignored", { setting, why });
     }
   }
+}
+
+function listOf(settings: SettingChanges = {}): Setting[] {
+  return CLUSTER_SETTING_NAMES.flatMap((name) => {
+    const value = settings[name];
+    return typeof value === "number" ? [[name, value] as const] : [];
+  });
+}
+
+function describe([name, value]: Setting): string {
+  return `${name}=${formatSetting(name, value)}`;
 }

@@ -1,6 +1,6 @@
 // The duty that applies retention limits on the leader, by proposing trims. It has two ways to find
 // them. The sweep (topic-retention.ts) has the log search each partition that has limits. The
-// node's own limits, here, count whole files and trim `default`. They wait for no search and no
+// agents' limits, here, count whole files and trim `default`. They wait for no search and no
 // commit, because a full disk may need that trim first. Both ask age-guard.ts before they use ages.
 
 import { assert } from "../../base/assert.ts";
@@ -16,7 +16,6 @@ import {
 } from "../../base/ids.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
-import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
 import type { Clocks } from "./clocks.ts";
@@ -27,7 +26,8 @@ import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 const AGAIN_AFTER = millis(1000);
 
 export class Retention implements Duty {
-  readonly #limits: RetentionLimits;
+  readonly #agreedLimits: () => RetentionLimits;
+  #limits: RetentionLimits;
   readonly #replica: Replica;
   readonly #clocks: Clocks;
   readonly #ages: AgeGuard;
@@ -41,8 +41,15 @@ export class Retention implements Duty {
   #wasLeader = false;
   #isDiskFilling = false;
 
-  constructor(options: NodeOptions, replica: Replica, clocks: Clocks, notice: ReportNotice) {
-    this.#limits = { bytesMax: options.retentionBytes, ageMsMax: options.retentionMs };
+  /** `agreedLimits` gives those of `default` (health/voter-settings.ts). */
+  constructor(
+    agreedLimits: () => RetentionLimits,
+    replica: Replica,
+    clocks: Clocks,
+    notice: ReportNotice,
+  ) {
+    this.#agreedLimits = agreedLimits;
+    this.#limits = agreedLimits();
     this.#replica = replica;
     this.#clocks = clocks;
     this.#ages = new AgeGuard(replica, clocks, notice);
@@ -97,12 +104,13 @@ export class Retention implements Duty {
     const { raft, state } = this.#replica;
     const isLeader = raft?.role === "leader";
     if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
+    this.#followLimits(now);
+    // Limits may begin to apply only after a leap of the clocks.
+    this.#ages.watchLeaps(now);
     const hasLimits = this.#limits.bytesMax !== null || this.#limits.ageMsMax !== null;
     const hasTopics = state.topics.isUsed || this.#sweep.limitsDefaultAge;
     // A leader may lose its leadership and the only entries of topics in the same turn.
     if (!hasTopics) this.#sweep.stop();
-    if (!hasLimits && !hasTopics) return;
-    this.#ages.watchLeaps(now);
     if (hasTopics) this.#advanceSweep(now, isLeader);
     if (!hasLimits) return;
     if (isLeader !== this.#wasLeader) {
@@ -111,6 +119,17 @@ export class Retention implements Duty {
     }
     if (this.#awaitsRecords && state.committed.endOffset !== this.#checkedEnd) this.#next = now;
     if (now >= this.#next && !this.#isTrimming) this.#applyOwnLimits(now);
+  }
+
+  /** Begins anew if the limits have changed. */
+  #followLimits(now: Instant): void {
+    const limits = this.#agreedLimits();
+    const { bytesMax, ageMsMax } = this.#limits;
+    if (limits.bytesMax === bytesMax && limits.ageMsMax === ageMsMax) return;
+    this.#limits = limits;
+    this.#sweep.setNodeLimits(now, limits);
+    this.#wasLeader = false;
+    this.#next = NEVER;
   }
 
   #advanceSweep(now: Instant, isLeader: boolean): void {

@@ -80,7 +80,7 @@ interface Searched {
 
 export class TopicRetention {
   readonly #replica: RetainedLog;
-  readonly #nodeLimits: RetentionLimits;
+  #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
   /** The topics that this sweep has not reached, the next one last, and when it continues. */
@@ -108,6 +108,11 @@ export class TopicRetention {
   get awaitsEntries(): boolean {
     const { raft } = this.#replica;
     return raft?.role === "leader" && !this.#hasCommitted(raft.term);
+  }
+
+  setNodeLimits(now: Instant, limits: RetentionLimits): void {
+    this.#nodeLimits = limits;
+    if (this.#isLeader) this.#next = now;
   }
 
   /** A segment was sealed, so a partition may exceed its limits. */

@@ -1,13 +1,15 @@
 // Collects this member's conditions (src/base/problems.ts), logs when they begin and end, and
 // exchanges them with the voters. A healthy member need not report, so silence counts as health.
+// The report also carries the settings for voter-settings.ts, and is repeated if there are any.
 
 import { after, type Instant, type LogIndex, type MemberId, NEVER } from "../../base/ids.ts";
 import { CONDITION_CODES, type Condition, explainProblem } from "../../base/problems.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
-import { encodeReport } from "../peers/wire/report-wire.ts";
+import { encodeReport, type ReportedSettings } from "../peers/wire/report-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
+import { reportedSettingsOf } from "./voter-settings.ts";
 
 /** A report is repeated once in electionTimeoutMax, and counts for this many such periods. */
 const REPORT_PERIODS = 3;
@@ -23,6 +25,10 @@ export class Health implements Duty {
   readonly #context: NodeContext;
   readonly #links: Links;
   readonly #symptoms: Symptoms;
+  readonly #settings: ReportedSettings;
+  readonly #hasSettings: boolean;
+  /** The leader, once this node knows the voters. A new one gets the settings at once. */
+  #leader: MemberId | null = null;
   readonly #reports = new Map<MemberId, { conditions: readonly Condition[]; until: number }>();
   /** The commit index at which entries waited in the last period; null if none did. */
   #waitingAt: LogIndex | null = null;
@@ -34,6 +40,8 @@ export class Health implements Duty {
     this.#context = context;
     this.#links = links;
     this.#symptoms = symptoms;
+    this.#settings = reportedSettingsOf(context.options);
+    this.#hasSettings = Object.keys(this.#settings).length > 0;
   }
 
   /** What a voter has reported. COMPAT 0.2: it reports nothing. */
@@ -57,7 +65,11 @@ export class Health implements Duty {
     const conditions = CONDITION_CODES.filter((code) => symptoms[code] ?? this.#polled[code]);
     const hasChanged = conditions.join() !== this.conditions.join();
     if (hasChanged) this.#change(conditions);
-    if (hasChanged || (isDue && conditions.length > 0)) this.#report();
+    const leader =
+      replica.state.membership.voters.length > 0 ? (replica.raft?.leader ?? null) : null;
+    const areSettingsDue = this.#hasSettings && (isDue || leader !== this.#leader);
+    this.#leader = leader;
+    if (hasChanged || areSettingsDue || (isDue && conditions.length > 0)) this.#report();
     if (!isDue && this.deadline !== NEVER) return;
     // A healthy node without peers needs no timer.
     const isWatched = conditions.length > 0 || replica.state.membership.members.length > 1;
@@ -90,7 +102,11 @@ export class Health implements Duty {
   }
 
   #report(): void {
-    const message = { kind: "report", conditions: this.conditions } as const;
+    const message = {
+      kind: "report",
+      conditions: this.conditions,
+      settings: this.#settings,
+    } as const;
     for (const voter of this.#context.replica.state.membership.voters) {
       const route = this.#links.routeTo(voter, "control");
       if (route === null || this.#links.helloOf(voter)?.knowsReports !== true) continue;

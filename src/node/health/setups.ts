@@ -10,9 +10,11 @@ import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
+import type { FirstSettings } from "../duties/first-settings.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeReport } from "../peers/wire/report-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
+import { reportedSettingsOf } from "./voter-settings.ts";
 
 const KEPT = millis(30_000);
 /** COMPAT 0.2: it sends no report, and its hello shows that. */
@@ -25,17 +27,21 @@ export interface Survey {
   readonly unlimitedTopics: readonly string[];
   /** The settings of the cluster for which the log has a value. */
   readonly settings: SettingChanges;
+  /** Describes each value of this node that cannot become a setting of the cluster yet. */
+  readonly pendingSettings: readonly string[];
 }
 
 export class Setups implements Duty {
   readonly #context: NodeContext;
   readonly #links: Links;
+  readonly #firstSettings: FirstSettings;
   #own: MemberSetup | null = null;
   /** The links that have carried it. */
   readonly #sent = new Set<LinkId>();
   readonly #reported = new Map<MemberId, { readonly setup: ReportedSetup; readonly at: Instant }>();
 
-  constructor(context: NodeContext, links: Links) {
+  constructor(context: NodeContext, links: Links, firstSettings: FirstSettings) {
+    this.#firstSettings = firstSettings;
     this.#context = context;
     this.#links = links;
   }
@@ -48,13 +54,18 @@ export class Setups implements Duty {
 
   advance(now: Instant): void {
     if (this.#own === null) return;
-    const { replica, clocks, duties } = this.#context;
+    const { replica, clocks, duties, options } = this.#context;
     for (const { id } of replica.state.membership.members) {
       const to = this.#links.routeTo(id, "control");
       if (to === null || this.#sent.has(to.link) || !this.#links.helloOf(id)?.knowsReports)
         continue;
       this.#sent.add(to.link);
-      const report = { conditions: duties.conditions, setup: this.#own, wallMs: clocks.own(now) };
+      const report = {
+        conditions: duties.conditions,
+        settings: reportedSettingsOf(options),
+        setup: this.#own,
+        wallMs: clocks.own(now),
+      };
       this.#links.send(to.link, encodeReport(to.route, { kind: "report", ...report }));
     }
   }
@@ -82,6 +93,7 @@ export class Setups implements Duty {
       setups,
       unlimitedTopics: unlimitedTopics(this.#context),
       settings: settings.changesAt(committed.index),
+      pendingSettings: this.#firstSettings.describePending(),
     };
   }
 

@@ -8,7 +8,8 @@
 //      members of a cluster that lists it, and founds nothing if one says hello.
 //   3. It writes the names and instances of all founders and the identity of the new cluster as
 //      entry 1 of term 1. Entry 2 has the feature level that all of them accept, so that level does
-//      not wait for a founder that fails afterwards. It answers no peer before both are durable.
+//      not wait for a founder that fails afterwards. Entry 3 may have settings (duties/first-settings.ts).
+//      It answers no peer before these entries are durable.
 //
 // A cluster can still be founded twice: when a node has lost its disk and starts before all others.
 // It learns of the first cluster when they say hello, and then stops acknowledging; see
@@ -37,6 +38,7 @@ import type { Founding } from "../../entries/founding.ts";
 import type { RaftMessage } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
+import { bootstrapSettings } from "../duties/first-settings.ts";
 import type { OutputDraft } from "../output.ts";
 import { type ClusterInfo, describeClusterInfo } from "../peers/cluster-info.ts";
 import type { Claimant, Greeting, Links } from "../peers/links.ts";
@@ -223,7 +225,12 @@ export class Bootstrap implements Duty {
     const voters = membership.voters.join(", ");
     this.#output.notice("info", "cluster-founded", { founding: founding?.id ?? null, voters });
     const level = commonLevel(this.#context, links, membership);
-    this.#replica.bootstrap(founding === null ? membership : { ...membership, founding }, level);
+    const settings = bootstrapSettings(this.#options.firstSettings, level);
+    this.#replica.bootstrap(
+      founding === null ? membership : { ...membership, founding },
+      level,
+      settings,
+    );
   }
 
   /** A new identity, for a new log or for one from before identities existed. */

@@ -2,6 +2,7 @@
 
 import type { LogIndex, Term, WallMs } from "../../base/ids.ts";
 import type { Membership } from "../../entries/cluster-members.ts";
+import type { SettingChanges } from "../../entries/cluster-settings.ts";
 import { controlDraft } from "../../entries/control.ts";
 import {
   type Control,
@@ -17,10 +18,16 @@ import { sealFrame } from "../../log/format/frame.ts";
 export const BOOTSTRAP_TERM = 1 as Term;
 
 /** The first entries of a log: its members, and the feature level that all of them accept. */
-export function bootstrapEntries(membership: Membership, level: number): Entry[] {
+export function bootstrapEntries(
+  membership: Membership,
+  level: number,
+  settings: SettingChanges | null = null,
+): Entry[] {
   const first = entryAfter(LOG_START, { kind: "membership", membership });
   if (level === 0) return [first];
-  return [first, entryAfter(pointAfter(first), { kind: "feature-level", level })];
+  const second = entryAfter(pointAfter(first), { kind: "feature-level", level });
+  if (settings === null) return [first, second];
+  return [first, second, entryAfter(pointAfter(second), { kind: "settings", changes: settings })];
 }
 
 /** The entry's time is 0, because log time never runs backwards. */

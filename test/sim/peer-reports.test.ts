@@ -1,0 +1,47 @@
+// What members remember of each other's logs, in whole clusters. test/raft/rollbacks.test.ts has the
+// rules of one server.
+
+import { expect, test } from "vitest";
+import type { Observer } from "../../sim/observe/observer.ts";
+import type { Plan } from "../../sim/plan/plan.ts";
+import { runScript } from "../../sim/scripts/run-script.ts";
+import { situation, trySeeds } from "../seeds.ts";
+
+/** Runs a healthy cluster into the fault, and returns its warnings. */
+async function waitsAfter(seed: string, finalFault: Plan["finalFault"]) {
+  const waits: unknown[] = [];
+  const observer: Observer = {
+    noticed: (_, { what, facts }) => void (what === "election-waits" && waits.push(facts.why)),
+  };
+  const plan = { seed, finalFault, options: { featureLevelMax: 4 } };
+  const { marks } = await runScript(
+    plan,
+    async ({ cluster, send }) => {
+      await cluster.leader();
+      await send({ kind: "append", times: 3 });
+    },
+    [observer],
+  );
+  return { waits: waits.join("\n"), marks };
+}
+
+test("rolled-back voters wait for a member that has restarted cleanly, also while it is down", () =>
+  trySeeds("1", async (seed) => {
+    const { waits } = await waitsAfter(seed, { kind: "stopped-survivor", survivor: 1 });
+    situation(() => expect(waits).not.toBe(""));
+    expect(waits).toMatch(/n1, which is down .* the wait has no limit/);
+  }));
+
+test("the wait for a dead voter ends by itself, and the warning says so", () =>
+  trySeeds("1", async (seed) => {
+    const { waits } = await waitsAfter(seed, { kind: "dead-voter" });
+    situation(() => expect(waits).not.toBe(""));
+    expect(waits).toMatch(/is down .* ends by itself, twelve election timeouts/);
+    expect(waits).not.toContain("rolled-back");
+  }));
+
+test("no election waits for an instance that was replaced", async () => {
+  const { waits, marks } = await waitsAfter("1", { kind: "stale-report" });
+  expect(marks["wiped-votes"]).toBeGreaterThan(0);
+  expect(waits).toBe("");
+});
