@@ -134,6 +134,7 @@ export class NodeService {
       status: () => host.status(),
       raft: () => host.raft(),
       partition: host.partition.bind(host),
+      producer: host.producer?.bind(host),
       ...(this.#hasRights && { access: () => host.access?.() }),
     } as NodeHost);
     const unread = new UnreadAnswers(64 * MIB);

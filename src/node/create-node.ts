@@ -15,6 +15,7 @@ import type { StoreInbox, StoreResult } from "../ports/object-store.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
+import type { Producer } from "../state/producers.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
@@ -120,6 +121,10 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
 
   partition(place: TopicPlace): FoundPartition | Fault {
     return this.#node.partition(place);
+  }
+
+  producer(id: number, place: TopicPlace): Producer | undefined {
+    return this.#node.producer(id, place);
   }
 
   access(): AccessViews {

@@ -26,6 +26,7 @@ import type { RaftOutput, RaftStatus } from "../raft/protocol.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
+import type { Producer } from "../state/producers.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { NodeContext } from "./context.ts";
@@ -385,6 +386,11 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   partition(place: TopicPlace): FoundPartition | Fault {
     const found = this.#replica.state.topics.committedPartition(place);
     return "fault" in found ? found.fault : found;
+  }
+
+  producer(id: number, place: TopicPlace): Producer | undefined {
+    const found = this.partition(place);
+    return "code" in found ? undefined : this.#replica.state.producer(id, found.id);
   }
 
   access(): AccessViews {

@@ -19,6 +19,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import type { RaftStatus } from "../raft/protocol.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
+import type { Producer } from "../state/producers.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
@@ -71,6 +72,8 @@ export interface NodeHost {
   status(): NodeStatus;
   /** A partition as far as this node knows it to be committed. */
   partition(place: TopicPlace): FoundPartition | Fault;
+  /** The last batches of a producer in a partition, committed or not. */
+  producer?(id: number, place: TopicPlace): Producer | undefined;
   /** The highest limit on a message that a topic has of its own. It looks at every topic. */
   largestLimit?(): number;
   /** The users and rules in the log. A snapshot replaces the object. */

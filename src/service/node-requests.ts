@@ -28,6 +28,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Consistency } from "../proto/generated/messages.ts";
 import type { AccessViews } from "../state/access.ts";
 import type { LimitUsage } from "../state/limits.ts";
+import type { Producer } from "../state/producers.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import { type Access, needFor } from "./access.ts";
 import { isDraft } from "./appends/batch-admission.ts";
@@ -302,6 +303,11 @@ export class NodeRequests {
   /** A partition as far as this member knows it. */
   partition(place: TopicPlace): FoundPartition | Fault {
     return this.#host?.partition(place) ?? OPENING;
+  }
+
+  /** The last batches of a producer in a partition, committed or not. */
+  producer(id: number, place: TopicPlace): Producer | undefined {
+    return this.#host?.producer?.(id, place);
   }
 
   /** The highest limit on a message that a topic has of its own; 0 if none has one. */

@@ -167,6 +167,10 @@ export class ProducerTable {
     return this.#checkRepeated(known, append);
   }
 
+  get(id: number, partition: PartitionId): Producer | undefined {
+    return this.#byKey.get(producerKey(id, partition));
+  }
+
   knows(append: ProducerAppend): boolean {
     return this.#byKey.get(this.#keyOf(append)) !== undefined;
   }

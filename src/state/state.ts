@@ -237,6 +237,11 @@ export class State {
     return this.#end;
   }
 
+  /** A producer after the last entry, committed or not. */
+  producer(id: number, partition: PartitionId): Producer | undefined {
+    return this.#producersOf(partition).get(id, partition);
+  }
+
   get producerCount(): number {
     return this.#producers[0].size + this.#producers[1].size;
   }

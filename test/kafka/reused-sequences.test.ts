@@ -1,8 +1,7 @@
 // Batches that repeat a sequence number with other bytes. Each request has a connection of its own,
 // without a handshake, as when kafkajs or Sarama reconnects.
 
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
@@ -32,7 +31,7 @@ async function producerLike({ initVersion, transactionTimeoutMs, produceVersion 
   const init = { transactionalId: null, transactionTimeoutMs };
   const { producerId } = await ask(InitProducerId, init, initVersion);
   let time = 0;
-  const send = async (sequence: number, value: string | Uint8Array, more = {}) => {
+  const send = async (sequence: number, value: string, more = {}) => {
     const record = {
       offsetDelta: 0,
       timestampDelta: 0,
@@ -74,27 +73,21 @@ test("the retry of such a batch is stored once, also at the same time or by the 
   const { send, topic } = await producerLike();
   await send(0, "a");
   expect(await Promise.all([send(0, "b"), send(0, "b")])).toEqual([1, 1]);
-  expect([await send(0, "c"), await send(0, "b")]).toEqual([2, 1]);
+  expect([await send(0, "c"), await send(0, "c")]).toEqual([2, 2]);
   const leader = await cluster.leader();
   await cluster.kill(leader);
-  expect([await send(0, "b"), await send(0, "c"), await send(0, "d")]).toEqual([1, 2, 3]);
+  // Only the last batch can be retried, so "b" is a new one.
+  expect([await send(0, "c"), await send(0, "b")]).toEqual([2, 3]);
   await cluster.restart(leader);
   expect(await topic.checkTail()).toBe(4);
 });
 
-test("two such batches with one hash are both stored once", async () => {
-  const withOwnSum = (text: string) => {
-    const bytes = Buffer.from(`${text}1234`);
-    bytes.writeUInt32LE(crc32c(Buffer.from(text)), text.length);
-    return bytes;
-  };
-  const [b, c] = [withOwnSum("b"), withOwnSum("c")];
-  expect(crc32c(b)).toBe(crc32c(c));
+test("such a batch is stored although the table of producers is full", async () => {
   const { send } = await producerLike();
   await send(0, "a");
-  expect([await send(0, b), await send(0, c), await send(0, c), await send(0, b)]).toEqual([
-    1, 2, 2, 1,
-  ]);
+  await cluster.client.changeSettings({ "producers-max": 1 });
+  onTestFinished(async () => void (await cluster.client.changeSettings({ "producers-max": null })));
+  expect([await send(0, "b"), await send(1, "c")]).toEqual([1, 2]);
 });
 
 test.each([

@@ -24,7 +24,7 @@ export function drawProducerId(
   const isKafkajs = mayBeKafkajs(call, "InitProducerId") && transactionTimeoutMs > 0;
   // A transactional id keeps its producer id, and its next holder may be kafkajs.
   const first = isKafkajs || transactionalId !== null ? KAFKAJS_MIN : ORDINARY_MIN;
-  return idFrom(first, call.random(), call.random());
+  return first + (call.random() % (first / LOW_BITS)) * LOW_BITS + call.random();
 }
 
 /** Whether the producer is known not to be kafkajs, so that a sequence number identifies its batch. */
@@ -32,12 +32,6 @@ export function isOrdinaryProducer(id: number): boolean {
   return id >= ORDINARY_MIN && id < KAFKAJS_MIN;
 }
 
-/** The id of the substitute for a producer's batch. `hash` has 32 bits. */
-export function substituteIdOf(producerId: number, hash: number): number {
-  return idFrom(SUBSTITUTE_MIN, producerId, hash);
-}
-
-/** An id of the range that begins at `first`, and ends at twice that. */
-function idFrom(first: number, high: number, low: number): number {
-  return first + (high % (first / LOW_BITS)) * LOW_BITS + low;
+export function substituteIdOf(producerId: number): number {
+  return SUBSTITUTE_MIN + (producerId % SUBSTITUTE_MIN);
 }

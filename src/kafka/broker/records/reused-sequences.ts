@@ -2,12 +2,11 @@
 // its retry may choose another partition. The partition's next batch then looks like a retry. Kafka
 // acknowledges that batch without storing it. Cairn compares it with the stored one first.
 //
-// New records are stored as the first batch of a substitute producer, whose id is a hash of the batch.
-// So both sides expect the same sequence number next, and any leader recognises a retry of that batch.
+// New records are stored under a second producer id, the substitute, with sequence numbers of its own.
+// So both sides expect the same number next, and any leader finds that batch if it is retried.
 
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import { encodeUtf8 } from "../../../base/encoding/utf8.ts";
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
 import { bodyOf, type Draft, FRAME_HEADER_BYTES, spanOf } from "../../../entries/entry.ts";
@@ -20,6 +19,7 @@ import {
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { Answer } from "../../../ports/client-requests.ts";
 import type { AppendConditions } from "../../../service/node-requests.ts";
+import { PRODUCERS_FULL } from "../../../state/producers.ts";
 import { mayBeKafkajs } from "../client-kinds.ts";
 import type { Call } from "../handler.ts";
 import { isOrdinaryProducer, substituteIdOf } from "../producer-ids.ts";
@@ -43,7 +43,8 @@ export async function verifyRetry(
   const { requestId, offset } = original;
   const stored = await readStored(call, conditions.topic, offset);
   if (stored === null) return original;
-  if ("code" in stored) return { kind: "fault", requestId, fault: { code: "outcome-unknown" } };
+  const unknown: Answer = { kind: "fault", requestId, fault: { code: "outcome-unknown" } };
+  if ("code" in stored) return unknown;
   const body = draft.bytes.subarray(FRAME_HEADER_BYTES);
   const sent = readKafkaRecords(body, 0, call.packing, draft.rawLength);
   if (sent === null || equalLists(stored, sent, equalRecords)) return original;
@@ -51,13 +52,30 @@ export async function verifyRetry(
     const what = `sequence ${draft.sequence} was used for other records; abort, and create a new producer`;
     return { kind: "fault", requestId, fault: { code: "malformed", what } };
   }
-  const substitute = withSubstitute(draft, sent);
-  const answer = await new Promise<Answer>((resolve) =>
-    call.service.node.append(null, substitute, conditions, resolve),
-  );
-  // Two batches may have the same hash, so the retry of a substitute is verified too.
-  const isRetry = answer.kind === "appended" && answer.duplicate;
-  return isRetry ? verifyRetry(call, substitute, conditions, answer) : answer;
+  const answer = await appendAsSubstitute(call, draft, conditions, offset);
+  if (answer.kind !== "appended" || !answer.duplicate) return answer;
+  // Each comparison is with a later batch, so this ends. Otherwise the client retries.
+  return answer.offset > offset ? verifyRetry(call, draft, conditions, answer) : unknown;
+}
+
+/** Appends a batch that differs from the one at `compared`. It may still repeat the substitute's last batch. */
+async function appendAsSubstitute(
+  { service: { node } }: Call,
+  draft: Draft,
+  conditions: BatchConditions,
+  compared: Offset,
+): Promise<Answer> {
+  const append = (producerId: number, sequence: number) =>
+    new Promise<Answer>((resolve) =>
+      node.append(null, withProducer(draft, producerId, sequence), conditions, resolve),
+    );
+  const id = substituteIdOf(draft.producerId);
+  const { batches = [], nextSequence = 0 } = node.producer(id, conditions.topic) ?? {};
+  const last = batches.at(-1);
+  const mayRepeat = last !== undefined && last.offset > compared && last.count === draft.count;
+  const answer = await append(id, mayRepeat ? last.sequence : nextSequence);
+  // After a refusal kafkajs reuses the number again, so all its later sends would fail too.
+  return answer.kind === "fault" && answer.fault === PRODUCERS_FULL ? append(0, 0) : answer;
 }
 
 /** The records of the batch at `from`. Null if it was trimmed or compacted. */
@@ -75,25 +93,14 @@ async function readStored(
   return readKafkaRecords(bodyOf(entry), 0, packing, entry.rawLength);
 }
 
-/** A copy of the batch, as its substitute producer would have sent it. */
-function withSubstitute(draft: Draft, records: readonly KafkaRecord[]): Draft {
-  const producerId = substituteIdOf(draft.producerId, hashOf(draft, records));
-  const stamp = { producerId, epoch: 0, sequence: 0 };
+/** A copy of the batch, as that producer would have sent it. The id 0 stands for one without idempotence. */
+function withProducer(draft: Draft, producerId: number, sequence: number): Draft {
+  const stamp = { producerId, epoch: 0, sequence };
+  const inHead = producerId === 0 ? { producerId: -1, epoch: -1, sequence: -1 } : stamp;
   const bytes = new Uint8Array(draft.bytes);
   const body = bytes.subarray(FRAME_HEADER_BYTES);
-  writeKafkaHead(body, { ...readKafkaHead(body), ...stamp });
+  writeKafkaHead(body, { ...readKafkaHead(body), ...inHead });
   return { ...draft, bytes, bodyCrc: crc32c(body), ...stamp };
-}
-
-/** Covers the batch's producer and sequence, and all that `equalRecords` compares. */
-function hashOf({ producerId, epoch, sequence }: Draft, records: readonly KafkaRecord[]): number {
-  const sumOf = (bytes: Uint8Array | null): number | null => bytes && crc32c(bytes);
-  const sums = records.map(({ key, value, headers }) => [
-    sumOf(key),
-    sumOf(value),
-    headers.map((header) => [header.name, sumOf(header.value)]),
-  ]);
-  return crc32c(encodeUtf8(JSON.stringify([producerId, epoch, sequence, sums])));
 }
 
 /** Timestamps do not count: kafkajs gives each retry new ones. */
