@@ -50,6 +50,8 @@ export class PeerLogs {
   /** Whether only rule 2 held it up, so that the wait ends by itself. */
   isWaitLimited = false;
   readonly #logs = new Map<MemberId, PeerLog>();
+  /** Former members, oldest first. One that still runs would report again. */
+  readonly #removed = new Set<MemberId>();
   readonly #logEndTime: Micros;
 
   constructor(electionTimeoutMax: Micros) {
@@ -57,6 +59,7 @@ export class PeerLogs {
   }
 
   reported(now: Instant, { peer, commitIndex, lastIndex, lastTerm }: Report): void {
+    if (this.#removed.has(peer)) return;
     const known = this.#logs.get(peer);
     if (known === undefined) {
       const [oldest] = this.#logs.keys();
@@ -73,11 +76,18 @@ export class PeerLogs {
   /** Forgets the peers that a committed change of the membership has removed or replaced. */
   membershipCommitted(before: Membership, now: Membership): void {
     const added = now.members.filter(({ id }) => !lists(before, id));
-    for (const peer of this.#logs.keys()) {
+    for (const { id } of added) this.#removed.delete(id);
+    for (const peer of [...this.#logs.keys(), ...before.members.map(({ id }) => id)]) {
       if (lists(now, peer)) continue;
       const isReplaced = added.some(({ id }) => nameOf(id) === nameOf(peer));
-      if (lists(before, peer) || isReplaced) this.#logs.delete(peer);
+      if (lists(before, peer) || isReplaced) this.#forget(peer);
     }
+  }
+
+  #forget(peer: MemberId): void {
+    this.#logs.delete(peer);
+    const [oldest = peer] = this.#removed.add(peer);
+    if (this.#removed.size > MEMBERS_MAX) this.#removed.delete(oldest);
   }
 
   /** Whether a log that ends at `last` may be elected. If not, `awaited` names the reason. */

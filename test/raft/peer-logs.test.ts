@@ -25,3 +25,20 @@ test.each([
   logs.membershipCommitted(votersOf(before), votersOf(after));
   expect(logs.admit(now, { index: at(5), term: term(2) }, votersOf(after))).toBe(hasEnded);
 });
+
+test("a report after the removal counts only once the peer is a member again", () => {
+  const [logs, now] = [new PeerLogs(millis(300)), 0 as Instant];
+  const isAdmittedAfter = (before: string, after: string) => {
+    logs.membershipCommitted(votersOf(before), votersOf(after));
+    logs.reported(now, {
+      kind: "peer-log",
+      peer: idOf("c"),
+      commitIndex: at(9),
+      lastIndex: at(9),
+      lastTerm: term(2),
+    });
+    return logs.admit(now, { index: at(5), term: term(2) }, votersOf(after));
+  };
+  expect(isAdmittedAfter("a b c", "a b")).toBe(true);
+  expect(isAdmittedAfter("a b", "a b c")).toBe(false);
+});
