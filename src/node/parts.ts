@@ -156,7 +156,7 @@ function buildSettings(context: NodeContext, links: Links) {
   const firstSettings = new FirstSettings(context, voters);
   return {
     settingDuties: [voters, firstSettings],
-    setups: new Setups(context, links, firstSettings),
+    setups: new Setups(context, links, firstSettings, voters),
     retention: new Retention(() => voters.retention, replica, clocks, output.notice.bind(output)),
   };
 }

@@ -83,10 +83,10 @@ class Leader {
     };
     const options = { ...SETTINGS, retentionMs: 3_600_000 };
     const notice = (_: unknown, what: string) => void this.said.push(what);
-    this.clocks = new Clocks(options, replica as never);
+    this.clocks = new Clocks(options as never, replica as never);
     this.sets(aheadMs);
     this.retention = new Retention(
-      () => ({ bytesMax: options.retentionBytes, ageMsMax: options.retentionMs }),
+      () => ({ bytesMax: null, ageMsMax: options.retentionMs }),
       replica as never,
       this.clocks,
       notice,

@@ -36,7 +36,7 @@ describe.each(SEEDS)("seed %s", (seed) => {
       await lead("n0");
       await restartWith("n1", { firstSettings: HOUR });
       expect((await lead("n1")).pendingSettings?.[0]).toMatch(
-        /^topic-retention-ms=1h is not reported by n0 or n2, and would delete older records/,
+        /^topic-retention-ms=1h waits because n0 does not report it and n2 does not report it: it would delete older records/,
       );
       await restartWith("n2", { firstSettings: HOUR });
       await restartWith("n0", { firstSettings: { "topic-retention-ms": 7_200_000 } });
@@ -54,6 +54,23 @@ describe.each(SEEDS)("seed %s", (seed) => {
       expect(tools.logged("settings-proposed")[0]?.facts).toEqual({
         settings: "topic-retention-ms=1h",
       });
+    });
+  });
+
+  test("a setting still waits when the voter that lacks it is wiped or removed", async () => {
+    await runScript({ seed, options }, async (tools) => {
+      const { restartWith, lead } = verbsOf(tools);
+      await lead("n0");
+      for (const name of ["n0", "n1"]) await restartWith(name, { firstSettings: HOUR });
+      await lead("n0");
+      const before = tools.node("n2").raft?.self;
+      tools.strike({ kind: "wipe", node: 2, downMs: 10, returns: true });
+      await tools.until(
+        () => tools.node("n2").raft?.isVoter && tools.node("n2").raft?.self !== before,
+      );
+      expect((await lead("n0")).settings).toEqual({});
+      await tools.send({ kind: "remove-member", node: 2 });
+      expect((await lead("n1")).pendingSettings?.[0]).toContain("n2 was a voter");
     });
   });
 

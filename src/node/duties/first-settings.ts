@@ -6,7 +6,6 @@
 
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, NEVER, type WallMs } from "../../base/ids.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
 import {
   CLUSTER_SETTING_NAMES,
   type ClusterSettingName,
@@ -68,7 +67,7 @@ export class FirstSettings implements Duty {
     return this.#missing.flatMap((setting) => {
       const [obstacle, deleted] = [this.#obstacleTo(setting), deletedBy(...setting)];
       if (obstacle === null) return [];
-      return `${describe(setting)} ${obstacle}${deleted === null ? "" : `, and would delete ${deleted}`}`;
+      return `${describe(setting)} ${obstacle}${deleted === null ? "" : `: it would delete ${deleted}`}`;
     });
   }
 
@@ -80,8 +79,8 @@ export class FirstSettings implements Duty {
   /** Why the value must not be proposed; null if it may be. */
   #obstacleTo([name, value]: Setting): string | null {
     const { state, founding } = this.#context.replica;
-    const dissenters = this.#voters.dissenters(name);
-    if (dissenters.length > 0) return `is not reported by ${dissenters.map(nameOf).join(" or ")}`;
+    const objections = this.#voters.objections(name);
+    if (objections.length > 0) return `waits because ${objections.join(" and ")}`;
     // The other voters of the earlier cluster may have held this value back.
     const isRestoredAlone = founding?.madeOf != null && state.membership.voters.length === 1;
     return isRestoredAlone && deletedBy(name, value) !== null

@@ -1,5 +1,5 @@
-// Exchanges the setups of agents between all members, in the report of health.ts. The node does not
-// act on them. Its agent repeats its own every few seconds, so this duty needs no timer.
+// Exchanges the setups of agents between all members, in the report of health.ts.
+// The node's agent repeats its own every few seconds, so this duty needs no timer.
 
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids.ts";
@@ -14,7 +14,7 @@ import type { FirstSettings } from "../duties/first-settings.ts";
 import type { Links } from "../peers/links.ts";
 import { encodeReport } from "../peers/wire/report-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
-import { reportedSettingsOf } from "./voter-settings.ts";
+import { reportedSettingsOf, type VoterSettings } from "./voter-settings.ts";
 
 const KEPT = millis(30_000);
 /** COMPAT 0.2: it sends no report, and its hello shows that. */
@@ -35,12 +35,19 @@ export class Setups implements Duty {
   readonly #context: NodeContext;
   readonly #links: Links;
   readonly #firstSettings: FirstSettings;
+  readonly #voters: VoterSettings;
   #own: MemberSetup | null = null;
   /** The links that have carried it. */
   readonly #sent = new Set<LinkId>();
   readonly #reported = new Map<MemberId, { readonly setup: ReportedSetup; readonly at: Instant }>();
 
-  constructor(context: NodeContext, links: Links, firstSettings: FirstSettings) {
+  constructor(
+    context: NodeContext,
+    links: Links,
+    firstSettings: FirstSettings,
+    voters: VoterSettings,
+  ) {
+    this.#voters = voters;
     this.#firstSettings = firstSettings;
     this.#context = context;
     this.#links = links;
@@ -48,6 +55,7 @@ export class Setups implements Duty {
 
   setOwn(now: Instant, setup: MemberSetup): void {
     this.#own = setup;
+    this.#voters.ownSetup = setup;
     this.#sent.clear();
     this.#forgetOld(now);
   }

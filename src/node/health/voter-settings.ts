@@ -1,7 +1,9 @@
 // Collects the settings that the voters were started with, from their reports (health.ts). Whatever
 // acts on such a setting asks here, so that the outcome does not depend on which member leads.
 
-import type { Instant, MemberId } from "../../base/ids.ts";
+import type { Instant, MemberId, NodeId } from "../../base/ids.ts";
+import type { MemberSetup } from "../../base/member-setup.ts";
+import { NO_MEMBERS, nameOf } from "../../entries/cluster-members.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -13,6 +15,7 @@ import type { NodeOptions } from "../protocol.ts";
 interface Report {
   /** COMPAT 0.4: its reports have no settings. */
   readonly settings: ReportedSettings | undefined;
+  readonly setup: MemberSetup | undefined;
   /** Identifies the sender's process. The next one may have other settings. */
   readonly start: number;
 }
@@ -29,10 +32,15 @@ export function reportedSettingsOf(options: NodeOptions): ReportedSettings {
 }
 
 export class VoterSettings implements Duty {
+  /** COMPAT 0.4: it shows its retention only as a digest, which is compared with that of this agent. */
+  ownSetup: MemberSetup | null = null;
   readonly #context: NodeContext;
   readonly #links: Links;
   readonly #own: ReportedSettings;
   readonly #reports = new Map<MemberId, Report>();
+  /** All that have been voters since this node started. Wiping or removing one must not apply a value. */
+  readonly #voterNames = new Set<NodeId>();
+  #membership = NO_MEMBERS;
 
   constructor(context: NodeContext, links: Links) {
     this.#context = context;
@@ -40,21 +48,36 @@ export class VoterSettings implements Duty {
     this.#own = reportedSettingsOf(context.options);
   }
 
+  advance(): void {
+    const { membership } = this.#context.replica.state;
+    if (membership === this.#membership) return;
+    this.#membership = membership;
+    for (const id of [...membership.voters, ...membership.outgoing])
+      this.#voterNames.add(nameOf(id));
+  }
+
   onMessage(_now: Instant, from: MemberId, { kind, message }: PeerPayload): void {
     if (kind !== "report") return;
     const { members } = this.#context.replica.state.membership;
-    this.#reports.set(from, { settings: message.settings, start: this.#links.startOf(from) });
+    const { settings, setup = this.#reportOf(from)?.setup } = message;
+    this.#reports.set(from, { settings, setup, start: this.#links.startOf(from) });
     for (const peer of this.#reports.keys())
       if (!members.some(({ id }) => id === peer)) this.#reports.delete(peer);
   }
 
-  /** The other voters that are down, or have not reported this node's value of the setting. */
-  dissenters(name: string): MemberId[] {
+  /** Says of each voter that does not share this node's value of the setting why that is. */
+  objections(setting: string): string[] {
     const { self, state } = this.#context.replica;
-    const { voters, outgoing } = state.membership;
-    const agrees = (id: MemberId): boolean =>
-      this.#links.isUp(id) && this.#reportOf(id)?.settings?.[name] === this.#own[name];
-    return [...new Set([...voters, ...outgoing])].filter((id) => id !== self && !agrees(id));
+    this.advance();
+    return [...this.#voterNames].flatMap((name) => {
+      const id = state.membership.members.find((member) => nameOf(member.id) === name)?.id;
+      if (id === undefined) return `${name} was a voter since this node started`;
+      if (id === self) return [];
+      if (!this.#links.isUp(id)) return `${name} is down`;
+      return this.#reportOf(id)?.settings?.[setting] === this.#own[setting]
+        ? []
+        : `${name} does not report it`;
+    });
   }
 
   /**
@@ -74,14 +97,21 @@ export class VoterSettings implements Duty {
     return limit === Infinity ? null : limit;
   }
 
-  /** COMPAT 0.4: such a voter is assumed to have our value, so retention goes on during an upgrade. */
   #valueAt(voter: MemberId, name: string): number | undefined {
     if (voter === this.#context.replica.self) return this.#own[name];
     const report = this.#reportOf(voter);
-    if (report !== undefined) return (report.settings ?? this.#own)[name];
-    // COMPAT 0.2: it sends no reports.
+    if (report?.settings !== undefined) return report.settings[name];
+    if (report !== undefined) return this.#hasOurLimits(report) ? this.#own[name] : undefined;
+    // COMPAT 0.2: it sends no reports. Retention must go on during an upgrade, so assume our value.
     const hello = this.#links.helloOf(voter);
     return hello === null || hello.knowsReports ? undefined : this.#own[name];
+  }
+
+  /** COMPAT 0.3: it has other digests, but not this one, and is assumed to have our limits. */
+  #hasOurLimits({ setup }: Report): boolean {
+    if (setup === undefined || Object.keys(setup.digests).length === 0) return false;
+    const theirs = setup.digests["record-limits-differ"];
+    return theirs === undefined || theirs === this.ownSetup?.digests["record-limits-differ"];
   }
 
   #reportOf(peer: MemberId): Report | undefined {
