@@ -56,6 +56,7 @@ const COSTLY_SIZES: ReadonlySet<string> = new Set([
   "blocksMax",
   "compactReadBytes",
   "entryOverheadBytes",
+  "tableBlockSlots",
 ]);
 
 /** Most plans have small sizes, each of them in most of these plans. */
@@ -77,6 +78,7 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     blockSlots: [5, 16],
     largeEntryBytes: [0, 300],
     blocksMax: [2, 8],
+    tableBlockSlots: [1, 1, 3],
     groupBytesMax: [1000, 3000],
     largeGroupBytes: [500],
     slackMin: [1, 16],

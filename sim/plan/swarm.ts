@@ -16,6 +16,7 @@ import { LIBRARY } from "./rows/library.ts";
 import { OFFLOADING } from "./rows/offload.ts";
 import { SCENES } from "./rows/scenes.ts";
 import { AFTER_HEALING, SETUPS } from "./rows/setups.ts";
+import { undo } from "./rows/undo.ts";
 import { WORKLOADS } from "./rows/workloads.ts";
 import { type Decisions, places, Script } from "./script.ts";
 import { LENGTH_MS, type RowName, weightOf } from "./table.ts";
@@ -128,7 +129,17 @@ class Planner {
     const offloading = this.#choose(OFFLOADING);
     for (const row of this.#drawRows("setup", OFFLOADING, offloading, [], calmAtMs - earlyMs))
       this.#place(row, earlyMs, calmAtMs);
-    return this.#finish({ healAtMs, ...(hasEnding ? { calmAtMs } : {}) });
+    return this.#finish({ healAtMs: this.#undoFrom(healAtMs), ...(hasEnding ? { calmAtMs } : {}) });
+  }
+
+  /** Lets a plan with the row "undone-work" take its work back. Returns the time at which that ends. */
+  #undoFrom(atMs: number): number {
+    if (!this.#decisions.traits.has("undoes")) return atMs;
+    const rows = { "undone-work": (script: Script) => undo(script, this.#operations) };
+    const [script] = this.#drawRows("setup", rows, ["undone-work"]);
+    if (script === undefined) return atMs;
+    this.#place(script, atMs);
+    return atMs + script.forMs;
   }
 
   /** Two clients append and two read, while faults of each kind strike once or twice. */
@@ -171,8 +182,12 @@ class Planner {
 
   drawFaults(fromMs: number, toMs: number, intensity: number): PlanDraft["mishaps"] {
     const [names, forMs] = [this.#mix(FAULTS, intensity), toMs - fromMs];
+    const strikes = places(this.#decisions.traits.has("repeats") ? 3 : 1);
     for (const fault of this.#drawRows("faults", FAULTS, names, ["random faults"], forMs))
-      this.#place(fault, fromMs + fault.prng.between(forMs >> 3, forMs - (forMs >> 2)), toMs - 1);
+      for (const nth of strikes) {
+        const atMs = fromMs + fault.prng.between(forMs >> 3, forMs - (forMs >> 2));
+        this.#place(nth === 0 ? fault : { ...fault, operations: [], programs: [] }, atMs, toMs - 1);
+      }
     return this.#faults;
   }
 

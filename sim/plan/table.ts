@@ -33,6 +33,8 @@ export const WEIGHTS = {
   "spare-nodes":                [   15,   25,  25,   25,     25,       25,        0,       0,  25],
   "default-topic-only":         [   30,   30,  40,   50,     50,       60,       60,       0,  50],
   "topics":                     [  100,  100, 100,  100,    100,      100,      100,       0, 100],
+  "repeated-faults":            [   15,   15,   0,   15,     15,        0,        0,       0,   0],
+  "undone-work":                [   20,   15,  15,    0,      0,        0,        0,       0,   0],
   "rolling-upgrade":            [    5,   10,   0,    0,      0,        0,        0,       0,   0],
   "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0],
   "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0],

@@ -48,6 +48,8 @@ const KINDS = {
   "own bootstrap": [],
   "own schedule": [],
   unfocused: [],
+  repeats: [],
+  undoes: [],
   scene: [],
   ending: [],
 } satisfies Record<string, Kind[]>;

@@ -24,6 +24,8 @@ export const LOG_SIZE_NAMES = [
   "blockSlots",
   "largeEntryBytes",
   "blocksMax",
+  // archive/table.ts. A table is a cache, so one with blocks of another size is rebuilt.
+  "tableBlockSlots",
   // writer.ts
   "groupBytesMax",
   "largeGroupBytes",

@@ -15,6 +15,7 @@ import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
 import { AnsweringVoters } from "./answering-voters.ts";
+import { findShortDefault } from "./default-size.ts";
 import { TopicRetention } from "./topic-retention.ts";
 
 export class Trims extends Checker {
@@ -120,6 +121,13 @@ export class Trims extends Checker {
   atEnd(): void {
     this.report(this.#retention.findEarlyTrim());
     this.report(this.#retention.findLostKey(this.#truth.topicAnswers));
+    const { plan } = this.stage;
+    const { retentionBytes, retentionMs } = plan.options;
+    const hasOtherReasons = retentionMs !== null || this.#shortenings > 0 || mayFoundAgain(plan);
+    if (retentionBytes === null || hasOtherReasons) return;
+    this.report(
+      findShortDefault(this.#truth.committed.heads, retentionBytes, this.#requested.get(0) ?? 0),
+    );
   }
 
   #request(partition: number, startOffset: number): void {

@@ -33,7 +33,7 @@ import { LogPeer } from "./log-peer.ts";
 import { LogReads } from "./log-reads.ts";
 import { LogSearches } from "./log-searches.ts";
 import { LogWrites } from "./log-writes.ts";
-import { SlowLog } from "./slow-log.ts";
+import { RESERVE_BYTES, SlowLog } from "./slow-log.ts";
 
 const INPUTS_IN_STEP = 4;
 /** Repairs take most of the time of a run with faults. */
@@ -132,7 +132,8 @@ export class LogRun {
     else if (what < 177) host.step({ kind: "check-sizes" });
     else if (what < 182) this.#checkDigest();
     else if (what < 192) this.#receive();
-    else if (what < 197) this.#changeRoom();
+    else if (what < 196) this.#changeRoom();
+    else if (what < 197) this.#fillRepeatedly();
     else if (what < 198) this.#rest();
     else this.#restart(prng.pick(["close", "process", "power", "power"] as const));
   }
@@ -171,9 +172,13 @@ export class LogRun {
   }
 
   /** Appends to `kept`, which is what `cut` leaves of the log. */
-  #write(kept: Entries, cut: Partial<Pick<LogWrite, "truncateFrom" | "install">>): void {
+  #write(
+    kept: Entries,
+    cut: Partial<Pick<LogWrite, "truncateFrom" | "install">>,
+    count?: number,
+  ): void {
     const [prng, model] = [this.#prng, this.#model];
-    model.entries = model.extended(prng, kept, prng.pick([0, 1, 1, 2, 3, 6]));
+    model.entries = model.extended(prng, kept, count ?? prng.pick([0, 1, 1, 2, 3, 6]));
     const { term, entries: all } = model;
     const hardState = term > this.#writtenTerm ? hardStateOf(term) : null;
     this.#writtenTerm = term;
@@ -255,6 +260,20 @@ export class LogRun {
     if (prng.chance(1, 2)) host.disk.free();
     else if (prng.chance(1, 4)) host.fill(prng.below(2000));
     host.retry();
+  }
+
+  /** However often the disk was full before, a whole reserve lets an urgent entry through. */
+  #fillRepeatedly(): void {
+    const [host, model] = [this.#host, this.#model];
+    if (this.#faults !== null || host.options.reserveBytes !== RESERVE_BYTES) return;
+    for (let left = this.#prng.pick([2, 20]); left > 0; left--) {
+      this.#rest();
+      host.fill(0);
+      this.#write(model.entries, {}, 1);
+      host.step({ kind: "prioritize", upTo: model.entries.length as LogIndex });
+      host.drain();
+      demand(this.#writes.isEmpty, "an urgent entry is written into the reserve");
+    }
   }
 
   /** Begins, continues or ends the transfer of a snapshot. */

@@ -19,6 +19,10 @@ const PEERS = { mayRepair: () => true, mayRepairOnline: () => true };
 const OPERATIONS_MAX = 200_000;
 /** The log tries to create its reserve at every 50th deadline at least. */
 const RETRIES_MAX = 100;
+/** This reserve has room for its share of records, and for a new segment. */
+export const RESERVE_BYTES = 16_384;
+/** A little more than the largest entry of the model. */
+const RESERVE_RECORD_BYTES = 1500;
 
 export class SlowLog {
   readonly disk: SimDisk;
@@ -127,7 +131,8 @@ function drawOptions(prng: Prng): LogOptions {
     indexEntriesMax: prng.pick([8, 64, 64]),
     preallocateBytes: prng.pick([0, 1024]),
     cacheBytesMax: prng.pick([0, 0, 1000, 8000]),
-    reserveBytes: prng.pick([0, 4096]),
+    reserveBytes: prng.pick([0, 4096, RESERVE_BYTES]),
+    reserveRecordBytes: RESERVE_RECORD_BYTES,
     incomingBytesMax: 256,
     sizes: logSizes,
     startOffsetIn: (state) => decodeState(state).offset,

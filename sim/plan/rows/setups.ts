@@ -133,6 +133,16 @@ export const SETUPS = {
   /** A topic that is not trimmed keeps every segment, so most snapshots need a plan without any. */
   "default-topic-only": (s) => s.exclude("topics"),
   topics: (s) => s.claim("topics"),
+  /** Each random fault strikes three times, in the same place (swarm.ts). */
+  "repeated-faults": (s) => s.claim("repeats"),
+  /** In the end, all topics are deleted and all settings are reset (undo.ts). */
+  "undone-work"(s) {
+    s.require(s.has("topics"));
+    // These clients wait until they have read their topics to the end.
+    s.exclude("client library", "groups");
+    s.avoid("ending", "own schedule");
+    s.claim("undoes");
+  },
   /** The nodes restart in turn, and no longer hold the feature level back. */
   "rolling-upgrade"(s) {
     // A node that is not upgraded cannot join once the others have raised the level.

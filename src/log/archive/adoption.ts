@@ -108,7 +108,7 @@ function* commit(
   yield* archive.commit({ end: file.last, summary, files }, [], function* () {
     if (hasLive) {
       yield* rename(segment, file);
-      archive.reader.unsaved.set(file.id, table.encode(file));
+      archive.reader.unsaved.set(file.id, table.encode(file, archive.reader.blockSlots));
     }
     segments.shift();
     // A reader could get a deleted key from the cache after its tombstone is gone.

@@ -174,7 +174,7 @@ export class Archive {
   }
 
   *newWriter(reserve?: DiskSpace): Flow<FileWriter> {
-    return new FileWriter(yield* this.takeId(), this.runBytes, reserve);
+    return new FileWriter(yield* this.takeId(), this.runBytes, this.reader.blockSlots, reserve);
   }
 
   locked<Result>(work: () => Flow<Result>): Flow<Result> {

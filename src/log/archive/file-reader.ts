@@ -26,7 +26,8 @@ import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { type FoundFrame, framesIn, scanFrames } from "./runs.ts";
 import {
-  BLOCK_BYTES,
+  BLOCK_SLOTS,
+  blockBytesOf,
   EXTENT_SLOTS,
   type Extent,
   isBlockOf,
@@ -93,6 +94,8 @@ export interface KeptEntries {
 }
 
 export class FileReader {
+  /** The slots in a block of a table. */
+  readonly blockSlots: number;
   readonly #options: LogOptions;
   readonly #isListed: (id: number) => boolean;
   readonly #damaged: () => void;
@@ -106,6 +109,7 @@ export class FileReader {
   #begun: ReadRun | null = null;
 
   constructor(options: LogOptions, isListed: (id: number) => boolean, damaged: () => void) {
+    this.blockSlots = options.sizes?.tableBlockSlots ?? BLOCK_SLOTS;
     this.#options = options;
     this.#isListed = isListed;
     this.#damaged = damaged;
@@ -188,7 +192,9 @@ export class FileReader {
     first: number,
     count: number,
   ): FileTable<Item> {
-    return new FileTable(layout, first, count, (number, ahead) =>
+    const { blockSlots } = this;
+    const sized = layout.blockSlots === blockSlots ? layout : { ...layout, blockSlots };
+    return new FileTable(sized, first, count, (number, ahead) =>
       this.#blockOf(file, number, ahead),
     );
   }
@@ -196,14 +202,15 @@ export class FileReader {
   *#blockOf(file: ArchiveFile, number: number, ahead: number): Flow<DataView> {
     const key = blockKey(file, number);
     if (ahead > 0 && this.#blocks.get(key) === undefined && !this.unsaved.has(file.id))
-      yield* this.#blocks.readAhead(blocksOf(file), number, ahead);
+      yield* this.#blocks.readAhead(blocksOf(file, this.blockSlots), number, ahead);
     return this.#blocks.get(key) ?? this.#blocks.add(key, yield* this.readBlock(file, number));
   }
 
   /** Reads a block of a table, bypassing the cache. A wrong table is rebuilt. */
   *readBlock(file: ArchiveFile, number: number): Flow<Uint8Array> {
-    const position = number * BLOCK_BYTES;
-    const length = Math.min(BLOCK_BYTES, tableBytesOf(file) - position);
+    const blockBytes = blockBytesOf(this.blockSlots);
+    const position = number * blockBytes;
+    const length = Math.min(blockBytes, tableBytesOf(file, this.blockSlots) - position);
     for (let looks = 0; looks < 2 && !this.unsaved.has(file.id); looks++) {
       const block = yield* readOrNone(tableFile(file.id), position, length);
       if (isBlockOf(block, file, number)) return block;
@@ -220,7 +227,7 @@ export class FileReader {
       if (table === null) continue;
       const { digest, rows, runs } = table.facts;
       if (digest !== file.digest || rows !== file.rows || runs !== file.runs) continue;
-      const bytes = table.encode(file);
+      const bytes = table.encode(file, this.blockSlots);
       if (this.#isListed(file.id)) this.unsaved.set(file.id, bytes);
       return bytes;
     }
@@ -310,12 +317,16 @@ function blockKey({ id }: ArchiveFile, number: number): string {
   return `${id} ${number}`;
 }
 
-function blocksOf(file: ArchiveFile): BlockFile {
+function blocksOf(file: ArchiveFile, blockSlots: number): BlockFile {
   return {
-    blockBytes: BLOCK_BYTES,
+    blockBytes: blockBytesOf(blockSlots),
     keyOf: (number) => blockKey(file, number),
     read: (position, length) =>
-      readOrNone(tableFile(file.id), position, Math.min(length, tableBytesOf(file) - position)),
+      readOrNone(
+        tableFile(file.id),
+        position,
+        Math.min(length, tableBytesOf(file, blockSlots) - position),
+      ),
     isIntact: (block, number) => isBlockOf(block, file, number),
   };
 }

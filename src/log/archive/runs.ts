@@ -111,6 +111,7 @@ export class FileWriter {
   readonly id: number;
   readonly table = new TableBuilder();
   readonly #runBytes: number;
+  readonly #blockSlots: number;
   readonly #reserve: DiskSpace | undefined;
   #waiting: Entry[] = [];
   #waitingBytes = 0;
@@ -120,7 +121,8 @@ export class FileWriter {
   #finished: readonly ArchiveFile[] | null = null;
 
   /** With `reserve`, the file may use the reserve of a full disk. */
-  constructor(id: number, runBytes: number, reserve?: DiskSpace) {
+  constructor(id: number, runBytes: number, blockSlots: number, reserve?: DiskSpace) {
+    this.#blockSlots = blockSlots;
     this.#reserve = reserve;
     this.id = id;
     this.#runBytes = runBytes;
@@ -189,7 +191,9 @@ export class FileWriter {
     };
     yield* perform({ kind: "sync", file: archiveFile(id) });
     // Creating the table syncs the directory.
-    yield* this.#withRoom(() => overwrite(tableFile(id), [this.table.encode(file)]));
+    yield* this.#withRoom(() =>
+      overwrite(tableFile(id), [this.table.encode(file, this.#blockSlots)]),
+    );
     return file;
   }
 

@@ -8,7 +8,6 @@ import { paddedLength } from "../format/frame.ts";
 import type { Archive } from "./archive.ts";
 import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
-import { BLOCK_BYTES, tableBytesOf } from "./table.ts";
 
 /** The file that is being read. */
 interface Work {
@@ -53,7 +52,7 @@ export class ArchiveScrub {
   *#read(work: Work): Flow<number | null> {
     const { reader } = this.#archive;
     const { file } = work;
-    if (work.block * BLOCK_BYTES < tableBytesOf(file))
+    if (work.block * reader.blockSlots < file.extents + file.rows + file.runs)
       return (yield* reader.readBlock(file, work.block++)).length;
     const run = yield* reader.runAfter(file, work.through);
     if (run === null) {

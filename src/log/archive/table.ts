@@ -29,8 +29,7 @@ import type { ArchiveFile } from "./manifest.ts";
 const CRC_BYTES = 4;
 const FIELDS = 6;
 export const SLOT_BYTES = 40;
-const BLOCK_SLOTS = 100;
-export const BLOCK_BYTES = CRC_BYTES + BLOCK_SLOTS * SLOT_BYTES;
+export const BLOCK_SLOTS = 100;
 
 /** Entries without records are listed under ids that no partition has. Reads by time need these. */
 export const CLOCKS = 0x1_0000_0000 as PartitionId;
@@ -95,9 +94,16 @@ export const RUN_SLOTS: SlotLayout<Run> = layoutOf((view, at) => ({
   digest: view.getUint32(at + 36),
 }));
 
-export function tableBytesOf({ extents, rows, runs }: ArchiveFile): number {
+export function blockBytesOf(blockSlots: number): number {
+  return CRC_BYTES + blockSlots * SLOT_BYTES;
+}
+
+export function tableBytesOf(
+  { extents, rows, runs }: ArchiveFile,
+  blockSlots: number = BLOCK_SLOTS,
+): number {
   const slots = extents + rows + runs;
-  return slots * SLOT_BYTES + Math.ceil(slots / BLOCK_SLOTS) * CRC_BYTES;
+  return slots * SLOT_BYTES + Math.ceil(slots / blockSlots) * CRC_BYTES;
 }
 
 /** The checksum depends on the file and the block's number, so that no other block passes. */
@@ -179,16 +185,15 @@ export class TableBuilder {
     this.#run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
   }
 
-  encode(file: ArchiveFile): Uint8Array {
-    const bytes = new Uint8Array(tableBytesOf(file));
+  encode(file: ArchiveFile, blockSlots: number): Uint8Array {
+    const blockBytes = blockBytesOf(blockSlots);
+    const bytes = new Uint8Array(tableBytesOf(file, blockSlots));
     const view = viewOf(bytes);
     let slot = 0;
     const put = (numbers: readonly number[]) => {
       for (let from = 0; from < numbers.length; from += FIELDS, slot++) {
         const at =
-          Math.floor(slot / BLOCK_SLOTS) * BLOCK_BYTES +
-          CRC_BYTES +
-          (slot % BLOCK_SLOTS) * SLOT_BYTES;
+          Math.floor(slot / blockSlots) * blockBytes + CRC_BYTES + (slot % blockSlots) * SLOT_BYTES;
         for (let n = 0; n < 4; n++) putU64(view, at + 8 * n, numbers[from + n] as number);
         view.setUint32(at + 32, numbers[from + 4] as number);
         view.setUint32(at + 36, numbers[from + 5] as number);
@@ -202,8 +207,8 @@ export class TableBuilder {
     }
     for (const [, { rows }] of partitions) put(rows);
     put(this.#runs);
-    for (let number = 0; number * BLOCK_BYTES < bytes.length; number++) {
-      const block = bytes.subarray(number * BLOCK_BYTES, (number + 1) * BLOCK_BYTES);
+    for (let number = 0; number * blockBytes < bytes.length; number++) {
+      const block = bytes.subarray(number * blockBytes, (number + 1) * blockBytes);
       writeU32(block, 0, blockCrc(block, file, number));
     }
     return bytes;
