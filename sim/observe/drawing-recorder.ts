@@ -8,7 +8,7 @@ import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
 /** The role of a node for a while. A follower without a vote is a learner. */
-export type LaneRole = Role | "learner" | "down" | "paused";
+export type LaneRole = Role | "learner" | "down" | "paused" | "failed";
 
 /** Lasts until the next one of the same node. */
 export interface Stretch {
@@ -78,6 +78,11 @@ export class DrawingRecorder implements Observer {
     this.#stand(node, "down");
   }
 
+  /** Its lane ends here, even if its process still runs. */
+  nodeLeftOutside(node: Computer): void {
+    this.#stand(node, "failed");
+  }
+
   nodePaused(node: Computer): void {
     this.#stand(node, "paused");
   }
@@ -138,6 +143,7 @@ export class DrawingRecorder implements Observer {
   #stand({ place, raft }: Computer, stance: LaneRole): void {
     const stretches = this.tracks[place]?.stretches;
     const before = stretches?.at(-1);
+    if (before?.stance === "failed") return;
     const term = raft?.term ?? before?.term ?? (0 as Term);
     if (before?.stance === stance && before.term === term) return;
     stretches?.push({ at: this.#now, stance, term });

@@ -28,6 +28,7 @@ const SHADES: Readonly<Record<LaneRole, string>> = {
   candidate: ORANGE,
   paused: "#c4c4c4",
   down: "#ffffff",
+  failed: "#ffffff",
 };
 
 export type Scale = (at: Instant) => number;
@@ -131,6 +132,7 @@ function trackOf(track: Track, { cuts }: DrawingRecorder, x: Scale, end: Instant
 
 function barOf(name: NodeId, { at, stance, term }: Stretch, x: Scale, until: Instant): string {
   const width = x(until) - x(at);
+  if (stance === "failed") return text(x(at) + 12, 13, "fails for good", fill(RED));
   const isDown = stance === "down";
   const outline = isDown ? ' stroke="#bbbbbb" stroke-dasharray="2 3"' : "";
   const bar = box(
@@ -243,7 +245,7 @@ function turningPointsOf(
   const { violation } = report;
   const points = [
     { at: sketch.healedAt, words: "faults over", colour: INK },
-    { at: sketch.recoveredAt, words: "all equal", colour: GREEN },
+    { at: sketch.recoveredAt, words: "recovered", colour: GREEN },
     { at: violation?.at ?? null, words: violation?.property ?? "", colour: RED },
   ];
   return points.flatMap(({ at, words, colour }, nth) => {
@@ -258,7 +260,9 @@ function turningPointsOf(
 }
 
 function legendOf(y: number): string {
-  const stances = Object.entries(SHADES).filter(([stance]) => stance !== "down");
+  const stances = Object.entries(SHADES).filter(
+    ([stance]) => stance !== "down" && stance !== "failed",
+  );
   const shades = stances.map(([stance, shade], nth) => {
     const at = LEFT + nth * 100 + (nth > 3 ? 18 : 0);
     return `${box(at, y - 10, 14, 11, fill(shade))}${text(at + 19, y, stance)}`;

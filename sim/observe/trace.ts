@@ -1,5 +1,5 @@
 // Tells the events of a run, as a short story or as a table with a column for each node. If there are
-// too many, the most important ones are chosen.
+// too many, the story leaves out its middle, and the table its least important rows.
 
 import type { MemberId, NodeId, Term } from "../../src/base/ids.ts";
 import { type Membership, NO_MEMBERS, nameOf } from "../../src/entries/cluster-members.ts";
@@ -51,7 +51,7 @@ interface Row {
   readonly glyphs: string;
   readonly term: Term;
   readonly commit: number;
-  readonly what: string;
+  what: string;
   /** Rows with a lower weight are left out first. */
   readonly weight: number;
 }
@@ -66,7 +66,7 @@ interface TracedLog {
   transferTo: MemberId | null;
 }
 
-/** A process that pauses again so soon is shown as paused all the time. */
+/** A process that pauses again so soon is shown as starved of CPU. */
 const SAME_PAUSE_MICROS = 1000;
 
 /** Collects the rows of `npm run sim`. Pass it to `runPlan`, and read `lines` afterwards. */
@@ -78,6 +78,7 @@ export class Trace implements Observer {
   /** The log that changed last. */
   #log = this.#logOf(1);
   readonly #lastIndexes = new Map<NodeId, number>();
+  readonly #pauses = new Map<NodeId, Row | undefined>();
   readonly #resumedAt = new Map<NodeId, number>();
 
   attach(stage: Stage): void {
@@ -142,7 +143,12 @@ export class Trace implements Observer {
       const at = this.#rows.findLastIndex(({ what }) => what === `${node.name} resumes`);
       if (at >= 0) this.#rows.splice(at, 1);
       this.#resumedAt.delete(node.name);
-    } else this.#add(4, `${node.name} is paused`, "=", [node.name]);
+      const pause = this.#pauses.get(node.name);
+      if (pause !== undefined) pause.what = `${node.name} is starved of CPU`;
+    } else {
+      this.#add(4, `${node.name} is paused`, "=", [node.name]);
+      this.#pauses.set(node.name, this.#rows.at(-1));
+    }
   }
 
   nodeResumed(node: Computer): void {
@@ -234,15 +240,18 @@ export class Trace implements Observer {
     return log;
   }
 
-  /** The main events, each with its time. */
+  /** The main events, each with its time. One marked gap is clearer than faults that never seem to end. */
   story(): string[] {
-    const notable = this.#rows.filter(({ weight }) => weight >= STORY_WEIGHT_MIN);
-    const rows = chooseRows(notable, STORY_LINES_MAX);
-    const lines = rows.map(
-      ({ at, what }) => `${(at / 1_000_000).toFixed(3).padStart(6)} s  ${what}`,
+    const lines = this.#rows
+      .filter(({ weight }) => weight >= STORY_WEIGHT_MIN)
+      .map(({ at, what }) => `${(at / 1_000_000).toFixed(3).padStart(6)} s  ${what}`);
+    const left = lines.length - STORY_LINES_MAX;
+    if (left <= 1) return lines;
+    return lines.toSpliced(
+      STORY_LINES_MAX / 2,
+      left,
+      `          (${plural(left, "event")} left out)`,
     );
-    const left = notable.length - rows.length;
-    return left === 0 ? lines : [...lines, `          (${plural(left, "event")} left out)`];
   }
 
   /** At most 60 lines; with `isVerbose` all of them. */

@@ -1,8 +1,10 @@
 // `npm run sim -- --mutant NAME`: adds a bug to the code and finds a seed that detects it.
 
 import { errorsOf } from "../../sim/commands/command-line.ts";
+import { Trace } from "../../sim/observe/trace.ts";
+import { drawSeed } from "../../sim/plan/swarm.ts";
 import { EXIT_CODES, EXIT_USAGE } from "../../sim/run.ts";
-import { buildBroken } from "./build.ts";
+import { buildBroken, loadBroken } from "./build.ts";
 import { MUTANTS, SEEDS_MAX, seedsFor } from "./catalogue.ts";
 import { isStale, type Mutant } from "./mutant.ts";
 import type { Kill } from "./seed-runner.ts";
@@ -30,6 +32,7 @@ export async function runMutant(
     return EXIT_CODES.unknown;
   }
   print("");
+  if (seed !== null) for (const line of [...(await storyOf(mutant, seed)), ""]) print(line);
   for (const line of describeKill(kill)) print(line);
   print(`replay: npm run sim -- --mutant ${mutant.name} --seed ${kill.seed}`);
   print(`KILLED ${mutant.name} by seed ${kill.seed}, ${kill.property}, in ${seconds} s`);
@@ -60,6 +63,16 @@ async function findKill(mutant: Mutant, seeds: readonly string[]): Promise<Kill 
     return null;
   } finally {
     runner.close();
+  }
+}
+
+async function storyOf(mutant: Mutant, seed: string): Promise<string[]> {
+  const [broken, trace] = [await loadBroken(mutant), new Trace()];
+  try {
+    await broken.runPlanAsync(drawSeed(seed, "swarm"), [trace]);
+    return trace.story();
+  } finally {
+    broken.remove();
   }
 }
 

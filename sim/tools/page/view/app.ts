@@ -268,13 +268,13 @@ class App {
 
   #drawActions(timeline: Timeline, states: readonly NodeState[]): void {
     const selected = this.#selected;
-    const isRecorded = this.#pageState.source.kind === "recordings";
-    const key = `${isRecorded} ${keyOfButtons(timeline, states, selected)}`;
+    if (this.#pageState.source.kind === "recordings") return;
+    const key = keyOfButtons(timeline, states, selected);
     if (key === this.#buttonsKey) return;
     this.#buttonsKey = key;
     const buttons =
-      selected === null || isRecorded
-        ? [html("p", {}, isRecorded ? "The past cannot be changed." : "No node is picked.")]
+      selected === null
+        ? [html("p", {}, "No node is picked.")]
         : makeButtons(timeline, states, selected, (action) => this.#act(action));
     const focused = document.activeElement?.textContent;
     const hadFocus = byId("actions").contains(document.activeElement);

@@ -8,7 +8,7 @@ import type { Bug } from "./engine-client.ts";
 type Scenarios = Readonly<Record<string, { readonly why?: readonly string[] }>>;
 const SCENARIOS: Scenarios = JSON.parse(byId("scenarios").textContent ?? "{}");
 
-/** The scenarios to begin with. */
+/** The scenarios of the menu. The others are regressions, and can be opened as files. */
 const TITLES: Readonly<Record<string, string>> = {
   "stale-leader-cannot-commit": "The leader is cut off",
   "partition-then-conflicting-tail": "Two logs disagree after a partition",
@@ -39,12 +39,6 @@ export function fillSources(choose: (source: RunSource) => void, askSeed: () => 
       [FROM_SEED, "a run drawn from a seed"],
       [OPEN_FILE, "a plan or recordings from files"],
     ]),
-    group(
-      "More scenarios",
-      Object.keys(SCENARIOS)
-        .filter((name) => !(name in TITLES))
-        .map((name) => [name, name.replaceAll("-", " ")]),
-    ),
   );
   menu.addEventListener("change", () => {
     const { value } = menu;
@@ -88,8 +82,7 @@ export function fillBugs(bugs: readonly Bug[], choose: (bug: string | null) => v
 export function describePage({ source, bug }: PageState, bugs: readonly Bug[]): void {
   const menu = byId<HTMLSelectElement>("source");
   const seed = byId<HTMLInputElement>("seed");
-  for (const id of ["append", "heal", "finish", "again"])
-    byId<HTMLButtonElement>(id).disabled = source.kind === "recordings";
+  for (const id of ["commands", "bug-field"]) byId(id).hidden = source.kind === "recordings";
   byId("seed-field").hidden = source.kind !== "seed";
   if (source.kind === "seed") seed.value = source.seed;
   menu.value = source.kind === "playground" ? String(source.nodes) : nameOf(source);
@@ -104,7 +97,7 @@ function nameOf(source: Exclude<RunSource, { kind: "playground" }>): string {
   if (source.kind === "seed") return FROM_SEED;
   if (source.kind === "recordings") return OPEN_FILE;
   const { seed } = JSON.parse(source.text) as { seed?: string };
-  return Object.keys(SCENARIOS).find((name) => name === seed) ?? OPEN_FILE;
+  return Object.keys(TITLES).find((name) => name === seed) ?? OPEN_FILE;
 }
 
 function whyOf(source: RunSource): string {
