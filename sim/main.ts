@@ -5,16 +5,8 @@ import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
 import { quoted } from "../src/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
+import { printRows, profileOf, runSeeds } from "./commands/batch-main.ts";
 import {
-  describeEmptyRuns,
-  describeExcusedRuns,
-  describeMissedMarks,
-  describeWeakBatch,
-  runsByMark,
-} from "./checks/non-vacuity.ts";
-import { runBatch } from "./commands/batch.ts";
-import {
-  PROGRESS_AFTER_MS,
   type Print,
   parseCount,
   parseProfile,
@@ -27,13 +19,7 @@ import {
   SIM_COMMAND,
   UsageError,
 } from "./commands/command-line.ts";
-import {
-  checkPlan,
-  checkSample,
-  ENVIRONMENTS,
-  EXIT_DIFFERENT,
-} from "./commands/determinism-main.ts";
-import { EXIT_INTERRUPTED } from "./commands/fuzz-report.ts";
+import { checkPlan, ENVIRONMENTS, EXIT_DIFFERENT } from "./commands/determinism-main.ts";
 import {
   diffWithout,
   runInspection,
@@ -43,16 +29,12 @@ import {
 import { importMutants } from "./commands/mutants.ts";
 import { writePage } from "./commands/page.ts";
 import { replay } from "./commands/replay.ts";
-import { describeRows, rowsOf } from "./commands/row-shares.ts";
-import type { TimedReport } from "./commands/seed-worker.ts";
 import { shrinkMain } from "./commands/shrink-main.ts";
 import { drawingOf } from "./observe/drawing.ts";
 import { DrawingRecorder } from "./observe/drawing-recorder.ts";
-import { plural } from "./observe/format.ts";
 import type { Observer } from "./observe/observer.ts";
 import {
   describeLosses,
-  describeMarkTable,
   describeOutcome,
   describePlan,
   describeViolation,
@@ -104,7 +86,7 @@ function refuseIgnoredFlags(command: Command): void {
   const ownOutput = ["replay", "without", ...(has("plan") ? [] : ["mutant"])];
   const ignoredWith = {
     json: ownOutput,
-    verbose: [...ownOutput, "seeds", "until", "check", "json"],
+    verbose: [...ownOutput, "rows", "until", "json", ...(has("seeds") ? [] : ["check"])],
     page: ["check"],
     rows: ["check", "json", "jobs"],
     profile: ["plan", "replay"],
@@ -121,7 +103,7 @@ function makeCommand(): Command {
   const command = new Command(SIM_COMMAND)
     .description("Runs a simulated cluster with random faults, and checks it.")
     .option("--seed <name>", "run this seed (any text; random by default)", parseSeed)
-    .option("--seeds <count>", "run this number of seeds", parseCount)
+    .option("--seeds <count>", "run the fuzzers, then this number of seeds", parseCount)
     .option("--from <seed>", "the first seed of --seeds", parseWhole, 1)
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
     .option(
@@ -150,7 +132,7 @@ function makeCommand(): Command {
         "write all events for ShiViz, or as NDJSON if the name ends in .ndjson",
       ),
     )
-    .addOption(rare("--draw <file>", "draw the run as SVG: leaders, faults and logs"))
+    .option("--draw <file>", "draw the run as SVG: leaders, faults and logs")
     .option("--page <file>", "write an HTML page that plays the run, step by step")
     .addOption(rare("--check", "run several times, and find the first event that differs"))
     .addOption(
@@ -159,7 +141,7 @@ function makeCommand(): Command {
         "only draw the plans of --seeds; print each row's share, and rows that never met",
       ),
     )
-    .option("--verbose", "also print the options, every event and the digest")
+    .option("--verbose", "also print the options and every event, or the counters of --seeds")
     .addOption(rare("--json", "print one line of JSON"))
     .addHelpText("after", `\n${EXAMPLE}\n\nExit: ${EXITS}`);
   return addHelpAll(command, `\nProfiles:\n${describeProfiles()}`);
@@ -169,7 +151,7 @@ const EXAMPLE = `Example:
   ${SIM_COMMAND} --seed 42
   ${SIM_COMMAND} shrink --seed 42    # make a failing plan small`;
 
-const MORE = "more:   add --verbose for all events and options, or --draw run.svg for a picture";
+const MORE = "more:   add --verbose for all events and options";
 
 const EXITS =
   "0 pass, 1 safety, 2 liveness, 3 crash, 4 unknown (the run proves nothing),\n" +
@@ -260,11 +242,6 @@ function planToDiff({ plan, diff, profile }: Options): Plan {
   return drawSeed(diff, profile);
 }
 
-/** The flag that repeats the profile of this command. */
-function profileOf({ profile }: Options): string {
-  return profile === DEFAULT_PROFILE ? "" : ` --profile ${profile}`;
-}
-
 async function runBrokenPlan(
   wanted: string,
   file: string,
@@ -323,6 +300,7 @@ async function runAndPrint(
     print(JSON.stringify({ ...report, wallMs: Math.round(wallMs) }));
     return EXIT_CODES[report.verdict];
   }
+  const more = options.draw === undefined ? `${MORE}, or --draw run.svg for a picture` : MORE;
   const lines = [
     "",
     ...(isVerbose ? trace.lines(true) : trace.story()),
@@ -331,175 +309,13 @@ async function runAndPrint(
     "",
     ...describeLosses(report),
     ...describeViolation(report),
-    isVerbose ? `digest ${report.digest}, ${report.events} events` : MORE,
+    ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),
+    isVerbose ? `digest ${report.digest}, ${report.events} events` : more,
     `replay: ${SIM_COMMAND} ${again}`,
     describeOutcome(report, name, wallMs),
   ];
   for (const line of lines) print(line);
   return EXIT_CODES[report.verdict];
-}
-
-function printRows(count: number, { from, profile }: Options, print: Print): number {
-  const showProgress = makeProgress(count);
-  const plans = Array.from({ length: count }, (_, at) => {
-    showProgress(at + 1);
-    return rowsOf(drawSeed(String(from + at), profile));
-  });
-  for (const line of describeRows(plans, profile)) print(line);
-  return 0;
-}
-
-async function runSeeds(count: number, options: Options, print: Print): Promise<number> {
-  const seeds = Array.from({ length: count }, (_, at) => String(options.from + at));
-  const began = performance.now();
-  const interrupted = new AbortController();
-  const interrupt = () => interrupted.abort();
-  process.once("SIGINT", interrupt);
-  // It comes twice if npm passes on what the whole group has got.
-  process.on("SIGTERM", interrupt);
-  const { jobs, profile } = options;
-  const showProgress = makeProgress(count);
-  const ended = (done: number, last: TimedReport) => {
-    if (isFailure(last)) announce(last, options, print);
-    showProgress(done);
-  };
-  const timed = await runBatch(seeds, jobs, ended, profile, interrupted.signal);
-  process.off("SIGINT", interrupt);
-  const wallMs = performance.now() - began;
-  const excusedShare = countExcused(timed) / timed.length;
-  if (options.json === true)
-    for (const { report, wallMs: seedMs } of timed)
-      print(JSON.stringify({ ...report, wallMs: Math.round(seedMs), excusedShare }));
-  else for (const line of describeBatch(timed, wallMs, options)) print(line);
-  process.off("SIGTERM", interrupt);
-  const failed = firstFailure(timed);
-  if (failed !== undefined) return EXIT_CODES[failed.report.verdict];
-  if (timed.length < count) return EXIT_INTERRUPTED;
-  if (options.check === true && !(await checkSample(seeds, options.profile, print)))
-    return EXIT_DIFFERENT;
-  return whyTooWeak(timed, options) === null ? 0 : EXIT_CODES.unknown;
-}
-
-/** Names a failing seed at once, because the batch may run for hours or be killed. */
-function announce(failed: TimedReport, options: Options, print: Print): void {
-  const line = `FAILED seed ${describeFailures([failed])}`;
-  if (process.stderr.isTTY) process.stderr.write("\r\u001b[K");
-  if (options.json === true) process.stderr.write(`${line}\n`);
-  else print(line);
-}
-
-const FAILURES_NAMED_MAX = 20;
-
-/** Profiles whose runs need not meet the faults that other batches must meet. */
-const WITHOUT_DANGERS: ReadonlySet<Profile> = new Set(["calm", "discovery", "operator", "fuzzers"]);
-
-/** Why the batch proves too little; null if it proves enough. */
-function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string | null {
-  const reports = timed.map(({ report }) => report);
-  const mute = reports.filter(({ verdict }) => verdict === "unknown").length;
-  const tooFew =
-    describeEmptyRuns(mute, reports.length) ??
-    describeExcusedRuns(profile, countExcused(timed), reports.length);
-  if (tooFew !== null || WITHOUT_DANGERS.has(profile)) return tooFew;
-  return (
-    describeWeakBatch(reports.map(({ counts }) => counts)) ??
-    describeMissedMarks(profile, reports.length, runsByMark(reports.map(({ marks }) => marks)))
-  );
-}
-
-function describeBatch(timed: readonly TimedReport[], wallMs: number, options: Options): string[] {
-  const seconds = wallMs / 1000;
-  let events = 0;
-  let simulatedMs = 0;
-  for (const { report } of timed) {
-    events += report.events;
-    simulatedMs += report.simulatedMs;
-  }
-  const pace = [
-    `${(timed.length / seconds).toFixed(1)} seeds/s`,
-    `${Math.round(events / seconds)} events/s`,
-    `simulated : wall ${Math.round(simulatedMs / wallMs)} : 1`,
-  ];
-  const lines = [
-    `${plural(timed.length, "seed")} in ${seconds.toFixed(1)} s, ${plural(options.jobs, "job")}: ${pace.join(", ")}`,
-  ];
-  if (options.profile !== "fuzzers")
-    lines.push(
-      describeWorkloads(timed),
-      describeExcuses(timed),
-      "runs that reached:",
-      ...describeMarkTable(runsByMark(timed.map(({ report }) => report.marks))),
-    );
-  const failures = timed.filter(isFailure);
-  const failed = firstFailure(timed);
-  const weakness = whyTooWeak(timed, options);
-  const left = (options.seeds ?? 0) - timed.length;
-  const interruption = left > 0 ? `; ${plural(left, "seed")} left` : "";
-  if (failed !== undefined) {
-    lines.push(...describeViolation(failed.report));
-    lines.push(`failing seeds: ${describeFailures(failures)}`);
-    lines.push(`replay: ${SIM_COMMAND} --seed ${failed.report.seed}${profileOf(options)}`);
-    lines.push(`FAIL ${plural(failures.length, "seed")} of ${timed.length}${interruption}`);
-  } else if (interruption !== "") {
-    lines.push(`INTERRUPTED ${plural(timed.length, "seed")}, no failing seed${interruption}`);
-  } else if (weakness !== null) lines.push(`UNKNOWN ${plural(timed.length, "seed")}: ${weakness}`);
-  else lines.push(`PASS ${plural(timed.length, "seed")}, no failing seed`);
-  return lines;
-}
-
-/** For example `17 (lost-write), 40 (crash)`. */
-function describeFailures(failures: readonly TimedReport[]): string {
-  const named = failures.slice(0, FAILURES_NAMED_MAX).map(({ report }) => {
-    return `${report.seed} (${report.violation?.property ?? report.verdict})`;
-  });
-  const more = failures.length - named.length;
-  return more === 0 ? named.join(", ") : `${named.join(", ")} and ${more} more`;
-}
-
-/** In how many runs the cluster had to recover without some nodes, or not at all. */
-function describeExcuses(timed: readonly TimedReport[]): string {
-  const all = timed.map(({ report }) => report.counts);
-  const outside = all.filter((counts) => counts.outside > 0).length;
-  const damaged = all.filter((counts) => counts.disksLost > 0).length;
-  const excused = countExcused(timed);
-  const percent = ((100 * excused) / Math.max(1, timed.length)).toFixed(1);
-  return (
-    `excused: ${excused} of ${plural(timed.length, "run")} (${percent} %); ` +
-    `nodes failed for good in ${outside}, disks in ${damaged}`
-  );
-}
-
-function countExcused(timed: readonly TimedReport[]): number {
-  return timed.filter(({ report }) => report.isExcused).length;
-}
-
-function describeWorkloads(timed: readonly TimedReport[]): string {
-  const share = (key: "hasLibrary" | "hasTopics") =>
-    Math.round((100 * timed.filter((run) => run[key]).length) / Math.max(1, timed.length));
-  return `workloads: the client library in ${share("hasLibrary")} % of the runs, topics in ${share("hasTopics")} %`;
-}
-
-function firstFailure(timed: readonly TimedReport[]): TimedReport | undefined {
-  return timed.find(isFailure);
-}
-
-/** A run that proves nothing is no failure; see `whyTooWeak`. */
-function isFailure({ report: { verdict } }: TimedReport): boolean {
-  return verdict !== "pass" && verdict !== "unknown";
-}
-
-/** Shows progress on a terminal, once a batch has taken two seconds. */
-function makeProgress(count: number): (done: number) => void {
-  const began = performance.now();
-  if (!process.stderr.isTTY) return () => undefined;
-  return (done) => {
-    const spent = performance.now() - began;
-    if (spent < PROGRESS_AFTER_MS) return;
-    const rate = ((done * 1000) / spent).toFixed(1);
-    process.stderr.write(
-      `\r\u001b[K${done === count ? "" : `${done} of ${count} seeds, ${rate}/s`}`,
-    );
-  };
 }
 
 function randomSeed(): string {

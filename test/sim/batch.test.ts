@@ -40,7 +40,7 @@ const CANARY = "duplicate-sequence-accepted";
 test.skipIf(!applies(CANARY))("a failing seed is named at once, and outlives SIGTERM", async () => {
   const broken = await buildBroken(mutantNamed(CANARY));
   onTestFinished(broken.remove);
-  const args = [`${broken.dist}/sim/main.js`, "--seeds", "1000", "--profile", "swarm"];
+  const args = [`${broken.dist}/sim/main.js`, "--seeds", "50", "--profile", "swarm"];
   const batch = spawn(process.execPath, args, { detached: true });
   onTestFinished(() => void batch.kill());
   let [output, seed] = ["", ""];

@@ -168,7 +168,9 @@ describe("npm run sim", () => {
 
   test("runs many seeds and prints the speed", async () => {
     const { code, lines } = await run("--seeds", "3", "--from", "14");
-    expect(lines[0]).toMatch(
+    expect(lines[0]).toMatch(/^fuzzers: 1 seed in .* no failure$/);
+    expect(lines).toHaveLength(6);
+    expect(lines[1]).toMatch(
       /^3 seeds in \d+\.\d s, 1 job: \d+\.\d seeds\/s, \d+ events\/s, simulated : wall \d+ : 1$/,
     );
     expect(lines.at(-1)).toMatch(code === 0 ? /^PASS 3 seeds/ : /^UNKNOWN 3 seeds: only \d of 3/);
@@ -178,7 +180,8 @@ describe("npm run sim", () => {
     let seed = 32;
     const countsOf = async () => (await runPlanAsync(drawSeed(`${seed}`, "quick"))).counts;
     while (describeWeakBatch([await countsOf()]) === null) seed++;
-    const { code } = await run("--seeds", "1", "--from", `${seed}`);
+    const { code, lines } = await run("--seeds", "1", "--from", `${seed}`, "--verbose");
+    expect(lines).toContain("runs that reached:");
     expect(code).toBe(4);
   });
 
