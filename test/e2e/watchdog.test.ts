@@ -1,7 +1,7 @@
 // The watchdog in real processes, with short ticks. test/deploy/watchdog.test.ts hangs a whole agent.
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -78,6 +78,19 @@ describe.runIf(process.platform === "linux").concurrent("on Linux", () => {
   const hasChannels = existsSync("/proc/self/wchan");
   test.runIf(hasChannels)("a deadlock ends the process", async () => {
     expect(await watched(DEADLOCK).ended).toMatchObject({ signal: "SIGKILL" });
+  });
+
+  test("a main thread that a busy machine hardly runs is only logged", async () => {
+    const [, core = "0"] =
+      /Cpus_allowed_list:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8")) ?? [];
+    const onCore = (args: string[]) =>
+      new Running("taskset", ["-c", core, process.execPath, ...args], {});
+    const rival = onCore(["--eval", "while (performance.now() < 120_000);"]);
+    // The priority applies to the main thread alone.
+    const program = onCore(argumentsOf(`setTimeout(() => { os.setPriority(19); ${LOOP} }, 1000)`));
+    const [, first] = await program.says(/"msg":"(.*)"/);
+    for (const { child } of [rival, program]) child.kill("SIGKILL");
+    expect(first).toBe("main-thread-waits");
   });
 
   const hasNamespaces = spawnSync("unshare", [...CONTAINER, "true"]).status === 0;
