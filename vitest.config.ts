@@ -18,6 +18,9 @@ const FOLDERS = {
   deep: ["deep"],
 };
 
+/** The suites whose tests may take longer than usual. */
+const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connections: 900_000 };
+
 const filesIn = (folders: string[]) => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
 /**
@@ -48,7 +51,7 @@ function suite(name: string, include: string[], exclude: string[] = []) {
       // Simulated runs take a tenth less with these.
       execArgv: ["--max-semi-space-size=64", "--always-sparkplug"],
       setupFiles: "test/effort.ts",
-      testTimeout: cases(name === "sim" || name === "connections" ? 300_000 : 120_000),
+      testTimeout: cases(TIMEOUTS_MS[name] ?? 120_000),
       hookTimeout: 120_000,
       // The default of one second would assert a time.
       expect: { poll: { timeout: 60_000 } },

@@ -15,6 +15,8 @@ export interface S3Server {
   accessKey: string;
   /** Requests for other regions are redirected, before their bodies are read. */
   region?: string;
+  /** It never sends "100 Continue". */
+  isExpectIgnored?: boolean;
   /** Answers in place of the store. */
   fault: ((response: ServerResponse) => void) | null;
 }
@@ -26,7 +28,7 @@ export function refuse(response: ServerResponse, status: number, code: string): 
 /** Answers as Amazon does, unless the request is signed for `region`. */
 export function isRedirected(response: ServerResponse, region: string): boolean {
   if (response.req.headers.authorization?.includes(`/${region}/s3/`)) return false;
-  response.setHeader("x-amz-bucket-region", region).setHeader("connection", "close");
+  response.setHeader("x-amz-bucket-region", region);
   refuse(response, 301, "PermanentRedirect");
   return true;
 }
@@ -34,6 +36,7 @@ export function isRedirected(response: ServerResponse, region: string): boolean 
 /** Until the test ends, the environment leads the SDK to this server and nowhere else. */
 export async function serveS3(store = new MemoryStore()): Promise<S3Server> {
   const server = createServer((request, response) => void answer(s3, request, response));
+  server.on("checkContinue", (request, response) => server.emit("request", request, response));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const s3: S3Server = { endpoint, store, accessKey: "first", fault: null };
@@ -58,6 +61,7 @@ export async function answer(s3: S3Server, request: IncomingMessage, response: S
   const { pathname, searchParams: query } = new URL(request.url ?? "", s3.endpoint);
   const key = pathname.split("/").slice(2).join("/");
   if (s3.region !== undefined && isRedirected(response, s3.region)) return;
+  if ("expect" in request.headers && s3.isExpectIgnored !== true) response.writeContinue();
   const body = await request.toArray().then(Buffer.concat, () => null);
   if (body === null) return response.destroy();
   if (fault !== null) return fault(response);

@@ -164,6 +164,14 @@ test.each(["eu-west-1", "not/a.region"])(
   },
 );
 
+test("a large upload reaches a server that ignores Expect", async () => {
+  const s3 = await serveS3();
+  vi.stubEnv("AWS_REGION", "us-east-1");
+  s3.isExpectIgnored = true;
+  await (await storeAt(s3.endpoint)).put("a", Buffer.alloc(3_000_000));
+  expect((await s3.store.get("a"))?.length).toBe(3_000_000);
+});
+
 test("an upload has the host, encryption and storage class of the settings", async () => {
   const s3 = await serveS3();
   const lookup = vi.spyOn(dns, "lookup").mockImplementation((...args: unknown[]) => {

@@ -6,7 +6,6 @@
 
 import http from "node:http";
 import https from "node:https";
-import { Readable } from "node:stream";
 import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../base/encoding/bytes.ts";
 import { lookup } from "../sockets/name-lookups.ts";
@@ -20,6 +19,7 @@ import {
   type Watch,
 } from "./object-store.ts";
 import { receive } from "./s3-download.ts";
+import { uploadBody } from "./s3-upload.ts";
 import { SilenceLimit } from "./silence-limit.ts";
 
 type Sdk = typeof import("@aws-sdk/client-s3");
@@ -176,7 +176,6 @@ export class S3Store implements ObjectStore, RangeStore {
     }
   }
 
-  /** The body is a stream, because the SDK would hash an array in one step, and hide its progress. */
   async #upload(
     key: string,
     parts: readonly Uint8Array[],
@@ -192,8 +191,7 @@ export class S3Store implements ObjectStore, RangeStore {
     };
     try {
       await this.#request(watch, (own) => {
-        const body = Readable.from(watched(parts, own), { objectMode: false });
-        const command = new this.#sdk.PutObjectCommand({ ...input, Body: body });
+        const command = new this.#sdk.PutObjectCommand({ ...input, Body: uploadBody(parts, own) });
         command.middlewareStack.add(
           (next) => (args) => {
             Object.assign((args.request as { headers: object }).headers, headers);
@@ -327,13 +325,6 @@ export class S3Store implements ObjectStore, RangeStore {
       error,
       retryAfterMsOf(error),
     );
-  }
-}
-
-function* watched(parts: readonly Uint8Array[], { moved }: Watch): Generator<Uint8Array> {
-  for (const part of parts) {
-    yield part;
-    moved();
   }
 }
 

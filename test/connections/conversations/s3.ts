@@ -25,6 +25,7 @@ export async function s3Client(stage: Stage): Promise<Target> {
     stage.pems === null
       ? createServer(unreliableStore())
       : createTlsServer(SERVER_PEMS, unreliableStore());
+  server.on("checkContinue", (request, response) => server.emit("request", request, response));
   await once(server.listen(0, "127.0.0.1"), "listening");
   stage.atEnd(() => server.close());
   const proxy = await stage.proxy((server.address() as AddressInfo).port);

@@ -107,7 +107,11 @@ async function cutAtWrite(target: Target, kind: BreakKind, turn: number): Promis
 
 /** Holds the conversation with a break. `cancel` says whether it struck, and so does the result. */
 async function repeat(target: Target, cancel: () => Promise<boolean>): Promise<boolean> {
-  const [outcome] = await inTime(Promise.allSettled([target.converse()]), "the conversation hangs");
+  const [outcome] = await inTime(
+    Promise.allSettled([target.converse()]),
+    "the conversation hangs",
+    STALL_TIMEOUT_MS,
+  );
   const hasStruck = await inTime(cancel(), "the process hangs");
   if (outcome.status === "rejected" && (target.isRetried || !hasStruck)) throw outcome.reason;
   await expectLevels(target);
