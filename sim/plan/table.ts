@@ -68,7 +68,7 @@ export const WEIGHTS = {
   "cleaning":                   [   20,   40,   0,   50,      0,        0,        0,       0,   0],
   "consumer-group":             [   15,   50,  50,   20,     30,        0,        0,       0,   0],
   "classic-group":              [   22,   35,  30,   10,     20,        0,        0,       0,   0],
-  "client-library":             [   70,   75,  70,   50,     70,        0,        0,       0,  50],
+  "client-library":             [   80,   75,  70,   50,     70,        0,        0,       0,  50],
   "kafka-clients":              [   20,   35,  40,   25,     40,        0,        0,       0,  25],
   "transactions":               [   28,   40,  40,   30,     40,        0,        0,       0,  25],
   "topic-owner":                [   30,   25,  25,   15,     25,        0,        0,       0,   0],

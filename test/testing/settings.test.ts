@@ -5,6 +5,8 @@ import { expect, test, vi } from "vitest";
 
 import { parseSetting } from "../../src/entries/cluster-settings.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
+import { JoinGroup } from "../../src/kafka/protocol/group-apis.ts";
+import { RawClient } from "../kafka/raw-client.ts";
 
 const { Kafka, logLevel, CompressionTypes, ConfigResourceTypes, ConfigSource } = kafkajs;
 const kafkaOf = ({ kafkaBrokers: brokers }: TestCluster) =>
@@ -146,4 +148,25 @@ test("a Kafka client learns which of its settings are not honoured", async () =>
   expect(told).toEqual(Array(2).fill(expect.stringContaining("is not honoured")));
   expect(logged).toEqual(told);
   await admin.disconnect();
+});
+
+test("a consumer with another protocol than its group is logged once, with the remedy", async () => {
+  const logged: unknown[] = [];
+  await using cluster = await startCluster({
+    topics: { orders: 1 },
+    onNotice: ({ what, facts }) => what === "group-protocol-refused" && logged.push(facts),
+  });
+  const worker = cluster.client.group("g").work("orders", () => undefined);
+  await expect.poll(() => worker.isReady).toBe(true);
+  const client = new RawClient(cluster.kafkaBrokers[0] ?? "");
+  const terms = {
+    groupId: "g",
+    sessionTimeoutMs: 9000,
+    rebalanceTimeoutMs: 9000,
+    protocolType: "consumer",
+    protocols: [{ name: "range" }],
+  };
+  for (const _ of [1, 2]) expect((await client.send(JoinGroup, terms)).errorCode).toBe(23);
+  client.close();
+  expect(logged).toMatchObject([{ group: "g", remedy: expect.stringContaining("stop all") }]);
 });
