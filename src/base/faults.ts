@@ -180,3 +180,6 @@ export interface Damage {
   /** The first entry that is lost or unreadable, if known. */
   readonly index: LogIndex | null;
 }
+
+/** The table of producers has no room for a new one. */
+export const PRODUCERS_FULL: Fault = { code: "overloaded", what: "producers", retryAfterMs: 1000 };

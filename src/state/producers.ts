@@ -6,7 +6,7 @@
 // every member replaces the longest idle producer of a full table by itself.
 
 import { assert } from "../base/assert.ts";
-import type { Fault } from "../base/faults.ts";
+import { type Fault, PRODUCERS_FULL } from "../base/faults.ts";
 import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
 import {
   type EntryHead,
@@ -43,8 +43,6 @@ const KAFKA_SEQUENCES = 0x8000_0000;
 export const PRODUCERS_MAX = 10_000;
 /** Like PRODUCERS_MAX, for all other partitions together. */
 export const TOPIC_PRODUCERS_MAX = 100_000;
-
-export const PRODUCERS_FULL: Fault = { code: "overloaded", what: "producers", retryAfterMs: 1000 };
 
 export interface Producer extends ProducerPair {
   readonly epoch: number;

@@ -3,13 +3,12 @@
 // the replicated state, so a new leader goes on where the last one stopped.
 
 import { assert } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
+import { type Fault, PRODUCERS_FULL } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
-import { PRODUCERS_FULL } from "../../state/producers.ts";
 import type { State } from "../../state/state.ts";
 import { IDS_FULL } from "../../state/transactions/transactions.ts";
 import type { Replica } from "../replica.ts";

@@ -7,7 +7,7 @@
 
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";
-import type { Fault } from "../../../base/faults.ts";
+import { type Fault, PRODUCERS_FULL } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
 import { bodyOf, type Draft, FRAME_HEADER_BYTES, spanOf } from "../../../entries/entry.ts";
 import {
@@ -19,7 +19,6 @@ import {
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { Answer } from "../../../ports/client-requests.ts";
 import type { AppendConditions } from "../../../service/node-requests.ts";
-import { PRODUCERS_FULL } from "../../../state/producers.ts";
 import { mayBeKafkajs } from "../client-kinds.ts";
 import type { Call } from "../handler.ts";
 import { isOrdinaryProducer, substituteIdOf } from "../producer-ids.ts";
