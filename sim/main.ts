@@ -104,7 +104,7 @@ function makeCommand(): Command {
     .description("Runs a simulated cluster with random faults, and checks it.")
     .option("--seed <name>", "run this seed (any text; random by default)", parseSeed)
     .option("--seeds <count>", "run the fuzzers, then this number of seeds", parseCount)
-    .option("--from <seed>", "the first seed of --seeds", parseWhole, 1)
+    .addOption(rare("--from <seed>", "the first seed of --seeds").argParser(parseWhole).default(1))
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
     .option(
       "--profile <name>",
@@ -141,7 +141,7 @@ function makeCommand(): Command {
         "only draw the plans of --seeds; print each row's share, and rows that never met",
       ),
     )
-    .option("--verbose", "also print the options and every event, or the counters of --seeds")
+    .option("--verbose", "also print every event and option, or a batch's counters")
     .addOption(rare("--json", "print one line of JSON"))
     .addHelpText("after", `\n${EXAMPLE}\n\nExit: ${EXITS}`);
   return addHelpAll(command, `\nProfiles:\n${describeProfiles()}`);

@@ -137,7 +137,8 @@ export const SETUPS = {
   "repeated-faults": (s) => s.claim("repeats"),
   /** In the end, all topics are deleted and all settings are reset (undo.ts). */
   "undone-work"(s) {
-    s.require(s.has("topics"));
+    // A row that has excluded the library may have programs of its own.
+    s.require(s.has("topics") && s.allows("client library"));
     // These clients wait until they have read their topics to the end.
     s.exclude("client library", "groups");
     s.avoid("ending", "own schedule");
