@@ -10,6 +10,7 @@ export const RELEASES = [
   { commit: "06bf934c", featureLevel: 2, hasTopics: true, hasTransactions: true },
   { commit: "dcc0bcb8", featureLevel: 3, hasTopics: true, hasTransactions: true },
   { commit: "35002eb1", featureLevel: 4, hasTopics: true, hasTransactions: true },
+  { commit: "1cfd309e", featureLevel: 4, hasTopics: true, hasTransactions: true },
 ] as const;
 
 const LACKS_COMMIT = 2;
