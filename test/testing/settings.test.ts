@@ -156,7 +156,8 @@ test("a consumer with another protocol than its group is logged once, with the r
     topics: { orders: 1 },
     onNotice: ({ what, facts }) => what === "group-protocol-refused" && logged.push(facts),
   });
-  const worker = cluster.client.group("g").work("orders", () => undefined);
+  const stop = new AbortController();
+  const worker = cluster.client.group("g").work("orders", () => undefined, { signal: stop.signal });
   await expect.poll(() => worker.isReady).toBe(true);
   const client = new RawClient(cluster.kafkaBrokers[0] ?? "");
   const terms = {
@@ -168,5 +169,7 @@ test("a consumer with another protocol than its group is logged once, with the r
   };
   for (const _ of [1, 2]) expect((await client.send(JoinGroup, terms)).errorCode).toBe(23);
   client.close();
+  stop.abort();
+  await worker;
   expect(logged).toMatchObject([{ group: "g", remedy: expect.stringContaining("stop all") }]);
 });
