@@ -14,7 +14,7 @@ export function whyEmpty(counts: Counts): string | null {
 
 /** The faults that a run of a batch must have met, in words. */
 const DANGERS: readonly (readonly [string, (counts: Counts) => boolean])[] = [
-  ["two leaders", ({ leaders }) => leaders >= 2],
+  ["a change of leader", ({ leaders }) => leaders >= 2],
   ["20 acknowledged appends", ({ acked }) => acked >= 20],
   ["a crash that lost unsynced bytes", ({ lossyCrashes }) => lossyCrashes >= 1],
   ["a partition", ({ partitions, oneWayCuts }) => partitions + oneWayCuts >= 1],

@@ -197,13 +197,15 @@ export class Trace implements Observer {
       this.#add(3, `${node.name} truncates ${dropped}`, "<", [node.name]);
     }
     this.#lastIndexes.set(node.name, raft.lastIndex);
-    const log = this.#logOf(this.#stage?.foundings?.of(node)?.number ?? 1);
+    const founding = this.#stage?.foundings?.of(node)?.number ?? 1;
+    const log = this.#logOf(founding);
     this.#log = log;
     this.#lookAtMembers(node, raft, log);
     if (raft.role === "leader" && raft.term > log.term) {
       log.term = raft.term;
       log.leader = node.name;
-      this.#add(5, `${node.name} leads term ${raft.term}`, "*", [node.name]);
+      const where = founding === 1 ? "" : ` of a separate cluster, number ${founding}`;
+      this.#add(5, `${node.name} leads term ${raft.term}${where}`, "*", [node.name]);
     }
     if (raft.commitIndex <= log.commit) return;
     const before = Math.floor(log.commit / PROGRESS_STEP);

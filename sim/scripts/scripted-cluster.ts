@@ -53,6 +53,7 @@ export interface SimulatedCluster {
 
 /** What a script can do to a process of the user's program. */
 export interface ScriptedProcess {
+  readonly isUp: boolean;
   kill(): void;
   restart(): Promise<void>;
   /** Returns the function that lets it go on. */
@@ -130,6 +131,7 @@ export class ScriptedCluster implements SimulatedCluster {
 
   async freeze(name: string): Promise<void> {
     const target = this.#processOf(name) ?? this.#find(name);
+    if (!target.isUp) return this.#atOnce(`${name} is down, and cannot be frozen`, () => undefined);
     await this.#atOnce(`${name} is frozen`, () => {
       const resumeEarlier = this.#frozen.get(name);
       this.#frozen.set(name, target.pause());

@@ -53,7 +53,7 @@ describe("a batch", () => {
 
   it("is insufficient below that, and names the missing kind of fault", () => {
     expect(describeWeakBatch(batch(69, 31))).toBe(
-      "only 69 of 100 runs met all faults, and 70 % must: two leaders in 100, " +
+      "only 69 of 100 runs met all faults, and 70 % must: a change of leader in 100, " +
         "20 acknowledged appends in 69, a crash that lost unsynced bytes in 100, a partition in 100",
     );
   });

@@ -24,7 +24,8 @@ export interface AppReport {
 }
 
 const ADVICE =
-  "Create all state inside the function. If a library keeps some, as nanoid does, and a replay " +
+  "Create all state inside the function, and load each lazy import() before the run. " +
+  "If a library keeps state, as nanoid does, and a replay " +
   "need not be exact, pass { runsTwice: false }.";
 
 /**

@@ -204,6 +204,9 @@ export class Supervisor implements ProcessEvents {
       if (service.process !== null) this.#crash(service, "is killed");
     };
     return {
+      get isUp() {
+        return service.process !== null;
+      },
       kill,
       restart: async () => {
         kill();

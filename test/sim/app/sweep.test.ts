@@ -37,6 +37,24 @@ test("work that begins after a minute is struck, and the plan replays the failur
   expect((await failureOf(simulateApp(plan as AppPlan, lateRelay))).story).toEqual(story);
 });
 
+test("a worker that faults meet only while it joins its group is reported", async () => {
+  const warnings = watchWarnings();
+  await exploreApp(
+    async ({ connect, spawn, healed }) => {
+      await connect().createTopic("orders");
+      void spawn("idler", () =>
+        connect()
+          .group("g")
+          .work("orders", () => assert.fail()),
+      );
+      await new Promise((resolve) => setTimeout(resolve, 2000));
+      await healed;
+    },
+    { ...CRASHES, sweep: true, forMs: 0 },
+  );
+  expect(warnings()).toContain('no fault has met "idler" at its work');
+});
+
 test("seeds alone warn that they have missed such work", async () => {
   const warnings = watchWarnings();
   await exploreApp(lateRelay, { ...CRASHES, kinds: ["pause", "cut-off"], seeds: 6, sweep: false });

@@ -37,8 +37,10 @@ export class Coverage {
   readonly #rolesBySource = new Map<string, string>();
   readonly #due = new Map<string, Goal>();
   readonly #struck = new Set<string>();
-  /** The roles that a fault has met at a point. */
+  /** The roles that a fault has met at their work. Even an idle consumer has handovers. */
   readonly #met = new Set<string>();
+  /** Whether a fault has struck at any point. */
+  hasMetAny = false;
 
   /** Call it with every run that has passed. */
   add({ services, visits }: Outcome): void {
@@ -50,7 +52,8 @@ export class Coverage {
     for (const [visit, point] of pointsOf(visits)) {
       if (visit.struck === undefined) continue;
       const role = this.roleOf(visit);
-      this.#met.add(role);
+      this.hasMetAny = true;
+      if (!visit.point.endsWith("handover")) this.#met.add(role);
       if (point !== null) this.markStruck({ role, point, kind: visit.struck });
     }
   }
@@ -71,11 +74,7 @@ export class Coverage {
     this.#struck.add(keyOf(goal));
   }
 
-  get hasMetAny(): boolean {
-    return this.#met.size > 0;
-  }
-
-  /** The spawned processes that no fault has met at a point. */
+  /** The spawned processes that no fault has met at their work. */
   get unmet(): ProcessCoverage[] {
     return this.report.filter(
       ({ processes: [role = ""] }) => role !== "main" && !this.#met.has(role),

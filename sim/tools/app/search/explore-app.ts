@@ -63,7 +63,17 @@ export interface ExploreReport {
   readonly coverage: readonly ProcessCoverage[];
 }
 
-const OPTIONS = ["sweep", "forMs", "seeds", "firstSeed", "kinds", "nodes", "print", ...APP_OPTIONS];
+const OPTIONS = [
+  "sweep",
+  "forMs",
+  "seeds",
+  "firstSeed",
+  "kinds",
+  "nodes",
+  "signal",
+  "print",
+  ...APP_OPTIONS,
+];
 const FOR_MS = 10_000;
 /** The shares of a test's time after which a search without `forMs`, and shrinking, begin no run. */
 const SEARCH_SHARE = 0.5;
@@ -233,7 +243,7 @@ class Search {
       throw new AppFailure(String(firstSeed), [], "proves-nothing", why.join("\n"));
     }
     const advice = this.#isSwept
-      ? "Work that waits for `healed` meets no fault."
+      ? "Work that waits for `healed` meets no fault, so give it records before that."
       : "Pass { sweep: true }.";
     for (const { processes, points } of unmet) {
       const how = points === 0 ? "It reaches no point for these faults; add a `mark`." : advice;
