@@ -16,6 +16,11 @@ import { NODE_FRAMES } from "./node-frames.ts";
 type Planned = Extract<PlannedFault, { kind: "cluster-copy" }>;
 
 const OPERATOR_MICROS = 700_000;
+/**
+ * Guarantees protect only an original with a working leader, which renews its claim. In the plans,
+ * a renewal may be 12 s late. So a bounded plan stops the copy once the original has lacked one this long.
+ */
+const LEADERLESS_MICROS_MAX = 10_000_000;
 
 /** Returns what stops the copy. */
 export function startClusterCopy(original: FaultParts, { restartMs }: Planned): () => void {
@@ -27,8 +32,21 @@ export function startClusterCopy(original: FaultParts, { restartMs }: Planned): 
     parts.network.reuse(computer.address, computer.name);
     return computer;
   });
+  const stop = (): void => {
+    for (const computer of computers) computer.takeAway();
+  };
   let requests = 0;
+  let committed = 0;
+  let leaderlessMicros = 0;
   const operate = (): void => {
+    const working = original.computers.find(
+      ({ raft }) =>
+        raft?.role === "leader" &&
+        (raft.commitIndex > committed || raft.commitIndex === raft.lastIndex),
+    );
+    if (working === undefined) leaderlessMicros += OPERATOR_MICROS;
+    committed = working?.raft?.commitIndex ?? committed;
+    if (original.plan.bounded && leaderlessMicros > LEADERLESS_MICROS_MAX) stop();
     const leader = computers.find(({ raft }) => raft?.role === "leader");
     for (const control of leader === undefined ? [] : changesFor(leader)) {
       const draft = controlDraft(control, (leader as SimComputer).wall);
@@ -47,9 +65,7 @@ export function startClusterCopy(original: FaultParts, { restartMs }: Planned): 
       timeline.after(restartMs * 1000, () => computer.crashFor("process", 20));
   }
   operate();
-  return () => {
-    for (const computer of computers) computer.takeAway();
-  };
+  return stop;
 }
 
 function changesFor({ host }: SimComputer): Control[] {
