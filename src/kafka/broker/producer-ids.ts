@@ -21,7 +21,8 @@ export function drawProducerId(
   call: Call,
 ): number {
   // Sarama uses the versions of kafkajs, but sends a timeout only with a transactional id.
-  const isKafkajs = mayBeKafkajs(call, "InitProducerId") && transactionTimeoutMs > 0;
+  const mayBeSarama = transactionTimeoutMs <= 0 && call.clientId !== "kafkajs";
+  const isKafkajs = mayBeKafkajs(call, "InitProducerId") && !mayBeSarama;
   // A transactional id keeps its producer id, and its next holder may be kafkajs.
   const first = isKafkajs || transactionalId !== null ? KAFKAJS_MIN : ORDINARY_MIN;
   return first + (call.random() % (first / LOW_BITS)) * LOW_BITS + call.random();
