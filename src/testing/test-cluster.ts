@@ -12,6 +12,7 @@ import type { NodeAssembly } from "../agent/node-assembly.ts";
 import type { Notice } from "../base/notice.ts";
 import { type CairnClient, connect } from "../client/client.ts";
 import { type ClusterSettingName, parseSettings } from "../entries/cluster-settings.ts";
+import { KafkaProxy } from "./proxy/kafka-proxy.ts";
 import { killNode, startNode } from "./test-node.ts";
 
 export interface ClusterOptions {
@@ -84,6 +85,7 @@ export class TestCluster {
   readonly #id = randomUUID();
   readonly #running = new Map<string, NodeAssembly>();
   readonly #isolated = new Set<string>();
+  readonly #proxies: KafkaProxy[] = [];
   /** Starts and kills run one after another, so that no two nodes share a directory. */
   #last: Promise<unknown> = Promise.resolve();
   #isStopped = false;
@@ -140,10 +142,23 @@ export class TestCluster {
     this.#isolated.clear();
   }
 
+  /** Starts a proxy for one Kafka client, in which a test can hold or lose its messages. */
+  async proxy(): Promise<KafkaProxy> {
+    if (this.kafkaBrokers.length === 0) throw new Error("proxy: the cluster has `kafka: false`");
+    const proxy = await KafkaProxy.start(this.kafkaBrokers);
+    if (this.#isStopped) {
+      proxy.close();
+      throw new Error("the cluster was stopped");
+    }
+    this.#proxies.push(proxy);
+    return proxy;
+  }
+
   /** Ends the client and the nodes, and removes their data. May be called repeatedly. */
   stop(): Promise<void> {
     this.#isStopped = true;
     this.client.close();
+    for (const proxy of this.#proxies.splice(0)) proxy.close();
     return this.#inTurn(async () => {
       await Promise.all(this.names.map((name) => this.#kill(name)));
       rmSync(this.directory, { recursive: true, force: true });
