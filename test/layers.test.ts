@@ -49,8 +49,19 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
   // It loads the mutants from test/.
   sim: [...HOST, "offline", "backup", "proto", "client", "test"],
-  testing: [...HOST, "agent", "client", "sim"],
-  cli: [...HOST, "proto", "client", "offline", "backup", "agent", "notation", "mirror", "console"],
+  testing: [...HOST, "agent", "client", "notation", "sim"],
+  cli: [
+    ...HOST,
+    "proto",
+    "client",
+    "offline",
+    "backup",
+    "agent",
+    "notation",
+    "mirror",
+    "console",
+    "testing",
+  ],
   exports: [...HOST, "proto", "client", "offline", "agent", "testing", "sim"],
   src: ["base", "terminal", "agent", "cli"],
 };
@@ -87,6 +98,16 @@ test("no layer may import a higher one, so folders form no cycle", () => {
 test.each(["src/backup", "src/offline", "sim"])("%s knows no exit code of a command", (folder) => {
   const exit = path.join("src", "terminal", "exit.ts");
   expect(importsIn(folder).filter(({ target }) => target === exit)).toEqual([]);
+});
+
+test("only `cairn test` loads the proxy and the faults of real programs, so no agent has them", () => {
+  const imports = importsIn("src").filter(({ kind }) => kind === "");
+  const isOfTool = (file: string) => /^src\/(testing|cli\/test)\//.test(file);
+  const entries = imports.filter(({ file, target }) => isOfTool(target) && !isOfTool(file));
+  expect(entries.map(({ file }) => file).sort()).toEqual([
+    "src/cli/commands/test.ts",
+    "src/exports/testing.ts",
+  ]);
 });
 
 test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {

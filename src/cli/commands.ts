@@ -26,6 +26,7 @@ import { addBench, addConsume, addMirror, addProduce, addTail } from "./commands
 import { addAccess, addAcl, addCerts, addUsers } from "./commands/security.ts";
 import type { Program } from "./commands/shared.ts";
 import { addBackup, addLog, addRecover, addRestore } from "./commands/storage.ts";
+import { addTest } from "./commands/test.ts";
 import {
   addGroups,
   addOffload,
@@ -48,7 +49,7 @@ const TASKS: Tasks = {
   "Control access": ["access", "certs"],
   "Keep data": ["backup", "restore", "recover", "offload", "log", "mirror"],
   "Change members": ["admin", "upgrade"],
-  "Test and measure": ["sim", "bench"],
+  "Test and measure": ["test", "sim", "bench"],
   "Edit access files": ["acl", "users"],
   "Use gossip": ["leave", "force-leave", "event", "query", "reachability", "rtt", "keys"],
 };
@@ -97,6 +98,7 @@ export function createProgram(program: Program): PlainCommand {
   addRecover(root);
   addMirror(root);
   addBench(root);
+  addTest(root);
   addSim(root);
   addVersion(root, program);
   refuseIgnoredFlags(root);

@@ -1,0 +1,96 @@
+// Checks the flags of `cairn test` before anything is started.
+
+import { PARTITIONS_MAX, validateTopicName } from "../../entries/topics.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { type Fault, isKind, KINDS, type Kind, parseFault } from "../../testing/programs/faults.ts";
+import type { TestOptions } from "../../testing/programs/options.ts";
+
+export interface TestFlags {
+  readonly service: string;
+  readonly check: string;
+  readonly setup?: string;
+  readonly topic?: readonly string[];
+  readonly ignoreTopic?: readonly string[];
+  readonly fault?: readonly string[];
+  readonly kinds?: readonly string[];
+  readonly tries?: string;
+  readonly jobs?: string;
+  readonly nodes?: string;
+  readonly outage?: string;
+  readonly patience?: string;
+  readonly quiet?: string;
+  readonly keepGoing?: boolean;
+  readonly json?: boolean;
+}
+
+const SECONDS_MAX = 3600;
+
+export function testOptionsOf(flags: TestFlags): TestOptions {
+  for (const name of ["setup", "service", "check"] as const)
+    if (flags[name]?.trim() === "") refuse(`--${name}: expected a command`);
+  if (flags.tries !== undefined && flags.fault === undefined) refuse("--tries: needs --fault");
+  return {
+    setup: flags.setup ?? null,
+    service: flags.service,
+    check: flags.check,
+    topics: topicsOf(itemsOf(flags.topic)),
+    ignoredTopics: itemsOf(flags.ignoreTopic).map((name) => topicNameOf("--ignore-topic", name)),
+    nodes: countOf("--nodes", flags.nodes ?? "1", 7),
+    outageMs: millisOf("--outage", flags.outage ?? "4"),
+    patienceMs: millisOf("--patience", flags.patience ?? "10"),
+    quietMs: millisOf("--quiet", flags.quiet ?? "0.5"),
+    plan: flags.fault?.map(faultOf) ?? null,
+    tries: countOf("--tries", flags.tries ?? "5", 1000),
+    kinds: itemsOf(flags.kinds ?? KINDS).map(kindOf),
+    jobs: countOf("--jobs", flags.jobs ?? "1", 64),
+    keepsGoing: flags.keepGoing === true,
+  };
+}
+
+/** Accepts commas as well as spaces between the items. */
+function itemsOf(words: readonly string[] = []): string[] {
+  return words.flatMap((word) => word.split(","));
+}
+
+function topicsOf(items: readonly string[]): Record<string, number> {
+  const topics = new Map<string, number>();
+  for (const item of items) {
+    const [name = "", partitions = "1"] = item.split(/:(.*)/);
+    if (topics.has(name)) refuse(`--topic: ${name} is given twice`);
+    if (name === "default") refuse("--topic: the name default is reserved");
+    topics.set(
+      topicNameOf("--topic", name),
+      countOf(`--topic ${name}`, partitions, PARTITIONS_MAX),
+    );
+  }
+  return Object.fromEntries(topics);
+}
+
+function topicNameOf(flag: string, name: string): string {
+  const problem = validateTopicName(name);
+  return problem === null ? name : refuse(`${flag}: ${problem}`);
+}
+
+function faultOf(text: string): Fault {
+  const fault = parseFault(text);
+  return typeof fault === "string" ? refuse(`--fault: ${fault}`) : fault;
+}
+
+function kindOf(text: string): Kind {
+  return isKind(text) ? text : refuse(`--kinds: ${text} is none of ${KINDS.join(", ")}`);
+}
+
+function countOf(flag: string, text: string, max: number): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
+  return refuse(`${flag}: expected a whole number from 1 to ${max}, got "${text}"`);
+}
+
+function millisOf(flag: string, text: string): number {
+  const seconds = /^\d*\.?\d+s?$/.test(text) ? Number.parseFloat(text) : 0;
+  if (seconds > 0 && seconds <= SECONDS_MAX) return Math.ceil(1000 * seconds);
+  return refuse(`${flag}: expected seconds above 0 and up to ${SECONDS_MAX}, got "${text}"`);
+}
+
+function refuse(problem: string): never {
+  throw new CommandError(problem, EXIT.usage);
+}

@@ -1,0 +1,71 @@
+// What a run without faults shows about a program. The sweep aims by it, and later runs use it to
+// tell when the program is done.
+
+import { describePoint, type Point } from "./faults.ts";
+
+export interface VisitedPoint extends Point {
+  visits: number;
+  readonly firstAt: number;
+}
+
+export interface Habits {
+  /** In the order of their first visits. */
+  readonly points: readonly VisitedPoint[];
+  /** The work begins at the first visit of this point. */
+  readonly start: VisitedPoint;
+  /** The time from there until the check passes. */
+  readonly workMs: number;
+  /** The duration of the whole run. */
+  readonly runMs: number;
+  /** Whether the program exits by itself when it is done. */
+  readonly isJob: boolean;
+  /** The number of groups that it joins. */
+  readonly groups: number;
+  /** Whether its committed offsets reach the ends of its topics. */
+  readonly hasOffsets: boolean;
+  /** No more work is expected after a silence of this length. */
+  readonly quietMs: number;
+}
+
+/** A silence must be this many times as long as any that the program has shown at work. */
+const SILENCE_FACTOR = 3;
+
+/** Counts the points that the instances of one run reach. */
+export class Visits {
+  last: Point | null = null;
+  readonly #points = new Map<string, VisitedPoint>();
+  readonly #startedAt = performance.now();
+  #lastAt = this.#startedAt;
+  #longestGapMs = 0;
+
+  get points(): VisitedPoint[] {
+    return [...this.#points.values()];
+  }
+
+  add(point: Point): void {
+    const now = performance.now();
+    const name = describePoint(point);
+    const visited = this.#points.get(name) ?? { ...point, visits: 0, firstAt: now };
+    visited.visits++;
+    this.#points.set(name, visited);
+    this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#lastAt);
+    this.#lastAt = now;
+    this.last = point;
+  }
+
+  /** Needs at least one visit. The check began to pass at about `doneAt`. */
+  habits(doneAt: number, shape: Pick<Habits, "isJob" | "groups" | "hasOffsets">): Habits {
+    const { points } = this;
+    const start = points.find(({ at }) => at === "after-fetch") ?? (points[0] as VisitedPoint);
+    // Offsets show that work is left, however long the gaps between the points are.
+    const silenceMs = Math.max(doneAt - this.#lastAt, shape.hasOffsets ? 0 : this.#longestGapMs);
+    return {
+      ...shape,
+      points,
+      start,
+      workMs: Math.max(1, Math.round(doneAt - start.firstAt)),
+      runMs: performance.now() - this.#startedAt,
+      quietMs: SILENCE_FACTOR * silenceMs,
+    };
+  }
+}

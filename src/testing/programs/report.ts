@@ -1,0 +1,113 @@
+// The result of a search, as `--json` prints it. Its coverage has the fields of the simulator's.
+
+import { describePoint, type Fault, formatFault, type Kind } from "./faults.ts";
+import type { Habits } from "./habits.ts";
+import type { RunResult } from "./run.ts";
+import type { Search } from "./search.ts";
+import { seconds } from "./waiting.ts";
+
+export interface Report {
+  readonly planned: number;
+  readonly runs: readonly RunReport[];
+  /** The number of faults that have struck, by kind. */
+  readonly struck: Partial<Record<Kind, number>>;
+  readonly coverage: {
+    /** The number of distinct points that faults were aimed at. */
+    readonly points: number;
+    /** How many faults apply at those points, one of each kind, and how many of them have struck. */
+    readonly due: number;
+    readonly struck: number;
+    readonly missed: readonly string[];
+  };
+  readonly failures: readonly FailureReport[];
+  readonly warnings: readonly string[];
+  /** What a pass says nothing about. */
+  readonly unseen: readonly string[];
+}
+
+export interface RunReport extends Pick<RunResult, "number" | "verdict" | "ms"> {
+  readonly faults: readonly string[];
+}
+
+export interface FailureReport
+  extends Pick<RunResult, "number" | "story" | "check" | "output" | "hints" | "folder"> {
+  /** The faults that have struck, as `--fault` takes them. */
+  readonly faults: readonly string[];
+}
+
+/** With less work, the faults that go by time mostly strike after it. */
+const WORK_MS_MIN = 250;
+const MARK_VISITS_MIN = 3;
+
+export function reportOf(search: Search): Report {
+  const { plans, results, failures } = search;
+  const habits = search.recording?.habits;
+  const faults = results.flatMap(struckIn);
+  const struck: Report["struck"] = {};
+  for (const { kind } of faults) struck[kind] = (struck[kind] ?? 0) + 1;
+  const due = new Set(plans.flat().map(goalOf));
+  const met = new Set(faults.map(goalOf));
+  return {
+    planned: plans.length,
+    runs: results.map(runReportOf),
+    struck,
+    coverage: {
+      points: new Set(plans.flat().map(describePoint)).size,
+      due: due.size,
+      struck: met.size,
+      missed: [...due].filter((goal) => !met.has(goal)),
+    },
+    failures: failures.map((failure) => failureReportOf(failure, search.options.jobs)),
+    warnings: habits ? [...warningsAboutWork(habits), ...warningsAboutRuns(results)] : [],
+    unseen: habits ? unseenBy(search, habits) : [],
+  };
+}
+
+export function runReportOf({ number, verdict, ms, plan }: RunResult): RunReport {
+  return { number, verdict, ms, faults: plan.map(formatFault) };
+}
+
+function failureReportOf(result: RunResult, jobs: number): FailureReport {
+  const { number, story, check, output, folder } = result;
+  const hints = [...result.hints];
+  if (jobs > 1 && number > 0)
+    hints.push("If the runs share a database or a port, try again without --jobs.");
+  return { number, faults: struckIn(result).map(formatFault), story, check, output, hints, folder };
+}
+
+function struckIn({ plan, struck }: RunResult): Fault[] {
+  return plan.slice(0, struck);
+}
+
+function goalOf(fault: Fault): string {
+  return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
+}
+
+export function warningsAboutWork({ workMs, points }: Habits): string[] {
+  const hasMarks = points.some(({ at, visits }) => at === "mark" && visits >= MARK_VISITS_MIN);
+  if (workMs >= WORK_MS_MIN || hasMarks) return [];
+  return [`${workMs} ms is too little work to aim at. Give the program more input, or add marks.`];
+}
+
+function warningsAboutRuns(results: readonly RunResult[]): string[] {
+  const unsettled = results.filter(({ verdict }) => verdict === "unsettled");
+  if (unsettled.length === 0) return [];
+  const hints = new Set(unsettled.flatMap((result) => result.hints));
+  const finding = `In ${unsettled.length} of the runs, the check has passed although the program has not caught up.`;
+  return [[finding, ...hints].join(" ")];
+}
+
+function unseenBy({ options }: Search, { points, groups, quietMs, isJob }: Habits): string[] {
+  const unseen = [
+    points.some(({ at }) => at === "mark")
+      ? "moments without a mark, such as other calls to a database; they were only sampled by time"
+      : "calls to a database or a service; they were only sampled by time, so add marks there",
+    `timeouts of the client above ${seconds(options.outageMs)} (--outage)`,
+  ];
+  if (!isJob)
+    unseen.push(
+      `effects after a silence of ${seconds(Math.max(quietMs, options.quietMs))} (--quiet)`,
+    );
+  if (groups === 0) unseen.push("two instances at once, because the program joins no group");
+  return unseen;
+}

@@ -1,0 +1,225 @@
+// Carries out the plan of one run: it counts the visits of the next fault's point, and strikes the
+// instance that makes the chosen one.
+
+import { describeMoment, type Fault, type Plan, type Point } from "./faults.ts";
+import type { Stage } from "./stage.ts";
+import type { Faults, Instance, Supervisor } from "./supervisor.ts";
+import { seconds, until, within } from "./waiting.ts";
+
+interface Strike {
+  readonly instance: Instance;
+  readonly fault: Fault;
+  /** Adds the fault's line to the story. */
+  narrate(text: string): void;
+  /** Lets the message or mark at the point go on. */
+  release(): void;
+  /** Loses the message, and ends its connection. A mark goes on. */
+  drop(): void;
+}
+
+/** The second instance must be silent for this long before the tool asks whether it has caught up. */
+const TAKEOVER_QUIET_MS = 100;
+
+export class Strikes implements Faults {
+  struck = 0;
+  readonly #stage: Stage;
+  readonly #supervisor: Supervisor;
+  readonly #plan: Plan;
+  /** The instances that are frozen or cut off. No further fault is aimed at them. */
+  readonly #away = new Set<Instance>();
+  #visits = 0;
+  #lasting = 0;
+  #endedAt = 0;
+
+  constructor(stage: Stage, supervisor: Supervisor, plan: Plan) {
+    this.#stage = stage;
+    this.#supervisor = supervisor;
+    this.#plan = plan;
+  }
+
+  get calmSince(): number {
+    return this.#lasting > 0 ? Number.POSITIVE_INFINITY : this.#endedAt;
+  }
+
+  reached(instance: Instance, { at, site }: Point): Promise<boolean> | boolean {
+    const fault = this.#plan[this.struck];
+    if (fault === undefined || instance.state !== "running" || this.#away.has(instance))
+      return true;
+    if (at !== triggerOf(fault) || site !== fault.site || ++this.#visits !== fault.nth) return true;
+    const { afterMs } = fault;
+    if (!afterMs)
+      return new Promise((decide) =>
+        this.#stage.begin(() => this.#strike(instance, fault, decide)),
+      );
+    this.#stage.begin(async () => {
+      await this.#stage.sleep(afterMs);
+      if (instance.state === "running") await this.#strike(instance, fault, () => undefined);
+    });
+    return true;
+  }
+
+  async #strike(
+    instance: Instance,
+    fault: Fault,
+    decide: (passes: boolean) => void,
+  ): Promise<void> {
+    this.struck++;
+    this.#visits = 0;
+    this.#lasting++;
+    await this.#carryOut({
+      instance,
+      fault,
+      narrate: (text) => this.#stage.story.add(`${text}, ${describeMoment(fault)}`),
+      release: () => decide(true),
+      drop: () => {
+        instance.owesAppend = fault.at.endsWith("append");
+        decide(false);
+      },
+    });
+    this.#lasting--;
+    this.#endedAt = performance.now();
+  }
+
+  #carryOut(strike: Strike): Promise<void> {
+    const { kind, at, afterMs, forMs } = strike.fault;
+    switch (kind) {
+      case "crash":
+        return this.#crash(strike);
+      case "deploy":
+        return this.#deploy(strike);
+      case "pause":
+        return at === "mark" && forMs && !afterMs ? this.#delay(strike) : this.#freeze(strike);
+      case "cut-off":
+        return this.#cutOff(strike);
+      case "disconnected":
+        return this.#disconnect(strike);
+      case "no-answers":
+        return this.#loseAnswer(strike);
+      case "leader-crash":
+        return this.#crashLeader(strike);
+    }
+  }
+
+  async #crash({ instance, fault, narrate, release, drop }: Strike): Promise<void> {
+    const isStandIn = this.#away.size > 0;
+    const ended = this.#supervisor.end(instance);
+    narrate(`${instance.name} crashes`);
+    if (fault.at.startsWith("before")) drop();
+    else release();
+    await ended;
+    // An instance that was taking over stays down, so that the first one gets its partitions back.
+    if (!isStandIn) await this.#restart(instance, fault);
+  }
+
+  async #deploy({ instance, fault, narrate, release }: Strike): Promise<void> {
+    const { options, story, signal } = this.#stage;
+    const { name, command } = instance;
+    instance.state = "ending";
+    command.groups.signal("SIGTERM");
+    narrate(`${name} gets SIGTERM`);
+    release();
+    const hasExited = await within(
+      options.patienceMs,
+      command.closed.then(() => true),
+      signal,
+    );
+    story.add(hasExited ? `${name} exits` : `${name} has not exited, and is killed`);
+    await this.#supervisor.end(instance);
+    await this.#restart(instance, fault);
+  }
+
+  async #restart({ number }: Instance, { forMs = 0 }: Fault): Promise<void> {
+    await this.#stage.sleep(forMs);
+    await this.#supervisor.start(number);
+  }
+
+  /** Holds only the thread at the mark, as a slow call would. The client's threads go on. */
+  async #delay({ instance, fault, narrate, release }: Strike): Promise<void> {
+    const { forMs = 0 } = fault;
+    narrate(`${instance.name} waits for ${seconds(forMs)}`);
+    await within(forMs, instance.command.closed, this.#stage.signal);
+    if (instance.state === "running") this.#stage.story.add(`${instance.name} goes on`);
+    release();
+  }
+
+  async #freeze({ instance, fault, narrate, release }: Strike): Promise<void> {
+    instance.command.groups.signal("SIGSTOP");
+    narrate(`${instance.name} is frozen`);
+    await this.#stayAway(instance, fault);
+    instance.command.groups.signal("SIGCONT");
+    this.#stage.story.add(`${instance.name} goes on`);
+    release();
+  }
+
+  async #cutOff({ instance, fault, narrate, release }: Strike): Promise<void> {
+    narrate(`${instance.name} is cut off`);
+    instance.cutOff = this.#stayAway(instance, fault);
+    await instance.cutOff;
+    this.#stage.story.add(`the messages of ${instance.name} arrive`);
+    release();
+  }
+
+  async #disconnect({ instance, fault, narrate, drop }: Strike): Promise<void> {
+    instance.proxy.disconnect();
+    narrate(`${instance.name} is disconnected`);
+    drop();
+    await this.#outage(fault);
+    instance.proxy.heal();
+    this.#stage.story.add(`${instance.name} can connect again`);
+  }
+
+  async #loseAnswer({ instance, fault, narrate, drop }: Strike): Promise<void> {
+    narrate(`${instance.name} gets no answer`);
+    await this.#outage(fault);
+    this.#stage.story.add(`${instance.name} loses that connection`);
+    drop();
+  }
+
+  async #crashLeader({ fault, narrate, drop }: Strike): Promise<void> {
+    await this.#stage.cluster.crashLeader(() => {
+      narrate("the leader crashes");
+      drop();
+      return this.#outage(fault);
+    });
+    this.#stage.story.add("the crashed node is back");
+  }
+
+  #outage({ forMs }: Fault): Promise<void> {
+    return this.#stage.sleep(forMs ?? this.#stage.options.outageMs);
+  }
+
+  async #stayAway(instance: Instance, fault: Fault): Promise<void> {
+    this.#away.add(instance);
+    if (fault.forMs || !this.#stage.habits?.groups) await this.#outage(fault);
+    else await this.#takeOver(instance);
+    this.#away.delete(instance);
+  }
+
+  /** Ends when a second instance has done the work, has ended, or is stuck, as behind a lock. */
+  async #takeOver({ name, proxy }: Instance): Promise<void> {
+    const { cluster, story, options, habits, signal } = this.#stage;
+    const supervisor = this.#supervisor;
+    await cluster.evict(proxy.view);
+    story.add(`the session of ${name} expires`);
+    const second = await supervisor.start(
+      Math.max(...supervisor.instances.map(({ number }) => number)) + 1,
+    );
+    const quietMs = Math.max(TAKEOVER_QUIET_MS, habits?.quietMs ?? 0);
+    const isOver = async (): Promise<boolean> =>
+      second.state === "ended" ||
+      (story.silenceMs > quietMs && (await supervisor.haveCaughtUp([second])));
+    await until(options.patienceMs + 2 * (habits?.runMs ?? 0), isOver, signal);
+    proxy.view.joined.clear();
+    proxy.view.hasFetched = false;
+  }
+}
+
+/**
+ * Returns the point at which the fault begins. A crash after an append or a commit kills the process
+ * while its request is on the way, because its other threads would go on working during the fsync.
+ */
+function triggerOf({ kind, at, afterMs }: Fault): Point["at"] {
+  if (kind !== "crash" || afterMs) return at;
+  if (at === "after-append") return "before-append";
+  return at === "after-commit" ? "before-commit" : at;
+}

@@ -1,0 +1,213 @@
+// Starts the instances of the program, each with a proxy of its own, and restarts those that exit,
+// as systemd would. It also knows whether they have work left, as far as the cluster can tell.
+
+import type { ClientEvent } from "../proxy/client-view.ts";
+import type { Passage } from "../proxy/points.ts";
+import { ProxyServer } from "../proxy/proxy-server.ts";
+import type { Point } from "./faults.ts";
+import { Visits } from "./habits.ts";
+import { MarkServer } from "./marks.ts";
+import { InvalidTest } from "./options.ts";
+import type { ShellCommand } from "./shell-command.ts";
+import type { Stage } from "./stage.ts";
+import { until } from "./waiting.ts";
+
+/** One life of the program. A restart makes a new one with the same number. */
+export interface Instance {
+  readonly number: number;
+  readonly name: string;
+  readonly startedAt: number;
+  readonly command: ShellCommand;
+  readonly proxy: ProxyServer;
+  /** "ending": a fault or an exit is ending it, and will restart it. */
+  state: "running" | "ending" | "ended";
+  /** While it is cut off, its messages wait for this promise. */
+  cutOff: Promise<unknown> | null;
+  /** An append or its answer was lost, so the client may send it again. */
+  owesAppend: boolean;
+}
+
+/** The supervisor's view of the run's faults. */
+export interface Faults {
+  /** The number of the plan's faults that have struck. */
+  readonly struck: number;
+  /** When the last fault ended; infinite while one lasts. */
+  readonly calmSince: number;
+  /** The instance's message or mark waits for the result. False drops the message. */
+  reached(instance: Instance, point: Point): Promise<boolean> | boolean;
+}
+
+/** More exits than this are a crash loop, once they have gone on for the patience. */
+const EXITS_MAX = 3;
+const RESTART_MS = { first: 100, max: 2000 };
+const HANG_UP_MS = 3000;
+const LAG_AGE_MS_MAX = 2000;
+
+export class Supervisor {
+  readonly visits = new Visits();
+  /** All instances so far, in the order of their starts. */
+  readonly instances: Instance[] = [];
+  /** Whether the program keeps failing, and is no longer restarted. */
+  hasGivenUp = false;
+  readonly faults: Faults;
+  readonly #stage: Stage;
+  /** The times of the failed exits that no fault explains. */
+  readonly #failures: number[] = [];
+  #restarts = 0;
+  #lag = { at: 0, hasLag: true };
+
+  constructor(stage: Stage, faultsOf: (supervisor: Supervisor) => Faults) {
+    this.#stage = stage;
+    this.faults = faultsOf(this);
+  }
+
+  get live(): Instance[] {
+    return this.instances.filter(({ state }) => state !== "ended");
+  }
+
+  async start(number: number): Promise<Instance> {
+    const stage = this.#stage;
+    const name = `instance ${number}`;
+    let isUp = false;
+    const onEvent = ({ action, detail, topic = "" }: ClientEvent): void => {
+      // The program is up by now, so its wrappers have made their groups.
+      if (!isUp) command.groups.discover();
+      isUp = true;
+      if (!stage.options.ignoredTopics.includes(topic))
+        stage.story.addRoutine(`${name} ${action}`, detail);
+    };
+    const proxy = new ProxyServer((passages) => this.#passes(instance, passages), {
+      onEvent,
+      beginsAtZero: true,
+    });
+    const marks = new MarkServer(async (site) => {
+      stage.story.addRoutine(`${name} reaches the mark "${site}"`);
+      await this.#reached(instance, { at: "mark", site });
+    });
+    stage.servers.push(proxy, marks);
+    await proxy.listen(stage.cluster.nodes.kafkaBrokers);
+    const command = stage.spawn(stage.options.service, {
+      ...(await marks.listen()),
+      KAFKA_BOOTSTRAP_SERVERS: proxy.addresses.join(),
+      CAIRN_INSTANCE: `${number}`,
+    });
+    const instance: Instance = {
+      number,
+      name,
+      command,
+      proxy,
+      startedAt: performance.now(),
+      state: "running",
+      cutOff: null,
+      owesAppend: false,
+    };
+    const isRestart = this.instances.some((each) => each.number === number);
+    stage.story.add(`${name} starts${isRestart ? " again" : ""}`);
+    this.instances.push(instance);
+    void command.exited.then(async (code) => {
+      // A script may have left the program running in the background.
+      if (code === 0) await command.closed;
+      if (instance.state === "running") stage.begin(() => this.#exited(instance, code));
+    });
+    return instance;
+  }
+
+  /** Kills the instance at once. Then waits for its last requests, and evicts it. */
+  async end(instance: Instance): Promise<void> {
+    const { proxy, command } = instance;
+    const { cluster, options, signal } = this.#stage;
+    instance.state = "ending";
+    await command.kill();
+    if (!(await until(HANG_UP_MS, () => !proxy.hasClient, signal))) {
+      throw new InvalidTest("escaped", [
+        "the program is still connected after SIGKILL, so it cannot be crashed. Stop it yourself.",
+        "--service must run it in the foreground: not in a container, as a daemon or through Gradle's daemon.",
+      ]);
+    }
+    await until(options.patienceMs, () => !proxy.isStoring, signal);
+    proxy.disconnect();
+    await cluster.evict(proxy.view);
+    instance.state = "ended";
+  }
+
+  /** Whether these instances have joined their groups, and nothing lags or is open. */
+  async haveCaughtUp(instances: readonly Instance[]): Promise<boolean> {
+    const { habits, story, cluster } = this.#stage;
+    const views = instances.map(({ proxy }) => proxy.view);
+    if (this.visits.last === null || instances.some(({ proxy }) => proxy.isStoring)) return false;
+    if (habits !== null) {
+      // After a pause, a client joins again only when the program has returned from its handler.
+      if (habits.isJob || views.some(({ joined }) => joined.size < habits.groups)) return false;
+      if (habits.start.at === "after-fetch" && !views.some((view) => view.hasFetched)) return false;
+      if (!habits.hasOffsets) return true;
+    }
+    const now = performance.now();
+    if (this.#lag.at <= story.activeAt || now - this.#lag.at > LAG_AGE_MS_MAX) {
+      // An instance that has just joined may not have asked for its offsets yet.
+      const isInUse = (group: string): boolean =>
+        views.some(({ joined, consumed }) => joined.has(group) || consumed.has(group));
+      this.#lag = { at: now, hasLag: await cluster.hasLag(this.#consumed(isInUse)) };
+    }
+    return !this.#lag.hasLag;
+  }
+
+  /** The topics that any instance has consumed in these groups. */
+  #consumed(isInUse: (group: string) => boolean): Map<string, Set<string>> {
+    const all = new Map<string, Set<string>>();
+    for (const [group, topics] of this.instances.flatMap(({ proxy }) => [...proxy.view.consumed]))
+      if (isInUse(group)) all.set(group, new Set([...topics, ...(all.get(group) ?? [])]));
+    return all;
+  }
+
+  async #passes(instance: Instance, passages: readonly Passage[]): Promise<boolean> {
+    await instance.cutOff;
+    for (const { at, topic: site } of passages) {
+      if (this.#stage.options.ignoredTopics.includes(site)) continue;
+      if (at === "before-append") instance.owesAppend = false;
+      if (!(await this.#reached(instance, { at, site }))) return false;
+    }
+    return true;
+  }
+
+  #reached(instance: Instance, point: Point): Promise<boolean> | boolean {
+    this.#stage.story.touch();
+    this.visits.add(point);
+    return this.faults.reached(instance, point);
+  }
+
+  async #exited(instance: Instance, code: number): Promise<void> {
+    const { story, habits, options } = this.#stage;
+    const isUnprovoked = instance.startedAt > this.faults.calmSince;
+    story.add(`${instance.name} exits with ${code}`);
+    await this.end(instance);
+    if (code === 0 && (await this.#isJobDone())) return;
+    if (isUnprovoked) this.#checkSecondStart(instance);
+    if (code !== 0 && isUnprovoked) {
+      const count = this.#failures.push(performance.now());
+      const failingMs = performance.now() - (this.#failures[0] as number);
+      this.hasGivenUp ||= habits === null || (count > EXITS_MAX && failingMs > options.patienceMs);
+      if (this.hasGivenUp) return;
+    }
+    await this.#stage.sleep(Math.min(RESTART_MS.max, RESTART_MS.first * 2 ** this.#restarts++));
+    await this.start(instance.number);
+  }
+
+  /** A job that stops when no records arrive may stop during an outage. It then runs again. */
+  async #isJobDone(): Promise<boolean> {
+    const { habits, cluster } = this.#stage;
+    if (habits === null) return true;
+    if (!habits.isJob) return false;
+    if (!habits.hasOffsets || this.#restarts > EXITS_MAX) return true;
+    return !(await cluster.hasLag(this.#consumed(() => true)));
+  }
+
+  #checkSecondStart({ number, command }: Instance): void {
+    const lives = this.instances.filter((each) => each.number === number);
+    if (number === 1 || lives.some(({ proxy }) => proxy.view.joined.size > 0)) return;
+    const lines = [
+      "a second instance of the program cannot start",
+      "Choose its ports and locks by $CAIRN_INSTANCE, or leave pause and cut-off out of --kinds.",
+    ];
+    throw new InvalidTest("single-instance", lines, command.lastLines());
+  }
+}

@@ -1,0 +1,42 @@
+// A small shop on kafkajs, for the tests of `cairn test`. Its first argument is one of:
+//   seed     appends three orders
+//   careless charges an order again when it gets it again
+//   careful  charges each order once
+//   brittle  exits when it gets an order again
+// A charge is a file in $CAIRN_RUN_DIR/charges.
+
+import { mkdirSync, writeFileSync } from "node:fs";
+import { get } from "node:http";
+import kafkajs from "kafkajs";
+
+const { KAFKA_BOOTSTRAP_SERVERS, CAIRN_RUN_DIR, CAIRN_MARK_URL } = process.env;
+const mode = process.argv[2];
+const kafka = new kafkajs.Kafka({ brokers: KAFKA_BOOTSTRAP_SERVERS.split(","), logLevel: 0 });
+
+async function charge({ message: { value } }) {
+  const file = `${CAIRN_RUN_DIR}/charges/${value}${mode === "careless" ? process.pid : ""}`;
+  try {
+    writeFileSync(file, "", { flag: mode === "brittle" ? "wx" : "w" });
+  } catch {
+    console.error(`duplicate key ${value}`);
+    process.exit(3);
+  }
+  console.log(`charged ${value}`);
+  await new Promise((resolve) => get(`${CAIRN_MARK_URL}charged`, resolve));
+}
+
+if (mode === "seed") {
+  mkdirSync(`${CAIRN_RUN_DIR}/charges`, { recursive: true });
+  const producer = kafka.producer();
+  await producer.connect();
+  await producer.send({ topic: "orders", messages: ["a", "b", "c"].map((value) => ({ value })) });
+  await producer.disconnect();
+} else {
+  const consumer = kafka.consumer({
+    groupId: "shop",
+    maxWaitTimeInMs: 100,
+    heartbeatInterval: 200,
+  });
+  await consumer.subscribe({ topic: "orders" });
+  await consumer.run({ eachMessage: charge, autoCommitThreshold: 1 });
+}
