@@ -3,7 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
-import { within } from "../client/abort-signals.ts";
+import { stopperOf, within } from "../client/abort-signals.ts";
 import { type CairnClient, CairnError } from "../client/client.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Output, Progress, paint, Rate } from "../terminal/terminal.ts";
@@ -87,8 +87,7 @@ async function run(what: "append" | "read", flags: BenchFlags, bench: Bench): Pr
   const seconds = bounded("--seconds", flags.seconds, 1, SECONDS_MAX);
   const count = bounded("--clients", flags.clients, 1, CLIENTS_MAX);
   const target = findTarget(flags);
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT"]);
   const clients = Array.from({ length: count }, () => connectTo(target));
   try {
     // Connects and finds the leader before the measurement starts.

@@ -2,6 +2,7 @@
 // response times. members-table.ts formats the table.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { stopperOf } from "../client/abort-signals.ts";
 import { CairnError, type ServerInfo, type ServerStatus } from "../client/client.ts";
 import { Output, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
@@ -118,9 +119,7 @@ function gossipOf(id: string, best: ServerStatus | undefined): Pick<MemberRow, "
 
 /** Runs until Ctrl-C. On a terminal the table is redrawn, otherwise each changed row is printed. */
 async function watch(target: Target, flags: MembersFlags): Promise<void> {
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
-  process.once("SIGTERM", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   const output = new Output();
   const signal = AbortSignal.any([interrupted.signal, output.closed]);
   const isDrawn = process.stdout.isTTY === true && flags.json !== true;

@@ -1,5 +1,6 @@
 // `cairn mirror`: checks the flags, runs the mirror, and prints what it copied.
 
+import { stopperOf } from "../client/abort-signals.ts";
 import { DEFAULT_TOPIC, validateTopicName } from "../entries/topics.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
@@ -31,8 +32,7 @@ export async function runMirror(flags: MirrorFlags): Promise<void> {
   if (name === "") throw new CommandError("--name: expected a name", EXIT.usage);
   const given = { name, follow, skipGaps, begin: beginOf(flags.begin), topics: topicsOf(flags) };
   const clusters = { source: clusterOf(flags, "from"), target: clusterOf(flags, "to") };
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT"]);
   const progress = new Progress("mirrored", null);
   const rate = new Rate();
   const totals = new Map<string, Mirrored>();

@@ -2,6 +2,7 @@
 // formats the screen.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { stopperOf } from "../client/abort-signals.ts";
 import { statusCall } from "../client/calls.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
@@ -65,9 +66,7 @@ function pageOf(top: Top): string {
 
 /** Aborted by q, Ctrl-C, SIGTERM, or when the reader of the output has gone. */
 function untilQuit(output: Output): AbortSignal {
-  const quit = new AbortController();
-  process.once("SIGINT", () => quit.abort());
-  process.once("SIGTERM", () => quit.abort());
+  const quit = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   const { stdin } = process;
   if (stdin.isTTY === true) {
     stdin.setRawMode(true);

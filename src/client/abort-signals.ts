@@ -113,29 +113,45 @@ export async function within<Result>(
   }
 }
 
+/** Ctrl-C reaches every process of the terminal, and npm then passes its own signal on as well. */
+const SAME_SIGNAL_MS = 1000;
+
 /**
- * A controller that is also aborted with `given`, and by these signals of the process. It then stops
- * listening, so a second Ctrl-C ends the process at once.
+ * Returns a controller that is also aborted with `given`, and by these signals of the process. A
+ * signal that repeats within a second is ignored. After that, a second Ctrl-C ends the process at once.
  */
 export function stopperOf(
   given: AbortSignal | undefined,
   processSignals: readonly string[],
 ): AbortController {
   const stop = new AbortController();
-  const abort = () => stop.abort();
-  const settled = given && onAbort(given, abort);
+  const settled = given && onAbort(given, () => stop.abort());
+  const removers = processSignals.map((name) =>
+    onProcessSignal(name, () => {
+      const stopIgnoring = onProcessSignal(name, () => undefined);
+      setTimeout(stopIgnoring, SAME_SIGNAL_MS).unref();
+      stop.abort();
+    }),
+  );
+  onAbort(stop.signal, () => {
+    settled?.();
+    for (const remove of removers) remove();
+  });
+  if (isAborted(given)) stop.abort();
+  return stop;
+}
+
+/** Adds a listener, and returns the function that removes it. */
+function onProcessSignal(name: string, listener: () => void): () => void {
   // Node.js takes more than ten listeners for a leak, but a program may have any number of workers.
   const allow = (more: number) => {
-    const most = processSignals.length > 0 ? process.getMaxListeners() : 0;
+    const most = process.getMaxListeners();
     if (most > 0) process.setMaxListeners(most + more);
   };
   allow(1);
-  for (const name of processSignals) process.on(name, abort);
-  onAbort(stop.signal, () => {
-    settled?.();
-    for (const name of processSignals) process.off(name, abort);
+  process.on(name, listener);
+  return () => {
+    process.off(name, listener);
     allow(-1);
-  });
-  if (isAborted(given)) abort();
-  return stop;
+  };
 }

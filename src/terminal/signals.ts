@@ -11,7 +11,7 @@ import { printNote } from "./terminal.ts";
  * Ctrl-C interrupts all processes of the terminal. If npx started this one, npx also passes its own
  * interrupt on, a moment later. That second signal does not mean "at once".
  */
-const SAME_SIGNAL_MS = 200;
+const SAME_SIGNAL_MS = 1000;
 
 /**
  * The signals that would end the process without a line in its log. SIGUSR1 is not among them,

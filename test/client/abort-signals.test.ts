@@ -2,9 +2,9 @@
 
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 
-import { within } from "../../src/client/abort-signals.ts";
+import { stopperOf, within } from "../../src/client/abort-signals.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
@@ -31,4 +31,16 @@ test("work ends when the given signal is aborted, before or while it runs", asyn
   });
   expect(seen).toEqual([false, true]);
   expect(await within(2 ** 30, given.signal, async ({ aborted }) => aborted)).toBe(true);
+});
+
+test("a signal that repeats within a second is one request to stop", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const most = process.getMaxListeners();
+  const { signal } = stopperOf(undefined, ["SIGURG"]);
+  process.emit("SIGURG");
+  vi.advanceTimersByTime(999);
+  expect([signal.aborted, process.emit("SIGURG")]).toEqual([true, true]);
+  vi.advanceTimersByTime(1);
+  expect([process.emit("SIGURG"), process.getMaxListeners()]).toEqual([false, most]);
 });

@@ -1,6 +1,7 @@
 // `cairn event`: sends a user event to all members by gossip, or shows the events and queries that
 // one member receives.
 
+import { stopperOf } from "../../client/abort-signals.ts";
 import { CairnError, type WatchMessage } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output, printNote, printResult } from "../../terminal/terminal.ts";
@@ -35,9 +36,7 @@ export async function runEvent(
 /** Runs until Ctrl-C or until the member stops. */
 async function watch(flags: EventFlags): Promise<void> {
   const target = findTarget(flags);
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
-  process.once("SIGTERM", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   const output = new Output();
   const signal = AbortSignal.any([interrupted.signal, output.closed]);
   const client = connectTo(target, {});

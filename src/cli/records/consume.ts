@@ -1,5 +1,6 @@
 // `cairn consume` and `cairn tail`: write records to standard output, as text or JSON.
 
+import { stopperOf } from "../../client/abort-signals.ts";
 import {
   type CairnClient,
   CairnError,
@@ -40,9 +41,7 @@ export async function runConsume(flags: ConsumeFlags): Promise<void> {
   const format = formatterOf(flags);
   const target = findTarget(flags);
   await checkReachable(target);
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
-  process.once("SIGTERM", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   await withClient(target, {}, async (client) => {
     const { signal } = interrupted;
     try {

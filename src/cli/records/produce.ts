@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { fstatSync } from "node:fs";
+import { stopperOf } from "../../client/abort-signals.ts";
 
 import { type CairnClient, CairnError, type RecordToAppend } from "../../client/client.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
@@ -46,8 +47,7 @@ export async function runProduce(flags: ProduceFlags): Promise<void> {
   if (process.stdin.isTTY === true) {
     printNote(paint("dim", "type lines; end with Ctrl-D", process.stderr));
   }
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT"]);
   await withClient(target, {}, async (client) => {
     const appender = new Appender(client, target, flags, interrupted.signal);
     let failure: unknown = null;

@@ -11,6 +11,7 @@ import { sha256Of } from "../../backup/sha256.ts";
 import { BackupCopy } from "../../backup/take.ts";
 import { type BackupTarget, STREAM, withTarget } from "../../backup/tar.ts";
 import { parseSize } from "../../base/encoding/units.ts";
+import { stopperOf } from "../../client/abort-signals.ts";
 import { type BackupHead, type CairnClient, CairnError } from "../../client/client.ts";
 import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -42,8 +43,7 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
     await backUpToBucket(flags.to, flags, cluster, { version, rate });
     return;
   }
-  const interrupted = new AbortController();
-  process.once("SIGINT", () => interrupted.abort());
+  const interrupted = stopperOf(undefined, ["SIGINT"]);
   const { signal } = interrupted;
   try {
     const copied = await withTarget(flags.to, (target) =>

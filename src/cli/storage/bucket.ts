@@ -8,6 +8,7 @@ import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import { openBucket, randomSuffix } from "../../backup/bucket/open.ts";
 import { namedBackup } from "../../backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../backup/bucket/upload.ts";
+import { stopperOf } from "../../client/abort-signals.ts";
 import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
 import { filesAndBytes } from "../../offline/log-files.ts";
@@ -30,9 +31,7 @@ export async function withBucket<Result>(
   { s3Endpoint, s3CredentialsDir, keyFile, ...uploads }: BucketFlags,
   use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  const interrupted = new AbortController();
-  const interrupt = () => interrupted.abort();
-  process.once("SIGINT", interrupt);
+  const interrupted = stopperOf(undefined, ["SIGINT"]);
   const { signal } = interrupted;
   let printedMs = Number.NEGATIVE_INFINITY;
   const failed = (error: StoreError) => {
@@ -55,7 +54,7 @@ export async function withBucket<Result>(
     if (signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
     throw error instanceof StoreError ? new CommandError(error.message) : error;
   } finally {
-    process.off("SIGINT", interrupt);
+    interrupted.abort();
   }
 }
 
