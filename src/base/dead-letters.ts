@@ -12,6 +12,9 @@ export function waitingGroupOf(topic: string): string {
   return `${topic}.waiting`;
 }
 
+/** The name of a topic of dead letters with this ending is the topic that stores which were replayed. */
+export const PROGRESS_SUFFIX = ".replayed";
+
 /** GROUP.retry-DELAY.TOPIC holds the records of TOPIC that GROUP will try again after DELAY. */
 const RETRY_TOPIC = /^([a-z0-9_-]+)\.retry-(\d+)(ms|s|m|h)\.(.+)$/;
 

@@ -55,6 +55,7 @@ import { Routes } from "./connection/routes.ts";
 import { CairnError, callSite, errorFor } from "./errors.ts";
 import { CallLock, PROCESS_LOCK } from "./groups/call-lock.ts";
 import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/group-calls.ts";
+import { GroupHelpers } from "./groups/group-helpers.ts";
 import type { GroupClient } from "./groups/remote-group.ts";
 import {
   type LetterOptions,
@@ -106,6 +107,7 @@ export class CairnClient extends AdminClient {
   readonly #topics: Topics;
   readonly #transactions: Transactions;
   readonly #groups: GroupClient;
+  readonly #helpers: GroupHelpers;
   readonly #appends = new OpenAppends();
   /** The log has records up to here, according to what was read or returned. */
   #knownEnd = 0;
@@ -135,6 +137,7 @@ export class CairnClient extends AdminClient {
     });
     this.#topics = new Topics({
       appends: this.#appends,
+      remove: (removal, made) => this.#helpers.remove(removal, made),
       time,
       call,
       reads: this.#reads,
@@ -156,6 +159,7 @@ export class CairnClient extends AdminClient {
       topics: this.#topics,
       closers: new Set(),
     };
+    this.#helpers = new GroupHelpers(this.#groups, this);
   }
 
   /** The address of the server that is believed to be the leader, or null. */
@@ -267,7 +271,7 @@ export class CairnClient extends AdminClient {
 
   /** The consumer group `name`: processes that share the partitions of topics. */
   group(name: string): ConsumerGroup {
-    return new ConsumerGroup(name, this.#groups);
+    return new ConsumerGroup(name, this.#groups, this.#helpers);
   }
 
   /**
@@ -434,7 +438,7 @@ export class CairnClient extends AdminClient {
     await this.#topics.configure(topicName("configureTopic: name", name), options);
   }
 
-  /** Deletes a topic with all its records. */
+  /** Deletes a topic with all its records. Waiting retries or dead letters among them cause a process warning. */
   async deleteTopic(name: TopicName, options: CallOptions = {}): Promise<void> {
     await this.#topics.delete(topicName("deleteTopic: name", name), options);
   }

@@ -99,11 +99,19 @@ export interface TopicRecord extends LogRecord {
   readonly partition: number;
 }
 
+/** The records that a call deletes: a whole topic, or with `trim` the start of one partition. */
+export interface Removal {
+  readonly topic: string;
+  readonly trim?: { readonly partition: number; readonly before: number };
+}
+
 /** How topics use the client. */
 export interface TopicPorts extends Omit<TopicAppendPorts, "describe"> {
   readonly reads: LogReads;
   readonly appends: OpenAppends;
   call<Result>(call: Call<Result>): Promise<Result>;
+  /** Makes a call that deletes records, and looks after the retries and dead letters among them. */
+  remove<Result>(removal: Removal, call: Call<Result>): Promise<Result>;
 }
 
 export const TOPIC_READ_OPTIONS: readonly (keyof TopicReadOptions)[] = [
@@ -262,7 +270,8 @@ export class Topic {
     count("trim: before", before);
     const { signal, target } = await this.#partition("trim", options);
     const request = { topic: this.name, partition: target.partition ?? 0, before };
-    return (await this.#ports.call(trimPartitionCall(request, signal))).startOffset;
+    const call = trimPartitionCall(request, signal);
+    return (await this.#ports.remove({ topic: this.name, trim: request }, call)).startOffset;
   }
 
   /**
@@ -363,8 +372,10 @@ export class Topics {
     const ifMissing = flag("createTopic: ifMissing", given.ifMissing, false);
     const { signal, ...request } = topicRequest("createTopic", name, given);
     const describe = () => this.describe(name, signal === undefined ? {} : { signal });
+    // One request serves all such calls that wait, as those of many workers with one dead-letter topic.
+    const replaces = ifMissing && given.partitions === undefined && given.settings === undefined;
     try {
-      warn(name, await this.#ports.call(createTopicCall(request, signal)));
+      warn(name, await this.#ports.call({ ...createTopicCall(request, signal), replaces }));
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
       const exists = error.code === "topic-exists" && error.facts["existing"] === name;
@@ -393,7 +404,10 @@ export class Topics {
 
   async delete(name: string, options: Abortable): Promise<void> {
     const { signal } = callOptions("deleteTopic", options);
-    await this.#ports.call(deleteTopicCall(text("deleteTopic: name", name), signal));
+    await this.#ports.remove(
+      { topic: name },
+      deleteTopicCall(text("deleteTopic: name", name), signal),
+    );
   }
 
   async list(options: DescribeOptions): Promise<readonly TopicDescription[]> {

@@ -78,8 +78,8 @@ test("only 16 KiB of a dead letter's headers are free", async () => {
   await expect(bury(padded(16_384 - 10))).rejects.toMatchObject({ code: "record-too-large" });
 });
 
-test("whatever is thrown becomes a dead letter, without the error's other properties", async () => {
-  const circle = Object.assign(new Error("circle"), { config: { token: "secret" } });
+test("whatever is thrown becomes a dead letter, with the error's code but no other property", async () => {
+  const circle = Object.assign(new Error("circle"), { code: "23505", config: { token: "secret" } });
   circle.cause = circle;
   const { proxy, revoke } = Proxy.revocable({}, {});
   revoke();
@@ -91,6 +91,7 @@ test("whatever is thrown becomes a dead letter, without the error's other proper
   expect(headers.map((each) => each["cairn-dead-error"])).toEqual([
     ...["Error: circle", "an unprintable value", "an unprintable value", "null", "Symbol(s)"],
   ]);
+  expect(headers[0]?.["cairn-dead-code"]).toBe("23505");
   expect(JSON.stringify(headers)).not.toContain("secret");
 });
 
@@ -250,3 +251,76 @@ test.each([-1, 100])(
     expect(await values(jobs)).toEqual(["1"]);
   },
 );
+
+test("a limit leaves the other letters waiting, except for duplicates of the replayed ones", async () => {
+  await bury(letter(0), letter(0), letter(1), letter(2), letter(1), letter(3, "gone"));
+  await client.topic(dead).append([letter(0), letter(4)], { partition: 1 });
+  for (const dryRun of [true, false])
+    expect(await client.replayDeadLetters(dead, { limit: 2, dryRun })).toMatchObject({
+      replayed: { [jobs]: 2 },
+      duplicates: 3,
+      left: 3,
+    });
+  expect((await client.group(`${dead}.waiting`).describe()).positions.map(lagOf)).toEqual([2, 1]);
+  expect(await client.replayDeadLetters(dead, { limit: 2, skipRefused: true })).toMatchObject({
+    refused: 1,
+    left: 1,
+  });
+  await client.replayDeadLetters(dead, { limit: 2 });
+  expect(await values(jobs)).toEqual(["0", "1", "2", "4"]);
+  await expect(client.replayDeadLetters(dead, { limit: 0 })).rejects.toThrow("1 or more");
+});
+
+test.each([
+  [["7", "8", "7"], 2],
+  [["7", ""], 1],
+  [["", "7", "8"], 2],
+])("equal letters with the partition ids %j are %i records", async (ids, count) => {
+  const headers = letter(0).headers as [];
+  await bury(
+    ...ids.map((value) => ({
+      value: "",
+      headers: [...headers, { name: "cairn-dead-partition-id", value }],
+    })),
+  );
+  expect((await client.replayDeadLetters(dead)).replayed).toEqual({ [jobs]: count });
+});
+
+test.each(["before", "after"])(
+  "a letter's letter returns whole, and its record once if replayed %s",
+  async (when) => {
+    const source = dead;
+    await client.topic(jobs).append([letter(5, source)], { partition: 0 });
+    await failWith([new Error("no tickets")]);
+    await client.discardDeadLetter(jobs, { partition: 0, offset: 1 });
+    if (when === "before") await client.replayDeadLetters(jobs);
+    await client.replayDeadLetters(`${dead}-new`);
+    const [first, , copy] = await read(jobs);
+    expect(copy?.headers).toEqual({ ...first?.headers, "cairn-dead-copy-of": `${jobs}/0/0` });
+    await expect(client.retryDeadLetter(jobs, { partition: 0, offset: 2 })).rejects.toThrow(
+      "copy of the letter 0",
+    );
+    expect(await client.replayDeadLetters(jobs)).toMatchObject({ duplicates: 1, next: [4, 0] });
+    expect((await read(source)).map(({ value, headers }) => [value, headers])).toEqual([["5", {}]]);
+  },
+);
+
+test("a replay says once that waiting letters were deleted", async () => {
+  await bury(letter(0), letter(1));
+  await client.topic(dead).trim(2, { partition: 0 });
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  await client.replayDeadLetters(dead);
+  await client.replayDeadLetters(dead);
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining("up to 2 "), { code: "CAIRN_RECORDS_MISSED" }],
+  ]);
+});
+
+test("many creations of one missing topic are one request", async () => {
+  const sent = vi.spyOn(Channel.prototype, "call");
+  await Promise.all(
+    Array.from({ length: 150 }, () => client.createTopic("shared", { ifMissing: true })),
+  );
+  // A slow node may cause retries.
+  expect(sent.mock.calls.filter(([path]) => path.endsWith("CreateTopic")).length).toBeLessThan(10);
+});

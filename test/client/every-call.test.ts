@@ -3,8 +3,10 @@
 
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { CairnClient, CallOptions } from "../../src/client/client.ts";
+import { Channel } from "../../src/client/connection/channel.ts";
+import { CairnError } from "../../src/client/errors.ts";
 import { until } from "../service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
@@ -127,6 +129,14 @@ describe("every call", () => {
       const client = servers.client({ attemptTimeoutMs: 3_600_000 });
       await client.checkTail();
       server.node.offer = () => true;
+      // A deletion first looks for waiting letters, and is not in doubt until it has the answer.
+      const { call } = Channel.prototype;
+      const network = vi.spyOn(Channel.prototype, "call");
+      onTestFinished(() => network.mockRestore());
+      network.mockImplementation(function (this: Channel, path, ...rest) {
+        if (!path.endsWith("ListGroups")) return call.call(this, path, ...rest);
+        return Promise.reject(new CairnError("group-not-found", "none"));
+      });
       const over = new AbortController();
       const { signal } = over;
       const ended = CHANGES.map(async (name) => {

@@ -299,7 +299,12 @@ describe("delayed retries", () => {
       await client.topic(name).trim(1);
       await work(4000, { retryDelaysMs: [], from: "latest", ifTrimmed: "latest" });
       expect(seen).toEqual([1]);
-      expect(warned).toEqual(["CAIRN_RETRY_TOPIC", "CAIRN_RETRY_TOPIC", "CAIRN_RECORDS_MISSED"]);
+      expect(warned).toEqual([
+        "CAIRN_RETRY_TOPIC",
+        "CAIRN_WAITING_WORK",
+        "CAIRN_RETRY_TOPIC",
+        "CAIRN_RECORDS_MISSED",
+      ]);
     }),
   );
 });

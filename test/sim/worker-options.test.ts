@@ -194,3 +194,34 @@ test("a retry of a deleted topic is not taken for a record of the new one", () =
     expect([seen, warned]).toEqual([["new"], ["CAIRN_RETRY_TOPIC"]]);
     expect((await deadLetters(client)).map(({ value }) => value)).toEqual(["0"]);
   }));
+
+test("a stop trims finished retries, and a new group misses none of them", () =>
+  run(async ({ connect }) => {
+    const [client, warned] = [connect(), warnings()];
+    await fill(client, 1, 1);
+    const work = (options: WorkOptions) =>
+      client.group("g").work("jobs", fail, {
+        ...LATER,
+        ...options,
+        instance: undefined,
+        signal: AbortSignal.timeout(4000),
+      });
+    await work({});
+    expect((await client.topic("g.retry-2s.jobs").read().next()).done).toBe(true);
+    await client.group("g").delete();
+    await work({ from: "latest" });
+    expect([(await deadLetters(client)).length, warned]).toEqual([1, []]);
+  }));
+
+test("a running worker corrects a count of letters that another tool has changed", () =>
+  run(async ({ connect }) => {
+    const client = connect();
+    await fill(client, 1, 2);
+    const working = client
+      .group("g")
+      .work("jobs", fail, { ...LATER, signal: AbortSignal.timeout(63_000) });
+    await sleep(5000);
+    await client.group("dead.waiting").commit("dead", 2);
+    await working;
+    expect(await client.group("dead.waiting").committed("dead")).toEqual([0]);
+  }));

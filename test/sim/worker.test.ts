@@ -87,7 +87,7 @@ test(
       "cairn-dead-topic": "jobs",
       "cairn-dead-offset": "0",
     });
-    expect(dead[0]?.raw.headers).toHaveLength(8);
+    expect(dead[0]?.raw.headers).toHaveLength(9);
     expect(await client.group("g").committed("jobs")).toEqual([4]);
   }),
 );
@@ -365,11 +365,48 @@ test(
     await fill(client, 2, 5);
     const group = client.group("g");
     await group.reset("jobs", 2, { partition: 0, create: true });
-    const worker = group.work("jobs", () => undefined, { from: "latest", signal: stop.signal });
+    const worker = group.work("jobs", () => sleep(1000), { from: "latest", signal: stop.signal });
     while (!worker.isReady) await sleep(1);
+    expect(await group.committed("jobs")).toEqual([2, 5]);
     stop.abort();
     await worker;
-    expect(await group.committed("jobs")).toEqual([2, 5]);
+  }),
+);
+
+test.each(["killed", "stopped just after its topic appears"])(
+  "a start at the end beside another member holds if the worker is %s",
+  (how) =>
+    calm(async (client, stop, { connect }) => {
+      if (how === "killed") await fill(client, 2, 5);
+      const other = client.group("g").work("default", () => undefined, { signal: stop.signal });
+      await until(() => other.isReady);
+      const [own, early] = [connect(), new AbortController()];
+      const options = { from: "latest", commitIntervalMs: 60_000, signal: early.signal } as const;
+      const worker = own.group("g").work("jobs", () => undefined, options);
+      while (!worker.isReady) await sleep(1);
+      if (how === "killed") own.close();
+      else await client.createTopic("jobs", { partitions: 2 }).then(() => early.abort());
+      await worker.catch(() => undefined);
+      expect(await client.group("g").committed("jobs")).toEqual(how === "killed" ? [5, 5] : [0, 0]);
+      stop.abort();
+      await other;
+    })(),
+);
+
+test(
+  "a worker without a partition gets ready, even at the end of a topic whose owner never commits",
+  calm(async (client, stop) => {
+    const { signal } = stop;
+    await client.createTopic("jobs");
+    for (const from of ["earliest", "earliest", "latest"] as const) {
+      const worker = client
+        .group("g")
+        .work("jobs", () => undefined, { from, sessionTimeoutMs: 3000, signal });
+      for (let n = 0; n < 200 && !worker.isReady; n++) await sleep(50);
+      expect(worker.isReady).toBe(true);
+    }
+    expect(await client.group("g").committed("jobs")).toEqual([]);
+    stop.abort();
   }),
 );
 

@@ -178,11 +178,12 @@ export class TopicAppends {
     // A condition was meant for the old topic.
     const isConditional =
       options.expectedEndOffset !== undefined || options.fencingToken !== undefined;
-    if (error.code !== "topic-deleted" || error.isOutcomeUnknown || isConditional) throw error;
+    if (error.code !== "topic-deleted" || error.isOutcomeUnknown) throw error;
     if (this.#layout?.id === layout.id) {
       this.#layout = null;
       this.#lookup = null;
     }
+    if (isConditional) throw error;
     const fresh = this.#known() ?? (await this.#lookedUp(records, options.signal));
     if (fresh.id === layout.id) throw error;
     return this.#appendTo(fresh, records, options);

@@ -119,6 +119,7 @@ export class Attempts {
     const original = retries?.originalOf(topic, record) ?? {
       topic,
       partition,
+      partitionId: id,
       record,
       attempts: 0,
       delays: 0,

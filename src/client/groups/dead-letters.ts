@@ -1,16 +1,16 @@
 // The topic for records that a worker cannot handle. A dead letter is the record itself, with more
 // headers that say where it came from and why it failed.
 
-import { DEAD_HEADER_PREFIX } from "../../base/dead-letters.ts";
 import { MESSAGE_BYTES_MAX } from "../../entries/topics.ts";
 import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { CreateTopicOptions, Topics } from "../topics.ts";
-import { causesText, errorText, stackText } from "./error-texts.ts";
+import { causesText, codeText, errorText, stackText } from "./error-texts.ts";
 import type { LentBatch } from "./group-member.ts";
-import { counterOf } from "./letter-progress.ts";
+import type { LetterCounter } from "./letter-count.ts";
+import { withDeadHeaders } from "./letter-headers.ts";
 import type { GroupClient } from "./remote-group.ts";
 
 const RETRY_PAUSE_MS = 500;
@@ -27,6 +27,8 @@ const ABORTED: ReadonlySet<string> = new Set([
 export interface Original {
   readonly topic: string;
   readonly partition: number;
+  /** Tells the topic from an earlier one of its name. COMPAT 0.4: its retries and letters have none. */
+  readonly partitionId?: number | undefined;
   readonly record: LogRecord;
   readonly attempts: number;
   /** How many of `retryDelaysMs` it has waited for. */
@@ -50,32 +52,36 @@ export type DeadLetters = (
 export async function openDeadLetters(
   client: GroupClient,
   group: string,
-  name: string,
+  counter: LetterCounter,
   signal: AbortSignal,
 ): Promise<DeadLetters> {
   const { topics, time } = client;
+  const { name } = counter;
   await topics.create(name, { ifMissing: true, signal });
-  const ensureCounted = counterOf(client, name);
   return async (owned, original, error) => {
     const { topic, partition, record, attempts } = original;
     const facts = {
       error: errorText(error),
+      code: codeText(error),
       group,
       topic,
       partition,
+      "partition-id": original.partitionId,
       offset: record.offset,
       attempts,
     };
     const stack = time.isSimulated ? errorText(error) : stackText(error);
     const copy = withDeadHeaders(record, { ...facts, cause: causesText(error), stack });
-    await ensureCounted(owned.lost);
-    return moveRecord(client, owned, signal, {
+    await counter.beforeLetter(owned.lost);
+    const isMoved = await moveRecord(client, owned, signal, {
       name,
       original,
       error,
       copy,
-      shorter: withDeadHeaders(record, facts),
+      shorter: withDeadHeaders(record, facts, "brief"),
     });
+    counter.afterLetter();
+    return isMoved;
   };
 }
 
@@ -126,7 +132,7 @@ export async function moveRecord(
         if (await maybeRaiseLimit(topics, name, record, failure)) continue;
       }
       if (failure.code === "record-too-large" && sent !== shorter) {
-        // COMPAT 0.1c: it counts these headers against the size limit.
+        // The letter of a letter has two stacks. COMPAT 0.1c: it counts these headers against the limit.
         sent = shorter;
         continue;
       }
@@ -165,13 +171,4 @@ async function maybeRaiseLimit(
   };
   // The refusal says more than a lack of the right to configure.
   return raise().catch(() => false);
-}
-
-/** The record with a header for each fact that is defined, in place of any earlier ones. */
-export function withDeadHeaders(record: LogRecord, facts: object): RecordInput {
-  const own = (record.headers ?? []).filter(({ name }) => !name.startsWith(DEAD_HEADER_PREFIX));
-  const added = Object.entries(facts)
-    .filter(([, value]) => value !== undefined)
-    .map(([fact, value]) => ({ name: DEAD_HEADER_PREFIX + fact, value: `${value}` }));
-  return { ...record, headers: [...own, ...added] };
 }

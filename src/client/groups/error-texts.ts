@@ -1,11 +1,11 @@
-// Describes whatever a handler has thrown, for warnings and dead letters. Other properties of an
-// error are left out: those of HTTP clients hold requests with their credentials.
+// Describes whatever a handler has thrown, for warnings and dead letters. Of an error's other properties,
+// only `code` is kept: those of HTTP clients hold requests with their credentials.
 
 import { inspect, types } from "node:util";
 import { CairnError } from "../errors.ts";
 
 /** With the other headers of a dead letter, these stay below DEAD_HEADERS_BYTES_MAX. */
-const BYTES_MAX = { error: 3000, causes: 4000, stack: 8000, message: 300 };
+const BYTES_MAX = { error: 3000, causes: 4000, stack: 8000, message: 300, code: 100 };
 const CAUSES_MAX = 10;
 
 export function errorText(error: unknown): string {
@@ -15,6 +15,14 @@ export function errorText(error: unknown): string {
 /** The causes of an error, and the parts of an AggregateError, one after the other. */
 export function causesText(error: unknown): string | undefined {
   return joined(causesOf(error).map(describe), "\n", BYTES_MAX.causes);
+}
+
+/** Returns the `code` of the error, or of its first cause that has one. */
+export function codeText(error: unknown): string | undefined {
+  const code = [error, ...causesOf(error)]
+    .map((each) => orElse(() => (each as { code: unknown }).code, undefined))
+    .find((each) => typeof each === "string" || typeof each === "number");
+  return code === undefined ? undefined : cut(`${code}`, BYTES_MAX.code);
 }
 
 export function stackText(error: unknown): string | undefined {

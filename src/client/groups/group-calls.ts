@@ -2,7 +2,6 @@
 
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { Group as ListedGroup } from "../../proto/generated/messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
 import { stopperOf } from "../abort-signals.ts";
 import {
   callOptions,
@@ -13,7 +12,7 @@ import {
   topicName,
   wrong,
 } from "../arguments.ts";
-import { callOf, listTopicsCall, readBatchCall } from "../calls.ts";
+import { listTopicsCall, readBatchCall } from "../calls.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { leavable } from "../leavable.ts";
 import type { LogRecord } from "../reads/reader.ts";
@@ -27,17 +26,21 @@ import {
   type GroupBatch,
   termsOf,
 } from "./group-consumer.ts";
+import type { GroupHelpers } from "./group-helpers.ts";
 import { GroupMember } from "./group-member.ts";
+import { LetterCounter } from "./letter-count.ts";
 import type { MemberClock } from "./member-ports.ts";
 import { conflictsOf, warnOfConflict } from "./option-conflicts.ts";
 import {
   type GroupClient,
-  LEADER,
   leaveGroupCall,
+  listGroups,
   listGroupsCall,
   memberClock,
+  offsetsIn,
   offsetsOf,
   RemoteGroup,
+  setOffsetsCall,
 } from "./remote-group.ts";
 import { RetryTopics } from "./retry-topics.ts";
 import { Worker } from "./worker.ts";
@@ -60,8 +63,10 @@ export type RecordOf<Source> = Source extends { decode(raw: never): Promise<infe
 export class ConsumerGroup {
   readonly name: string;
   readonly #client: GroupClient;
+  readonly #helpers: GroupHelpers;
 
-  constructor(name: string, client: GroupClient) {
+  constructor(name: string, client: GroupClient, helpers: GroupHelpers) {
+    this.#helpers = helpers;
     this.name = text("group: name", name);
     this.#client = client;
   }
@@ -138,11 +143,11 @@ export class ConsumerGroup {
     const { signal } = stop;
     const client = this.#client;
     const retries = retryDelaysMs ? new RetryTopics(client, group, policy, signal) : null;
+    const counter = deadLetter === undefined ? null : new LetterCounter(client, deadLetter);
     let deadLetters: DeadLetters | null = null;
     try {
       await untilPrepared(calls, clock, signal, async () => {
-        if (deadLetter !== undefined)
-          deadLetters = await openDeadLetters(client, group, deadLetter, signal);
+        if (counter !== null) deadLetters = await openDeadLetters(client, group, counter, signal);
         const all = deadLetters || retries ? await client.topics.list({ signal }) : [];
         if (retries !== null) calls.retryTopics = await retries.open(names, all);
         for (const conflict of conflictsOf(policy, terms, all)) warnOfConflict(group, conflict);
@@ -153,7 +158,6 @@ export class ConsumerGroup {
       throw error;
     }
     void this.#warnOfMissing(names, signal);
-    const { lock, closers } = client;
     const worker = new Worker({
       ...terms,
       clock,
@@ -162,7 +166,7 @@ export class ConsumerGroup {
       decoders,
       deadLetters,
       retries,
-      lock,
+      lock: client.lock,
       stop,
       handler: handler as Handler<unknown>,
       emitWarning: (code, what) => calls.emitWarning(code, what),
@@ -171,14 +175,7 @@ export class ConsumerGroup {
     const join = (subscribed: readonly string[], instance: string | null) => {
       const own = { ...terms, commitIntervalMs, topics: subscribed, instance };
       const member = new GroupMember(calls, clock, own);
-      const close = (error: CairnError) => {
-        member.fail(error);
-        // A static member keeps its partitions while it restarts.
-        return instance === null ? leaveGroupCall(member.id) : null;
-      };
-      const forget = () => closers.delete(close);
-      closers.add(close);
-      ended.then(forget, forget);
+      endAtClose(client, member, ended);
       worker.add(member);
       return member;
     };
@@ -188,6 +185,9 @@ export class ConsumerGroup {
       calls.retryTopics = [...(calls.retryTopics ?? []), ...added];
       join(added, null);
     });
+    void counter?.watch(signal);
+    await Promise.allSettled([ended]);
+    await Promise.all([retries?.close(names), counter?.close()]);
     await ended;
   }
 
@@ -214,13 +214,14 @@ export class ConsumerGroup {
 
   /**
    * Sets where the group continues in one `partition` of a topic, or in all: at an offset, at the first
-   * record of a time or later, at the first record that was not trimmed, or at the end. Rejects with
+   * record of a time or later, at the first record that was not trimmed ("earliest" or "begin"), or at
+   * the end ("latest" or "end"). Rejects with
    * "group-in-use" while the group has members. If the group does not exist, `create` says whether
    * to create it or to reject with "group-not-found". By default it is created with a process warning.
    */
   async reset(
     topic: TopicName,
-    to: number | Date | "earliest" | "latest",
+    to: number | Date | "earliest" | "latest" | "begin" | "end",
     options: {
       readonly partition?: number;
       readonly create?: boolean;
@@ -235,7 +236,7 @@ export class ConsumerGroup {
     const name = topicName("reset: topic", topic);
     const place = typeof to === "number" ? maybeCount("reset: to", to) : to;
     if (typeof to !== "number" && !(to instanceof Date))
-      oneOf("reset: to", ["earliest", "latest"], to);
+      oneOf("reset: to", ["earliest", "latest", "begin", "end"], to);
     const { topics } = await this.#client.call(listTopicsCall(name, signal));
     const partitions = topics[0]?.partitions ?? [];
     if (only !== undefined && only >= partitions.length)
@@ -248,7 +249,7 @@ export class ConsumerGroup {
           const why = `${name}/${partition} begins at ${startOffset} and ends at ${endOffset}`;
           throw beyondEnd(offset, { startOffset, endOffset }, `cannot reset to ${offset}: ${why}`);
         }
-        if (place === "latest") offset = endOffset;
+        if (place === "latest" || place === "end") offset = endOffset;
         else if (place instanceof Date) {
           const from = { kind: "timestamp", timestampMs: place.getTime() } as const;
           const target = name === DEFAULT_TOPIC ? undefined : { name, partition };
@@ -261,7 +262,7 @@ export class ConsumerGroup {
     const find = () => this.#client.call(listGroupsCall(this.name, null, signal));
     if (create === false) await find();
     const isNew = create === undefined && (await codeOfFailure(find())) === "group-not-found";
-    await this.#commit(name, offsets, signal);
+    await this.#helpers.reset(this.name, name, offsets, signal);
     if (!isNew) return;
     const what = `reset has created the group ${this.name}; pass { create: true } if that is intended`;
     process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_CREATED" });
@@ -281,7 +282,7 @@ export class ConsumerGroup {
     const given: readonly unknown[] = Array.isArray(next) ? Array.from(next) : [next];
     const offsets = given.map((offset) => maybeCount("commit: next", offset));
     if (offsets.every((offset) => offset === undefined)) return;
-    await this.#commit(name, offsets, signal);
+    await this.#client.call(setOffsetsCall(this.name, name, offsets, signal));
   }
 
   /**
@@ -295,35 +296,35 @@ export class ConsumerGroup {
   ): Promise<readonly (number | undefined)[]> {
     const { signal } = callOptions("committed", options);
     const name = topicName("committed: topic", topic);
-    const next: (number | undefined)[] = [];
-    for (const { partition, offset } of await offsetsOf(this.#client, this.name, signal)) {
-      if (partition?.topic === name) next[partition.partition] = offset;
-    }
+    const next = offsetsIn(await offsetsOf(this.#client, this.name, signal), name);
     if (next.length === 0) await this.#warnOfMissing([name], signal);
-    return Array.from(next);
+    return next;
   }
 
-  #commit(
-    topic: string,
-    next: readonly (number | undefined)[],
-    signal: AbortSignal | undefined,
-  ): Promise<void> {
-    const offsets = next.flatMap((offset, partition) => {
-      if (offset === undefined) return [];
-      return [{ partition: { id: 0, topic, partition }, offset, metadata: "" }];
-    });
-    const commit = { group: this.name, member: "", generation: 0, offsets, forwardOnly: false };
-    const rest = { signal, ...LEADER };
-    return this.#client.call(callOf(RPC.CommitOffsets, commit, rest));
-  }
-
-  /** Deletes the group and its offsets. Rejects with "group-in-use" while it has members. */
+  /**
+   * Deletes the group, its offsets and its finished retries. Waiting retries stay, and cause a process
+   * warning. Rejects with "group-in-use" while it has members.
+   */
   async delete(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = callOptions("delete", options);
-    const request = { group: this.name };
-    const rest = { signal, leader: true, isRepeatable: false };
-    return this.#client.call(callOf(RPC.DeleteGroup, request, rest));
+    await this.#helpers.deleteGroup(this.name, signal);
   }
+}
+
+/** Ends a worker's member if the client is closed before the worker has ended. */
+function endAtClose(
+  { closers }: GroupClient,
+  member: GroupMember<LogRecord>,
+  ended: Promise<void>,
+): void {
+  const close = (error: CairnError) => {
+    member.fail(error);
+    // A static member keeps its partitions while it restarts.
+    return member.id.instance === null ? leaveGroupCall(member.id) : null;
+  };
+  const forget = () => closers.delete(close);
+  closers.add(close);
+  ended.then(forget, forget);
 }
 
 /** A worker waits for a cluster that is down, also when it has topics to create first. */
@@ -394,13 +395,7 @@ export async function describeGroups(
   name: string,
   signal?: AbortSignal,
 ): Promise<readonly GroupDescription[]> {
-  const groups: ListedGroup[] = [];
-  let from = "";
-  do {
-    const page = await client.call(listGroupsCall(name, from, signal));
-    groups.push(...page.groups);
-    from = page.next;
-  } while (from !== "");
+  const groups = await listGroups(client, name, signal);
   if (groups.length === 0) return [];
   const { topics } = await client.call(listTopicsCall("", signal));
   const bounds = new Map(topics.map((topic) => [topic.name, topic.partitions]));

@@ -12,7 +12,8 @@ import type { GroupCalls, MemberClock } from "./member-ports.ts";
 export interface ConsumeOptions {
   /**
    * A name for this process that stays the same when it restarts. It then gets its partitions back
-   * if it returns within the session timeout. Default: none.
+   * if it returns within the session timeout. They wait for it also after a clean stop, so do not use
+   * a name that changes, such as that of a Deployment's pod. Default: none.
    */
   readonly instance?: string | undefined;
   /** A process that sends nothing for this long loses its partitions. Default 30,000. */

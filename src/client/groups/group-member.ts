@@ -95,6 +95,8 @@ const OUTDATED: ReadonlySet<string> = new Set([
   "cursor-mismatch",
 ]);
 const OUTDATED_PAUSE_MS = 50;
+const STARTS_PAUSE_MS = 10;
+const STARTS_PAUSE_MS_MAX = 500;
 /** How long the last commit and leaving the group may take. */
 const FAREWELL_MS = 5_000;
 /** How long partitions that are being worked on may fill the read-ahead while others wait. */
@@ -124,6 +126,9 @@ export class GroupMember<Item extends ReadRecord> {
   readonly #over = new AbortController();
   #failure: unknown = null;
   readonly #commitIntervalMs: number;
+  readonly #terms: MemberTerms;
+  /** Whether the group has stored where it begins, so that a later process skips nothing. */
+  #starts: "unchecked" | "awaited" | "stored";
   #isLeaving = false;
   #lacksRoom = false;
   #cancelMakeRoom: (() => void) | null = null;
@@ -138,6 +143,8 @@ export class GroupMember<Item extends ReadRecord> {
     this.#rebalanceTimeoutMs = terms.rebalanceTimeoutMs;
     this.#isWorker = terms.isWorker;
     this.#commitIntervalMs = terms.commitIntervalMs ?? 0;
+    this.#terms = terms;
+    this.#starts = calls.beginsAtEnd ? "unchecked" : "stored";
     this.#reader = calls.open(() => this.#wake());
     this.#session = new GroupSession(calls, clock, terms, {
       assigned: (change, places) => this.#assigned(change, places),
@@ -156,7 +163,7 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   get isReady(): boolean {
-    return this.#failure === null && this.#session.isMember;
+    return this.#failure === null && this.#session.isMember && this.#starts === "stored";
   }
 
   /** Ends the work on all partitions. `take` throws the error. */
@@ -248,6 +255,8 @@ export class GroupMember<Item extends ReadRecord> {
     for (const loan of this.#lent.values()) loan.cancelTimeout();
     await within(FAREWELL_MS, undefined, async (late) => {
       onAbort(late, () => this.#over.abort());
+      // The member may not be ready yet, or one of its topics may have just been created.
+      if (this.#calls.beginsAtEnd) await this.#awaitStarts(FAREWELL_MS / 5);
       await this.#commits;
       if (this.#uncommitted.size > 0) {
         const what = "has left without its last commit, so some records will be delivered again";
@@ -440,6 +449,33 @@ export class GroupMember<Item extends ReadRecord> {
       work.recall.abort();
       this.#maybeEnd(work);
     }
+    if (this.#starts !== "unchecked" || !this.#isWorker) return;
+    this.#starts = "awaited";
+    void this.#awaitStarts(this.#terms.sessionTimeoutMs).then((isStored) => {
+      this.#starts = isStored ? "stored" : "unchecked";
+    });
+  }
+
+  /**
+   * Waits until the group has stored where it begins; false if the membership ends first. Other
+   * members get only `othersMs` for that, because those that do not begin at the end may never commit.
+   */
+  async #awaitStarts(othersMs: number): Promise<boolean> {
+    const { signal } = this.#over;
+    const deadline = this.#clock.now() + othersMs;
+    let pauseMs = STARTS_PAUSE_MS;
+    while (this.#session.isMember && this.#failure === null && !isAborted(signal)) {
+      this.#hurry();
+      try {
+        const missing = await this.#calls.missingStarts?.(this.id, this.#terms.topics, signal);
+        if (!missing || (missing === "others" && this.#clock.now() >= deadline)) return true;
+        await this.#clock.pause(pauseMs);
+        pauseMs = Math.min(2 * pauseMs, STARTS_PAUSE_MS_MAX);
+      } catch (error) {
+        if (!isAborted(signal)) await this.#session.mayRetry("read its offsets", error);
+      }
+    }
+    return false;
   }
 
   async #begin(added: readonly Work[]): Promise<void> {

@@ -36,6 +36,8 @@ export interface SessionListener {
 
 /** The pause before a call that failed after all its retries is made again. */
 const PAUSE_MS = 500;
+/** A worker that gets no partition is ready after this time. */
+const FIRST_WAIT_MS = 2000;
 /** The server's clock may run faster than this one. */
 export const LEASE_SHARE = 0.9;
 /** The member times nothing shorter, whatever its rebalance timeout. */
@@ -51,6 +53,8 @@ export class GroupSession {
   #share = new GroupShare<number>();
   /** The last answer under this id; null until it has joined. */
   #last: OwnedPartitions | null = null;
+  /** A member that gets no partition belongs to no generation, so an answered heartbeat counts, too. */
+  #isAccepted = false;
   #lease: { readonly until: number; readonly cancel: () => void } | null = null;
   #state: "active" | "suspended" | "ended" = "active";
   /** Ends the request that is under way. */
@@ -86,9 +90,9 @@ export class GroupSession {
     return this.#share;
   }
 
-  /** Whether the member belongs to a generation and has a lease. */
+  /** Whether the leader has accepted the member, and it has a lease. */
   get isMember(): boolean {
-    return this.#lease !== null && (this.#last?.since ?? null) !== null;
+    return this.#lease !== null && this.#isAccepted;
   }
 
   /** Whether more than half of the lease has passed. */
@@ -166,12 +170,14 @@ export class GroupSession {
     const { generation, version, released } = this.#share;
     // Most of the lease is left for finding a new leader.
     const leftMs = this.#isUrgent ? 0 : (this.#lease?.until ?? 0) - now;
-    const waitMs = Math.max(0, Math.floor(leftMs / 4));
+    const mostMs = this.#terms.isWorker && !this.#isAccepted ? FIRST_WAIT_MS : Infinity;
+    const waitMs = Math.max(0, Math.min(mostMs, Math.floor(leftMs / 4)));
     this.#isUrgent = false;
     return this.#calls.heartbeat({ ...this.#id, generation, version, released, waitMs }, signal);
   }
 
   #accept(answer: OwnedPartitions, until: number): void {
+    this.#isAccepted = answer.since !== null || (this.#last !== null && answer.generation > 0);
     this.#last = answer;
     const leftMs = until - this.#clock.now();
     // The answer is too old to rely on.

@@ -1,24 +1,17 @@
 // Which dead letters of a topic still wait. A compacted topic, NAME.replayed, has the next offset of
 // each partition, and the letters beyond it that were retried or discarded singly.
-//
-// Nodes do not read that topic. For metrics and the console, the group NAME.waiting mirrors it: the
-// group's lag is the number of waiting letters. No replay depends on the group.
 
-import { waitingGroupOf } from "../../base/dead-letters.ts";
+import { PROGRESS_SUFFIX } from "../../base/dead-letters.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
 import type { RecordInput } from "../arguments.ts";
-import { callOf } from "../calls.ts";
-import { CairnError, remedyOf } from "../errors.ts";
-import { type GroupClient, LEADER, offsetsOf } from "./remote-group.ts";
+import { CairnError } from "../errors.ts";
+import type { GroupClient } from "./remote-group.ts";
 
-interface Place {
+export interface Place {
   readonly partition: number;
   readonly offset: number;
 }
 
-/** An operator may delete the group, or let it expire. */
-const RECHECK_MS = 600_000;
 const TOMBSTONES_MAX = 1000;
 
 export class LetterProgress {
@@ -38,7 +31,7 @@ export class LetterProgress {
     letters: TopicDescription,
     until: { readonly signal?: AbortSignal },
   ) {
-    this.name = `${letters.name}.replayed`;
+    this.name = letters.name + PROGRESS_SUFFIX;
     this.letters = letters;
     this.#client = client;
     this.#until = until;
@@ -122,35 +115,17 @@ export class LetterProgress {
     ];
   }
 
-  /** Updates the group, if a worker has created it. A failure only causes a warning. */
-  async updateCount(): Promise<void> {
-    const { name } = this.letters;
-    try {
-      if (!(await isCounted(this.#client, name, this.#until.signal))) return;
-      await this.read();
-      await this.commitCount(false);
-    } catch (error) {
-      warnOfCount(name, error as CairnError);
-    }
+  /** Counts the offsets from `from` to before `end` that were neither replayed nor discarded. */
+  countWaiting(partition: number, from: number, end: number): number {
+    const first = Math.max(from, this.nextOf(partition));
+    const singles = this.#singlesOf(partition).filter((each) => each >= first && each < end);
+    return Math.max(0, end - first - singles.length);
   }
 
-  commitCount(forwardOnly: boolean): Promise<void> {
-    const { name: topic, partitions } = this.letters;
-    const offsets = partitions.map((_, partition) => {
-      const first = this.#firstOf(partition);
-      const offset = first + this.#singlesOf(partition).filter((each) => each >= first).length;
-      return { partition: { id: 0, topic, partition }, offset, metadata: "" };
-    });
-    const commit = {
-      group: waitingGroupOf(topic),
-      member: "",
-      generation: 0,
-      offsets,
-      forwardOnly,
-    };
-    return this.#client.call(
-      callOf(RPC.CommitOffsets, commit, { signal: this.#until.signal, ...LEADER }),
-    );
+  /** Returns the offset at which a group's lag would be the number of waiting letters. */
+  countingOffsetOf(partition: number): number {
+    const first = this.#firstOf(partition);
+    return first + this.#singlesOf(partition).filter((each) => each >= first).length;
   }
 
   #firstOf(partition: number): number {
@@ -161,45 +136,4 @@ export class LetterProgress {
     const prefix = `${this.keyOf(partition)}/`;
     return [...this.#values].flatMap(([key, next]) => (key.startsWith(prefix) ? [next - 1] : []));
   }
-}
-
-/** For a worker, before each letter: creates the group if it is missing. Never rejects. */
-export function counterOf(
-  client: GroupClient,
-  name: string,
-): (signal: AbortSignal) => Promise<void> {
-  let [checked, checkAt] = [Promise.resolve(), -Infinity];
-  const check = async (signal: AbortSignal) => {
-    if (await isCounted(client, name, signal)) return;
-    const progress = new LetterProgress(client, await client.topics.describe(name, { signal }), {
-      signal,
-    });
-    // Without the right to read the progress, all letters count until the next replay.
-    await progress.open(false).catch((error: CairnError) => {
-      if (error.code !== "permission-denied") throw error;
-    });
-    await progress.commitCount(true);
-  };
-  return (signal) => {
-    if (performance.now() < checkAt) return checked;
-    checkAt = performance.now() + RECHECK_MS;
-    checked = check(signal).catch((error: CairnError) => {
-      if (remedyOf(error) !== "give-up") checkAt = -Infinity;
-      if (!signal.aborted && error.code !== "cursor-mismatch") warnOfCount(name, error);
-    });
-    return checked;
-  };
-}
-
-async function isCounted(
-  client: GroupClient,
-  name: string,
-  signal?: AbortSignal,
-): Promise<boolean> {
-  return (await offsetsOf(client, waitingGroupOf(name), signal)).length > 0;
-}
-
-function warnOfCount(name: string, { message }: CairnError): void {
-  const what = `the console and the alert may miscount the dead letters of ${name}: ${message}`;
-  process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_LETTERS_UNCOUNTED" });
 }

@@ -54,6 +54,44 @@ export function leaveGroupCall(member: GroupMemberId, signal?: AbortSignal): Cal
   return callOf(RPC.LeaveGroup, wireOf(member), { signal, ...LEADER });
 }
 
+/** Sets offsets of a group without members, by partition. */
+export function setOffsetsCall(
+  group: string,
+  topic: string,
+  next: readonly (number | undefined)[],
+  signal: AbortSignal | undefined,
+): Call<void> {
+  const offsets = next.flatMap((offset, partition) =>
+    offset === undefined ? [] : { partition: { id: 0, topic, partition }, offset, metadata: "" },
+  );
+  const commit = { group, member: "", generation: 0, offsets, forwardOnly: false };
+  return callOf(RPC.CommitOffsets, commit, { signal, ...LEADER });
+}
+
+/** Returns the offsets in one topic, by partition. */
+export function offsetsIn(offsets: readonly GroupOffset[], topic: string): (number | undefined)[] {
+  const next: (number | undefined)[] = [];
+  for (const { partition, offset } of offsets)
+    if (partition?.topic === topic) next[partition.partition] = offset;
+  return Array.from(next);
+}
+
+/** Lists the groups that the client may use: one, or all if `name` is empty. */
+export async function listGroups(
+  client: Pick<GroupClient, "call">,
+  name: string,
+  signal?: AbortSignal,
+): Promise<Group[]> {
+  const groups: Group[] = [];
+  let from = "";
+  do {
+    const page = await client.call(listGroupsCall(name, from, signal));
+    groups.push(...page.groups);
+    from = page.next;
+  } while (from !== "");
+  return groups;
+}
+
 /** What a group has committed; nothing if it does not exist. */
 export async function offsetsOf(
   client: Pick<GroupClient, "call">,
@@ -63,7 +101,7 @@ export async function offsetsOf(
   return (await findGroup(client, name, signal))?.offsets ?? [];
 }
 
-async function findGroup(
+export async function findGroup(
   client: Pick<GroupClient, "call">,
   name: string,
   signal?: AbortSignal,
@@ -88,7 +126,7 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
   readonly #client: GroupClient;
   readonly #group: string;
   readonly #ifTrimmed: IfTrimmed;
-  readonly #beginsAtEnd: boolean;
+  readonly beginsAtEnd: boolean;
   /** The ends of partitions before the first join, by topic id. Null unless the group begins there. */
   #endsAtStart: ReadonlyMap<number, readonly number[]> | null = null;
   #topics: readonly string[] = [];
@@ -100,12 +138,12 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     this.#client = client;
     this.#group = group;
     this.#ifTrimmed = oneOf(`${call}: ifTrimmed`, ["earliest", "latest", "error"], ifTrimmed);
-    this.#beginsAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
+    this.beginsAtEnd = oneOf(`${call}: from`, ["earliest", "latest"], from) === "latest";
   }
 
   async join(call: Parameters<GroupCalls["join"]>[0], signal: AbortSignal) {
     this.#topics = call.topics;
-    if (this.#beginsAtEnd) this.#endsAtStart ??= await this.#findEnds(call.topics, signal);
+    if (this.beginsAtEnd) this.#endsAtStart ??= await this.#findEnds(call.topics, signal);
     const request = wireOf(call);
     const rest = { signal, ...LEADER };
     return owned(await this.#client.call(callOf(RPC.JoinGroup, request, rest)));
@@ -201,19 +239,35 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     signal: AbortSignal,
   ): Promise<Map<number, number>> {
     const atStart = this.#endsAtStart;
+    const isRetry = ({ topic }: GroupPartition) => this.retryTopics?.includes(topic) === true;
     // With a committed offset, the group notices if retries are deleted before it reads them.
-    const retries = new Map(
-      places.flatMap(({ id, topic }) => (this.retryTopics?.includes(topic) ? [[id, 0]] : [])),
-    );
-    if (places.length === 0 || atStart === null) return retries;
+    const wanted = atStart === null ? places.filter(isRetry) : places;
+    if (wanted.length === 0) return new Map();
     const now = await this.#client.topics.list({ signal });
-    const ends = new Map(now.map(({ name, id }) => [name, atStart.get(id)]));
-    return new Map(
-      places.map(({ id, topic, partition }) => [
-        id,
-        retries.get(id) ?? ends.get(topic)?.[partition] ?? 0,
-      ]),
-    );
+    const byName = new Map(now.map((topic) => [topic.name, topic]));
+    const startOf = (place: GroupPartition) => {
+      const topic = byName.get(place.topic);
+      if (isRetry(place)) return topic?.partitions[place.partition]?.startOffset;
+      return topic && atStart?.get(topic.id)?.[place.partition];
+    };
+    return new Map(wanted.map((place) => [place.id, startOf(place) ?? 0]));
+  }
+
+  /** One offset of another member is enough: from then on, `hasBegun` keeps new processes from skipping. */
+  async missingStarts(
+    { member }: GroupMemberId,
+    topics: readonly string[],
+    signal: AbortSignal,
+  ): Promise<"own" | "others" | null> {
+    const group = await findGroup(this.#client, this.#group, signal);
+    const own = group?.members.find(({ id }) => id === member);
+    const places = group?.offsets.map(({ partition }) => partition) ?? [];
+    const stored = new Set(places.map((place) => place?.id));
+    if (own?.partitions.some(({ id }) => !stored.has(id))) return "own";
+    const begun = new Set(places.map((place) => place?.topic));
+    const lacking = topics.filter((name) => !begun.has(name));
+    const existing = lacking.length > 0 ? await this.#client.topics.list({ signal }) : [];
+    return existing.some(({ name }) => lacking.includes(name)) ? "others" : null;
   }
 
   emitWarning(code: string, what: string): void {

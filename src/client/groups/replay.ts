@@ -5,8 +5,8 @@
 // So a header never chooses the target by itself.
 
 import { createHash, randomUUID } from "node:crypto";
-import { DEAD_HEADER_PREFIX, parseRetryTopic, type RetryTopic } from "../../base/dead-letters.ts";
-import { DEFAULT_TOPIC, validateTopicName } from "../../entries/topics.ts";
+import { parseRetryTopic, type RetryTopic } from "../../base/dead-letters.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { explainAccessCall, listAccessCall } from "../access.ts";
 import {
@@ -21,13 +21,14 @@ import {
 } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { strictOptions } from "../options.ts";
-import { headerTexts, recordFrom } from "../reads/reader.ts";
+import { recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { TopicRecord, Topics } from "../topics.ts";
 import type { Transaction } from "../transactions/transaction.ts";
 import type { Transactions } from "../transactions/transactions.ts";
-import { withDeadHeaders } from "./dead-letters.ts";
-import { LetterProgress } from "./letter-progress.ts";
+import { updateCount } from "./letter-count.ts";
+import { earlierOffsetOf, identityOf, type Origin, originOf, restored } from "./letter-headers.ts";
+import { LetterProgress, type Place } from "./letter-progress.ts";
 import type { GroupClient } from "./remote-group.ts";
 import { ownerOf, retryOf } from "./retry-topics.ts";
 
@@ -44,6 +45,11 @@ export interface ReplayOptions {
   readonly allowTopics?: readonly TopicName[];
   /** Pass over letters that cannot be replayed, for good. Default: reject at the first one. */
   readonly skipRefused?: boolean;
+  /**
+   * Replay at most this many letters, from the start of each partition in turn. The others keep waiting.
+   * Letters that `skipRefused` passes over count, and duplicates do not. Default: all.
+   */
+  readonly limit?: number | undefined;
   /** Only count, and change nothing. It also counts topics that `allowTopics` lacks. */
   readonly dryRun?: boolean;
   readonly signal?: AbortSignal;
@@ -64,18 +70,10 @@ export interface ReplayResult {
   readonly duplicates: number;
   /** Letters that were passed over because of `skipRefused`. */
   readonly refused: number;
-  /** Letters that still wait because `to` is the retry topic of another group or source, if there are any. */
+  /** Letters that still wait, if any: they are beyond `limit`, or `to` is the retry topic of another group or source. */
   readonly left?: number;
   /** For each partition of dead letters, the offset at which the next replay begins. */
   readonly next: readonly number[];
-}
-
-/** What a letter says of itself. */
-interface Origin {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number | undefined;
-  readonly group: string | undefined;
 }
 
 interface Letter {
@@ -86,12 +84,13 @@ interface Letter {
   readonly topic: string | null;
   readonly partition: number | undefined;
   readonly isDuplicate: boolean;
-  /** Equal for two letters of the same record. */
+  /** Equal for two letters of the same record, unless their `partitionId` differs. */
   readonly identity: string;
+  readonly partitionId: number | undefined;
 }
 
 const OPTIONS = {
-  replayDeadLetters: ["to", "allowTopics", "skipRefused", "dryRun"],
+  replayDeadLetters: ["to", "allowTopics", "skipRefused", "limit", "dryRun"],
   retryDeadLetter: ["offset", "partition", "to", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
@@ -121,12 +120,16 @@ export class Replay {
   readonly #allowed: ReadonlySet<string>;
   #hasAccessControl: boolean | undefined;
   readonly #skipsRefused: boolean;
+  readonly #limit: number;
+  /** How many letters count against the limit. */
+  #tried = 0;
   readonly #isDry: boolean;
   readonly #until: { readonly signal?: AbortSignal };
   readonly #targets = new Map<string, TopicDescription>();
   /** Set by `#open`. */
   #progress!: LetterProgress;
-  readonly #identities = new Set<string>();
+  /** The known partition ids of the letters that were settled, by identity. */
+  readonly #identities = new Map<string, number[]>();
   readonly #replayed = new Map<string, number>();
   #duplicates = 0;
   #refused = 0;
@@ -152,6 +155,8 @@ export class Replay {
     if (!Array.isArray(allowed)) throw wrong(`${call}: allowTopics`, "a list", allowed);
     this.#allowed = new Set(allowed.map((topic) => topicName(`${call}: allowTopics`, topic)));
     this.#skipsRefused = flag(`${call}: skipRefused`, given.skipRefused, false);
+    this.#limit = maybeCount(`${call}: limit`, given.limit) ?? Infinity;
+    if (this.#limit < 1) throw wrong(`${call}: limit`, "1 or more", given.limit);
     this.#isDry = flag(`${call}: dryRun`, given.dryRun, false);
     this.#until = given.signal === undefined ? {} : { signal: given.signal };
   }
@@ -162,15 +167,16 @@ export class Replay {
     const { partitions } = letters;
     await this.#open(letters);
     try {
-      for (const [partition, { endOffset }] of partitions.entries()) {
+      for (const [partition, { startOffset, endOffset }] of partitions.entries()) {
+        this.#warnOfMissed(partition, startOffset);
         while (!(await this.#replayPartition(partition, endOffset))) await this.#progress.read();
       }
     } catch (error) {
       if (!this.#isDry && REFUSALS.has((error as CairnError).code))
-        await this.#progress.updateCount();
+        await updateCount(this.#client, this.#name, this.#until);
       throw error;
     }
-    if (!this.#isDry) await this.#progress.updateCount();
+    if (!this.#isDry) await updateCount(this.#client, this.#name, this.#until);
     const left = [...this.#left.values()].reduce((sum, each) => sum + each, 0);
     return {
       replayed: Object.fromEntries(this.#replayed),
@@ -191,9 +197,10 @@ export class Replay {
       throw new CairnError("malformed", what);
     }
     const record = await this.#recordAt(partition ?? 0, offset);
+    await this.#open(letters);
     const appended: Letter[] = [];
     if (this.#call === "retryDeadLetter") {
-      const letter = this.#letterOf(record, []);
+      const letter = await this.#letterOf(record, []);
       if (letter === null) {
         const why = `${this.#to} is the retry topic of another group or source`;
         throw this.#refusal(record, new CairnError("malformed", why));
@@ -202,13 +209,16 @@ export class Replay {
         Promise.reject(this.#refusal(record, error)),
       );
       await this.#checkAllowed(letter);
+      if (letter.isDuplicate) {
+        const why = `it is a copy of the letter ${earlierOffsetOf(this.#name, record)}`;
+        throw this.#refusal(record, new CairnError("malformed", why));
+      }
       appended.push(letter);
     }
-    await this.#open(letters);
     let isSettled = false;
     while (!isSettled && this.#progress.isWaiting(record))
       isSettled = await this.#commit([record], appended);
-    await this.#progress.updateCount();
+    await updateCount(this.#client, this.#name, this.#until);
     return isSettled;
   }
 
@@ -235,53 +245,79 @@ export class Replay {
     if (from >= end) return true;
     const options = { partition, from, ifTrimmed: "earliest", ...this.#until } as const;
     let chunk: Letter[] = [];
-    let bytes = 0;
+    let [bytes, fresh] = [0, 0];
     for await (const record of this.#topics.get(this.#name).read(options)) {
       if (record.offset >= end) break;
       if (!this.#progress.isWaiting(record)) continue;
-      const letter = this.#letterOf(record, chunk);
-      if (letter === null) {
+      const letter = await this.#letterOf(record, chunk);
+      // The read goes on beyond the limit: the next replay would not recognise the duplicates.
+      if (letter === null || (this.#tried >= this.#limit && !letter.isDuplicate)) {
         this.#left.set(partition, (this.#left.get(partition) ?? 0) + 1);
         continue;
       }
       const isFull = chunk.length >= CHUNK_RECORDS_MAX || bytes >= CHUNK_BYTES_MAX;
       if (chunk.length > 0 && (isFull || letter.topic !== chunk[0]?.topic)) {
         if (!(await this.#replayChunk(chunk))) return false;
-        [chunk, bytes] = [[], 0];
+        [chunk, bytes, fresh] = [[], 0, 0];
       }
       chunk.push(letter);
       bytes += record.value.length + (record.key?.length ?? 0);
       for (const header of record.headers ?? []) bytes += header.value.length;
+      if (letter.isDuplicate || this.#tried + ++fresh < this.#limit) continue;
+      if (!(await this.#replayChunk(chunk))) return false;
+      [chunk, bytes, fresh] = [[], 0, 0];
     }
-    return chunk.length === 0 || this.#replayChunk(chunk);
+    if (chunk.length > 0 && !(await this.#replayChunk(chunk))) return false;
+    // Markers of transactions and deleted letters at the end must not count as waiting for ever.
+    const last = { partition, offset: end - 1 };
+    return this.#left.has(partition) || !this.#progress.isWaiting(last) || this.#commit([last], []);
+  }
+
+  #warnOfMissed(partition: number, startOffset: number): void {
+    const missed = this.#progress.countWaiting(partition, 0, startOffset);
+    if (missed === 0) return;
+    const what = `retention or a trim has deleted up to ${missed} of the letters that waited in ${this.#name}/${partition}`;
+    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_RECORDS_MISSED" });
   }
 
   /**
    * A crash before the commit of its record leaves two letters, and so do two groups that fail. Null if
    * the letter does not belong in the retry topic.
    */
-  #letterOf(record: TopicRecord, chunk: readonly Letter[]): Letter | null {
+  async #letterOf(record: TopicRecord, chunk: readonly Letter[]): Promise<Letter | null> {
     const origin = originOf(record);
     const copy =
-      this.#retryTopic === null
-        ? withDeadHeaders(record, {})
-        : retryFor(this.#retryTopic, record, origin);
+      this.#retryTopic === null ? restored(record) : retryFor(this.#retryTopic, record, origin);
     if (copy === null) return null;
-    const place =
-      origin?.offset === undefined
-        ? `${record.partition}/${record.offset}`
-        : `${origin.topic}/${origin.partition}/${origin.offset}`;
-    // A topic that was created again has other records at the same offsets.
-    const identity = createHash("sha256")
-      .update(`${place}/${record.key?.length}/`)
-      .update(record.key ?? "")
-      .update(record.value)
-      .digest("base64");
+    const [identity, partitionId] = [identityOf(record, origin), origin?.partitionId];
     const isDuplicate =
-      this.#identities.has(identity) || chunk.some((other) => other.identity === identity);
+      this.#hasSeen(identity, partitionId, chunk) || (await this.#isCopy(record, identity));
     const topic = this.#to ?? origin?.topic ?? null;
     const partition = this.#to === undefined ? origin?.partition : undefined;
-    return { record, copy, topic, partition, identity, isDuplicate };
+    return { record, copy, topic, partition, identity, partitionId, isDuplicate };
+  }
+
+  /** Looks for an earlier letter of the same record. An id separates only letters that both have one. */
+  #hasSeen(identity: string, partitionId: number | undefined, chunk: readonly Letter[]): boolean {
+    const settled = this.#identities.get(identity);
+    const pending = chunk.filter((other) => other.identity === identity);
+    if (settled === undefined && pending.length === 0) return false;
+    const ids = [...(settled ?? []), ...pending.flatMap((other) => other.partitionId ?? [])];
+    return partitionId === undefined || ids.length === 0 || ids.includes(partitionId);
+  }
+
+  /** Whether a replay has put this letter here again for a worker, and the first one stands for both. */
+  async #isCopy(record: TopicRecord, identity: string): Promise<boolean> {
+    const [{ partition }, offset] = [record, earlierOffsetOf(this.#name, record)];
+    if (offset === null) return false;
+    try {
+      const first = await this.#recordAt(partition, offset);
+      return identityOf(first, originOf(first)) === identity;
+    } catch (error) {
+      if ((error as CairnError).code !== "offset-out-of-range") throw error;
+      // It is unknown whether a deleted letter was replayed, and a repeat is better than a loss.
+      return false;
+    }
   }
 
   /** Halves a chunk that is refused, so that all letters before the refused one are replayed. */
@@ -303,11 +339,18 @@ export class Replay {
       if (!this.#skipsRefused) throw this.#refusal(record, error);
       if (!(await this.#commit(records, []))) return false;
       this.#refused++;
+      this.#tried += fresh.length;
       return true;
     }
     if (this.#identities.size > IDENTITIES_MAX) this.#identities.clear();
-    for (const { identity } of fresh) this.#identities.add(identity);
-    this.#replayed.set(`${topic}`, (this.#replayed.get(`${topic}`) ?? 0) + fresh.length);
+    for (const { identity, partitionId } of chunk) {
+      const ids = this.#identities.get(identity) ?? [];
+      if (partitionId !== undefined && !ids.includes(partitionId)) ids.push(partitionId);
+      this.#identities.set(identity, ids);
+    }
+    this.#tried += fresh.length;
+    if (fresh.length > 0)
+      this.#replayed.set(`${topic}`, (this.#replayed.get(`${topic}`) ?? 0) + fresh.length);
     this.#duplicates += chunk.length - fresh.length;
     return true;
   }
@@ -354,7 +397,7 @@ export class Replay {
   }
 
   /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
-  async #commit(settled: readonly TopicRecord[], letters: readonly Letter[]): Promise<boolean> {
+  async #commit(settled: readonly Place[], letters: readonly Letter[]): Promise<boolean> {
     if (this.#isDry) return true;
     const progress = this.#progress;
     await progress.read();
@@ -378,7 +421,13 @@ export class Replay {
     try {
       await outsideSpans(() => this.#transactions.run(work, { timeoutMs, ...this.#until }));
     } catch (error) {
-      if ((error as CairnError).code === "end-offset-mismatch") return false;
+      const { code } = error as CairnError;
+      if (code === "end-offset-mismatch") return false;
+      // The session remembered a topic of progress that was deleted before this replay began.
+      const current =
+        code === "topic-deleted" &&
+        (await this.#topics.describe(progress.name, this.#until).catch(() => null));
+      if (current && current.id === progress.id) return false;
       throw error;
     }
     progress.apply(changes);
@@ -395,25 +444,13 @@ export class Replay {
     const name = `replay/${this.#progress.id}/${key}`;
     const id = createHash("sha256").update(name).digest().readUIntBE(0, 6) || 1;
     const producer = { id, epoch: record.offset, sequence: 0 };
-    const [topic, records] = [this.#topics.get(DEFAULT_TOPIC), [withDeadHeaders(record, {})]];
+    const [topic, records] = [this.#topics.get(DEFAULT_TOPIC), [restored(record)]];
     try {
       await outsideSpans(() => topic.appendAs(producer, records, { partition: 0, ...this.#until }));
     } catch (error) {
       if ((error as CairnError).code !== "producer-fenced") throw error;
     }
   }
-}
-
-/** Null unless the headers name a valid topic and partition. */
-function originOf(letter: TopicRecord): Origin | null {
-  const headers = headerTexts(letter);
-  const [topic, group] = ["topic", "group"].map((fact) => headers[DEAD_HEADER_PREFIX + fact]);
-  const [partition, offset] = ["partition", "offset"]
-    .map((fact) => headers[DEAD_HEADER_PREFIX + fact] ?? "")
-    .map((text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined));
-  if (topic === undefined || partition === undefined) return null;
-  if (topic !== DEFAULT_TOPIC && validateTopicName(topic) !== null) return null;
-  return { topic, partition, offset, group };
 }
 
 /** The letter as a retry with its original place, and with all its attempts ahead. Null if it is another's. */
@@ -423,11 +460,13 @@ function retryFor(
   origin: Origin | null,
 ): RecordInput | null {
   if (origin?.topic !== source) return null;
-  const { partition, offset, group } = origin;
+  const { partition, partitionId, offset, group } = origin;
   if (offset === undefined || group === undefined || ownerOf(group) !== owner) return null;
-  const headers = (letter.headers ?? []).filter(({ name }) => !name.startsWith(DEAD_HEADER_PREFIX));
-  const record = recordFrom({ ...letter, offset, headers });
-  return retryOf({ topic: source, partition, record, attempts: 0, delays: 0 }, "replayed");
+  const record = recordFrom({ ...restored(letter), offset });
+  return retryOf(
+    { topic: source, partition, partitionId, record, attempts: 0, delays: 0 },
+    "replayed",
+  );
 }
 
 /** False only if the cluster confirms that a stranger may administer it, so that nobody gains a right. */

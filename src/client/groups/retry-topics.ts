@@ -10,9 +10,11 @@ import {
   type RetryTopic,
 } from "../../base/dead-letters.ts";
 import { isCount } from "../../base/ids.ts";
+import type { GroupOffset } from "../../proto/generated/messages.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
-import { untilAborted } from "../abort-signals.ts";
+import { untilAborted, within } from "../abort-signals.ts";
 import type { RecordInput } from "../arguments.ts";
+import { trimPartitionCall } from "../calls.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { type LogRecord, recordFrom, textOf } from "../reads/reader.ts";
 import type { Transaction } from "../transactions/transaction.ts";
@@ -21,7 +23,14 @@ import { moveRecord, type Original, type Ownership } from "./dead-letters.ts";
 import { errorText } from "./error-texts.ts";
 import type { MemberClock } from "./member-ports.ts";
 import { warnOfConflict } from "./option-conflicts.ts";
-import { type GroupClient, listGroupsCall, memberClock, offsetsOf } from "./remote-group.ts";
+import {
+  findGroup,
+  type GroupClient,
+  listGroupsCall,
+  memberClock,
+  offsetsIn,
+  offsetsOf,
+} from "./remote-group.ts";
 import type { WorkPolicy } from "./worker-options.ts";
 
 /** With this prefix, the header does not count against the limit on a record's size. */
@@ -37,6 +46,8 @@ const READING_MS = 5000;
 /** While retries are due, their source is looked up this often. */
 const SOURCE_CHECK_MS = 1000;
 const RETRY_PAUSE_MS = 500;
+/** How long the last trim may delay a stop. */
+const LAST_TRIM_MS = 2000;
 
 interface KnownTopic extends RetryTopic {
   readonly id: number;
@@ -74,10 +85,10 @@ export class RetryTopics {
     all: readonly TopicDescription[],
   ): Promise<readonly string[]> {
     const [{ topics }, signal] = [this.#client, this.#stop];
-    const compacted = this.#discover(sources, all).find(
-      ({ settings }) => settings.cleanup !== "delete",
-    );
+    const found = this.#discover(sources, all);
+    const compacted = found.find(({ settings }) => settings.cleanup !== "delete");
     if (compacted !== undefined) throw new CairnError("malformed", `${riskOf(compacted)}`);
+    await this.#warnOfInherited(found);
     for (const source of sources) {
       const count = all.find(({ name }) => name === source)?.partitions.length ?? 1;
       const partitions = Math.min(count, PARTITIONS_MAX);
@@ -116,7 +127,7 @@ export class RetryTopics {
         for (const name of names) subscribed.add(name);
         if (names.length > 0 && !signal.aborted) added(names);
         for (const risk of found.map(riskOf)) if (risk !== null) warnOnce(risk);
-        await this.#trim(found);
+        await this.#trim(found, signal);
       } catch (error) {
         const { code, message } = error as CairnError;
         if (code === "permission-denied")
@@ -124,6 +135,14 @@ export class RetryTopics {
       }
       await untilAborted([signal], (wake) => this.#clock.alarm(POLL_EVERY_MS, wake));
     }
+  }
+
+  /** Trims after the last commit: the group may now expire, or be deleted by Kafka's tools. Never rejects. */
+  async close(sources: readonly string[]): Promise<void> {
+    await within(LAST_TRIM_MS, undefined, async (signal) => {
+      const all = await this.#client.topics.list({ signal });
+      await this.#trim(this.#discover(sources, all), signal);
+    }).catch(() => undefined);
   }
 
   /** Undefined for any other topic. */
@@ -193,7 +212,8 @@ export class RetryTopics {
     // A retry with a time of its own was copied from another cluster.
     const isOrphan = copy.createdMs === undefined && copy.timestampMs < known.sourceSinceMs;
     const wasPoison = facts.wasPoison === true;
-    return { topic, partition, record, attempts, delays, wasPoison, isOrphan };
+    const partitionId = isCount(facts.partitionId) ? facts.partitionId : undefined;
+    return { topic, partition, partitionId, record, attempts, delays, wasPoison, isOrphan };
   }
 
   /**
@@ -270,26 +290,54 @@ export class RetryTopics {
     }
   }
 
-  async #trim(found: readonly TopicDescription[]): Promise<void> {
-    const [{ topics }, signal] = [this.#client, this.#stop];
+  async #trim(found: readonly TopicDescription[], signal: AbortSignal): Promise<void> {
     const offsets = await offsetsOf(this.#client, this.#group, signal);
-    for (const { name, partitions } of found) {
-      for (const { partition: place, offset } of offsets) {
-        if (place?.topic === name && offset > (partitions[place.partition]?.startOffset ?? offset))
-          await topics.get(name).trim(offset, { partition: place.partition, signal });
-      }
-    }
+    for (const topic of found) await trimFinished(this.#client, topic, offsets, signal);
   }
+
+  async #warnOfInherited(found: readonly TopicDescription[]): Promise<void> {
+    const filled = found.filter(({ partitions }) =>
+      partitions.some(({ startOffset, endOffset }) => startOffset < endOffset),
+    );
+    if (filled.length === 0 || (await findGroup(this.#client, this.#group, this.#stop))) return;
+    const names = filled.map(({ name }) => name).join(", ");
+    const what = `the group ${this.#group} is new, and runs all retries that an earlier one left in ${names}`;
+    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_RETRY_TOPIC" });
+  }
+}
+
+/** Deletes the retries of a topic that lie before their group's offsets. */
+export async function trimFinished(
+  client: GroupClient,
+  { name: topic, partitions }: TopicDescription,
+  offsets: readonly GroupOffset[],
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const next = offsetsIn(offsets, topic);
+  const trims = partitions.map(({ startOffset }, partition) => {
+    const before = next[partition] ?? 0;
+    return (
+      before > startOffset && client.call(trimPartitionCall({ topic, partition, before }, signal))
+    );
+  });
+  await Promise.all(trims);
+}
+
+/** Returns why a retry's last attempt failed; null for any other record. */
+export function errorOfRetry(copy: LogRecord): string | null {
+  const error = factsOf(copy)?.error;
+  return typeof error === "string" ? error.slice(0, ERROR_LENGTH_MAX) : null;
 }
 
 /** The copy of a record for a retry topic. Its last header says which record it stands for. */
 export function retryOf(original: Original, error: string): RecordInput {
-  const { partition, record, attempts, delays, wasPoison } = original;
+  const { partition, partitionId, record, attempts, delays, wasPoison } = original;
   // Without `createdMs`, the copy is read with the log's time.
   const { createdMs, headers = [], ...rest } = record;
   const { offset, timestampMs } = record;
   const value = JSON.stringify({
     partition,
+    partitionId,
     offset,
     timestampMs,
     createdMs,
@@ -341,6 +389,8 @@ const COUNTS = ["partition", "offset", "timestampMs", "attempts", "delays"] as c
 type Facts = Record<(typeof COUNTS)[number], number> & {
   readonly createdMs?: number;
   readonly wasPoison?: boolean;
+  readonly partitionId?: number;
+  readonly error?: unknown;
 };
 
 function factsOf({ headers }: LogRecord): Facts | null {

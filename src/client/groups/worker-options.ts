@@ -59,7 +59,10 @@ export interface WorkOptions extends ConsumeOptions {
 
 /** Settles when the worker has ended. */
 export interface RunningWorker extends Promise<void> {
-  /** Whether it is a member of its group, hears from the cluster, and is not stopping. */
+  /**
+   * Whether it is a member of its group, hears from the cluster, and is not stopping. With
+   * `from: "latest"`, the group has also stored where it begins.
+   */
   readonly isReady: boolean;
 }
 
