@@ -5,6 +5,7 @@ import { type CairnClient, CairnError, type MembershipChange } from "../client/c
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
+import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 
 /** A change of one member. */
@@ -136,8 +137,12 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const target = findTarget(flags);
   const { topic, partition } = placeFlagsOf(flags);
   const place = partition === undefined ? {} : { partition };
-  const startOffset = await withClient(target, {}, (client) => {
-    return topic === undefined ? client.trim(offset) : client.topic(topic).trim(offset, place);
+  const startOffset = await withClient(target, {}, async (client) => {
+    if (topic === undefined) return client.trim(offset);
+    await printEffects(client);
+    const start = await client.topic(topic).trim(offset, place);
+    await printEffects(client, (helpers) => helpers.describeRetriesOf(topic));
+    return start;
   });
   const log = topic === undefined ? "the topic default" : `partition ${partition ?? 0} of ${topic}`;
   await printResult(flags, { startOffset }, `${log} begins at offset ${grouped(startOffset)} now`);

@@ -9,6 +9,7 @@ import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
+import { printEffects } from "./effects.ts";
 import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
@@ -37,9 +38,9 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   const where = partition === undefined ? topic : `${topic}/${partition}`;
   const what = `the group ${name} in ${where} to ${placeText(place)}`;
   await confirm(`Reset ${what}?`, `this sets ${what}`, flags);
-  const to = place === "begin" ? "earliest" : place === "end" ? "latest" : place;
   const group = await withClient(findTarget(flags), {}, async (client) => {
-    const reset = (create: boolean) => client.group(name).reset(topic, to, { create, ...only });
+    await printEffects(client);
+    const reset = (create: boolean) => client.group(name).reset(topic, place, { create, ...only });
     await reset(flags.create === true).catch(async (error) => {
       if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
       const { code, message, facts } = error;
@@ -80,8 +81,11 @@ function warnOfRetries(
 
 export async function runGroupDelete(name: string, flags: OutputFlags & ConfirmFlags) {
   const what = `the group ${name} and its offsets`;
-  await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
-  await withClient(findTarget(flags), {}, (client) => client.group(name).delete());
+  await withClient(findTarget(flags), {}, async (client) => {
+    await printEffects(client, (helpers) => helpers.predictGroupDeletion(name));
+    await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
+    await client.group(name).delete();
+  });
   await printResult(flags, { deleted: name }, `the group ${name} was deleted`);
 }
 
@@ -106,12 +110,13 @@ export function drawGroup({ name, members, positions }: GroupDescription): reado
   const count = members.length === 1 ? "1 member" : `${members.length} members`;
   const width = Math.max(5, ...positions.map(({ topic }) => topic.length));
   const head = `${"topic".padEnd(width)}  partition  next offset  behind  member`;
+  const names = new Map(members.map(({ id, instance }) => [id, instance || id]));
   const rows = positions.map((position) => {
     const { topic, partition, offset, member } = position;
     const next = `${offset ?? "none"}`.padEnd(11);
     const behind = grouped(behindOf(position)).padEnd(6);
     const line = `${topic.padEnd(width)}  ${`${partition}`.padEnd(9)}  ${next}  ${behind}`;
-    return `${line}  ${member ?? "none"}`;
+    return `${line}  ${names.get(member ?? "") ?? member ?? "none"}`;
   });
   return [`${name}: ${count}`, paint("bold", head, process.stdout), ...rows];
 }

@@ -12,16 +12,19 @@ export interface ReplayFlags extends OutputFlags {
   readonly to?: string;
   readonly allowTopic?: readonly string[];
   readonly skipRefused?: boolean;
+  readonly limit?: string;
   readonly dryRun?: boolean;
 }
 
 export async function runReplay(name: string, flags: ReplayFlags): Promise<void> {
   const { to, allowTopic: allowTopics = [], skipRefused = false, dryRun = false } = flags;
+  const limit = flags.limit === undefined ? undefined : numberOf("--limit", flags.limit, 1);
   // Ctrl-C aborts the open transaction, which would hold back the readers of its topic.
   const stop = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   const options = {
     allowTopics,
     skipRefused,
+    limit,
     dryRun,
     signal: stop.signal,
     ...(to === undefined ? {} : { to }),
@@ -41,7 +44,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
       throw new CommandError(`${error.message} [${error.code}]\n${how}`);
     }),
   ).finally(() => stop.abort());
-  await printResult(flags, result, draw(name, result, dryRun));
+  await printResult(flags, result, draw(name, result, flags));
 }
 
 export async function runLetter(
@@ -69,19 +72,29 @@ export async function runLetter(
   await printResult(flags, { [done]: isChanged }, `${letter} was ${outcome}`);
 }
 
-function numberOf(name: string, text: string): number {
-  if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new CommandError(`${name}: expected a whole number from 0 on, got "${text}"`, EXIT.usage);
+function numberOf(name: string, text: string, least = 0): number {
+  if (/^\d{1,15}$/.test(text) && Number(text) >= least) return Number(text);
+  throw new CommandError(
+    `${name}: expected a whole number from ${least} on, got "${text}"`,
+    EXIT.usage,
+  );
 }
 
-function draw(name: string, result: ReplayResult, isDry: boolean): readonly string[] {
-  const [replayed, skipped] = isDry ? ["would replay", "would skip"] : ["replayed", "skipped"];
+function draw(
+  name: string,
+  result: ReplayResult,
+  { dryRun, limit }: ReplayFlags,
+): readonly string[] {
+  const [replayed, skipped, left] = dryRun
+    ? ["would replay", "would skip", "would leave"]
+    : ["replayed", "skipped", "left"];
   const letters = (count: number) => `${grouped(count)} dead letter${count === 1 ? "" : "s"}`;
   const lines = Object.entries(result.replayed).map(
     ([topic, count]) => `${replayed} ${letters(count)} to ${topic}`,
   );
   if (result.duplicates > 0) lines.push(`${skipped} ${letters(result.duplicates)}: duplicate`);
   if (result.refused > 0) lines.push(`${skipped} ${letters(result.refused)}: refused`);
-  if (result.left) lines.push(`left ${letters(result.left)} of other groups or topics waiting`);
+  const which = limit === undefined ? " of other groups or topics" : "";
+  if (result.left) lines.push(`${left} ${letters(result.left)}${which} waiting`);
   return lines.length > 0 ? lines : [`${name} has no new dead letters`];
 }

@@ -14,6 +14,7 @@ import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
+import { printEffects } from "./effects.ts";
 import { hintOf, type OutputFlags, quoted } from "./hints.ts";
 
 export interface TopicFlags extends OutputFlags, SettingFlags {
@@ -65,6 +66,7 @@ export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<
   await withClient(findTarget(flags), {}, async (client) => {
     const topic = await client.describeTopic(name);
     const what = titleOf(topic);
+    await printEffects(client, (helpers) => helpers.predictTopicDeletion(name));
     await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
     await client.deleteTopic(name);
     await printResult(flags, { deleted: name }, `the topic ${name} was deleted`);

@@ -1,7 +1,10 @@
 // Answers the calls of the console's page. Lists are searched and cut here, so that the browser
 // never gets 10,000 topics.
 
+import { parseRetryTopic } from "../base/dead-letters.ts";
 import type { CairnClient } from "../client/client.ts";
+import { ConsumerGroup } from "../client/groups/group-calls.ts";
+import { helpersOf } from "../client/groups/group-helpers.ts";
 import { objectOfRule, subjectOfRule } from "../entries/access.ts";
 import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../entries/topics.ts";
 import { placeOf } from "../notation/place.ts";
@@ -16,9 +19,18 @@ const ROWS_MAX = 100;
 const HELD_PARTITIONS_MAX = 5;
 
 export function apiOf(monitor: Monitor): Api {
+  const helpers = helpersOf(monitor.client);
   return {
     ...questionsOf(monitor),
     ...changesOf(monitor.client),
+    async waiting({ topic, records }) {
+      const isWaiting = records.length === 0 ? () => false : await monitor.waitingIn(topic);
+      return Object.fromEntries(
+        records.map((place) => [`${place.partition}/${place.offset}`, isWaiting(place)]),
+      );
+    },
+    effectsOfDeletion: ({ kind, name }) =>
+      kind === "group" ? helpers.predictGroupDeletion(name) : helpers.predictTopicDeletion(name),
     access: ({ search }) => accessOf(monitor, search),
   };
 }
@@ -76,6 +88,7 @@ function questionsOf(monitor: Monitor) {
         name,
         id,
         partitions,
+        retryDelayMs: parseRetryTopic(name)?.delayMs ?? null,
         sizes: monitor.sizesOf(id),
         settings: textsOf(settings, partitions.length),
         warnings: warningsOfSettings(settings, MESSAGE_BYTES_MAX),
@@ -129,10 +142,11 @@ function changesOf(client: CairnClient) {
       const place = partition === undefined ? {} : { partition };
       return (await client.topic(topic).append([record], place))[0];
     },
-    replay: ({ topic, to, allowTopics = [], skipRefused, dryRun }) =>
+    replay: ({ topic, to, allowTopics = [], skipRefused, limit, dryRun }) =>
       client.replayDeadLetters(topic, {
         allowTopics,
         skipRefused,
+        limit,
         dryRun,
         ...(to !== "" && { to }),
       }),
@@ -144,9 +158,14 @@ function changesOf(client: CairnClient) {
       client.discardDeadLetter(topic, { partition, offset }).then((isChanged) => ({ isChanged })),
     async resetGroup({ name, topic, partition, to }) {
       const place = withoutFlags(() => placeOf(`${to}`, Date.now()));
-      const target = place === "begin" ? "earliest" : place === "end" ? "latest" : place;
       const only = partition === undefined ? {} : { partition };
-      await client.group(name).reset(topic, target, { create: false, ...only });
+      const effects: string[] = [];
+      const helpers = helpersOf(client).reportingTo((effect) => effects.push(effect));
+      await new ConsumerGroup(name, helpers.client, helpers).reset(topic, place, {
+        create: false,
+        ...only,
+      });
+      return effects;
     },
     deleteGroup: ({ name }) => client.group(name).delete(),
     abortTransaction: ({ id }) => client.abortTransaction(id),

@@ -13,6 +13,7 @@ import {
   type TopicDescription,
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
+import { helpersOf, type WaitingTest } from "../client/groups/group-helpers.ts";
 import { problemsOfMember } from "../notation/member-problems.ts";
 import type {
   ClusterDetails,
@@ -28,6 +29,7 @@ const SAMPLE_MS = 1500;
 const REST_FACTOR = 5;
 /** Sizes are sampled less often, because the leader must read its disk for them. */
 const SIZES_REST_FACTOR = 20;
+const WAITING_TOPICS_MAX = 20;
 const POINTS_MAX = 300;
 const TIMEOUT_MS = 8000;
 /** A busy cluster takes seconds to list 10,000 topics, and a retry would only add to its load. */
@@ -47,12 +49,20 @@ export class Monitor {
   readonly #measure = sampled(() => this.#takeSizes(), SIZES_REST_FACTOR);
   /** By topic id. */
   #sized: ReadonlyMap<number, TopicDescription> = new Map();
+  /** The codes of the findings to leave out. */
+  readonly #hidden: readonly string[];
+  /** By topic. */
+  readonly #waiting = new Map<string, () => Promise<WaitingTest>>();
   readonly #options: ConnectOptions;
   readonly #channels = new Map<string, Channel>();
   /** The sums of the end offsets by topic id, at the last sample. */
   #ends: { readonly atMs: number; readonly byId: ReadonlyMap<number, number> } | null = null;
 
-  constructor({ from: _, ...options }: ConnectOptions & { readonly from?: string }) {
+  constructor(
+    { from: _, ...options }: ConnectOptions & { readonly from?: string },
+    hidden: readonly string[] = [],
+  ) {
+    this.#hidden = hidden;
     this.#options = options;
     this.client = connect({
       ...options,
@@ -75,6 +85,15 @@ export class Monitor {
   /** From the same measurement; null for a topic that does not offload. */
   offloadSizesOf(topicId: number): OffloadSizes | null {
     return this.#sized.get(topicId)?.offloadSizes ?? null;
+  }
+
+  /** Samples which retries or dead letters of a topic wait. */
+  waitingIn(topic: string): Promise<WaitingTest> {
+    if (this.#waiting.size > WAITING_TOPICS_MAX) this.#waiting.clear();
+    const sample =
+      this.#waiting.get(topic) ?? sampled(() => helpersOf(this.client).waitingIn(topic));
+    this.#waiting.set(topic, sample);
+    return sample();
   }
 
   async #takeSizes(): Promise<void> {
@@ -100,7 +119,7 @@ export class Monitor {
     if (status === null)
       return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
     const { role, disk, version } = status;
-    found.push(...status.findings);
+    found.push(...status.findings.filter(({ code }) => !this.#hidden.includes(code)));
     const trouble = [...problemsOfMember(status, [])]
       .map(({ what, remedy }) => `${what}: ${remedy}`)
       .join("; ");

@@ -1,9 +1,9 @@
 // Turns the bytes of records into the text that the console displays, and searches that text.
 
 import { isUtf8 } from "node:buffer";
-
 import { DEAD_HEADER_PREFIX } from "../base/dead-letters.ts";
 import type { TopicRecord } from "../client/client.ts";
+import { errorOfRetry } from "../client/groups/retry-topics.ts";
 import type { RecordDetails, RecordRow, Shown } from "./view/model.ts";
 
 const ROW_BYTES_MAX = 256;
@@ -23,7 +23,7 @@ export function rowOf(record: TopicRecord): RecordRow {
     key: key === undefined ? null : headOf(key, ROW_BYTES_MAX),
     value: isNull === true ? null : headOf(value, ROW_BYTES_MAX),
     bytes: sizeOf(record),
-    error: deadFact(record, "error") ?? null,
+    error: errorOfRetry(record) ?? deadFact(record, "error") ?? null,
   };
 }
 

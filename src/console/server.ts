@@ -32,13 +32,17 @@ interface Reply {
   readonly content: string | Buffer | AsyncIterable<Uint8Array | string>;
 }
 
-/** `port` 0 takes any free one. */
-export async function serveConsole(cluster: ConnectOptions, port: number): Promise<ConsoleServer> {
+/** `port` 0 takes any free one. The page does not show findings with the codes in `hidden`. */
+export async function serveConsole(
+  cluster: ConnectOptions,
+  port: number,
+  hidden: readonly string[] = [],
+): Promise<ConsoleServer> {
   const token = randomBytes(18).toString("base64url");
   const files = pageFiles();
   const server = createServer({ requestTimeout: REQUEST_MS_MAX });
   const bound = await listenOn(server, { host: "127.0.0.1", port });
-  const monitor = new Monitor(cluster);
+  const monitor = new Monitor(cluster, hidden);
   const api = apiOf(monitor);
   server.on("request", (request, response) => {
     closeIfUnread(response);

@@ -72,7 +72,9 @@ button.danger { color: var(--bad); }
 .records th.offset { width: 124px; }
 .records th.time { width: 204px; }
 .records th.key { width: 13%; }
-.records th.error { width: 22%; }
+.records:has(.state) th.key { width: 9%; }
+.records:has(.state) th.offset { width: 96px; }
+.records th.state { width: 200px; }
 .records th.size { width: 84px; }
 .record { cursor: pointer; }
 .record td { padding-block: 4px; overflow: hidden; text-overflow: ellipsis; }
@@ -88,9 +90,15 @@ button.danger { color: var(--bad); }
 pre, dd { margin: 0; white-space: pre-wrap; overflow-wrap: anywhere; }
 dl { display: grid; grid-template-columns: fit-content(40%) 1fr; gap: 2px 12px; align-items: baseline; }
 dt { overflow-wrap: anywhere; }
+@media (max-width: 1100px) {
+  .records:has(.state) :is(th, td):is(.time, .size) { width: 0; padding: 0; font-size: 0; }
+}
 @media (max-width: 760px) {
+  .records:has(.state) th.key { width: 0; }
   .records :is(th, td):is(.time, .size, .key, .error) { width: 0; padding: 0; font-size: 0; }
   .records :is(.key, .error) * { display: none; }
   .records th.partition, .records th.offset { width: 78px; }
+  .records th.state { width: 90px; }
+  .record td.state { white-space: normal; }
 }
 `;

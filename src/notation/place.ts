@@ -9,8 +9,8 @@ const AGO_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
 /** Throws a CommandError for an invalid place. */
 export function placeOf(text: string | undefined, nowMs: number): Place {
-  if (text === undefined || text === "begin") return "begin";
-  if (text === "end") return "end";
+  if (text === undefined || text === "begin" || text === "earliest") return "begin";
+  if (text === "end" || text === "latest") return "end";
   const offset = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(offset)) return offset;
   const [, amount, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];

@@ -32,3 +32,8 @@ test("the list has one line for each group", () => {
     "a        0        0           0",
   ]);
 });
+
+test("a static member is shown by its instance", () => {
+  const members = [{ id: "a1", instance: "billing-0", topics: [] }];
+  expect(drawGroup({ ...group, members })[2]).toMatch(/ billing-0$/);
+});

@@ -45,8 +45,20 @@ test("metrics count retries and letters apart from lag, until the letters are se
     'cairn_group_waiting_retries{group="g",topic="g.retry-1h.jobs"} 2',
   ]);
 
-  const topics = (words: string) =>
-    cairn(["topics", ...words.split(" "), "--plaintext", "--addr", address], { cwd: folder });
+  const run = (words: string) =>
+    cairn([...words.split(" "), "--plaintext", "--addr", address], { cwd: folder });
+  const topics = (words: string) => run(`topics ${words}`);
+  expect((await topics("replay dead --limit 1 --dry-run")).stdout).toBe(
+    "would replay 1 dead letter to jobs\nwould leave 1 dead letter waiting\n",
+  );
+  expect((await topics("delete dead")).stderr).toMatch(/deletes 2 waiting dead letters.*--yes/s);
+  for (const words of [
+    "topics delete jobs",
+    "groups delete g",
+    "groups reset g --topic jobs --to latest --yes",
+    "admin trim 1 --topic jobs",
+  ])
+    expect((await run(words)).stderr).toMatch(/^warning: g.retry-1h.jobs keeps 1 waiting retry/);
   expect((await topics("discard dead 0")).stderr).toContain("--yes");
   expect(await topics("retry dead 1")).toMatchObject({
     stdout: "the dead letter 1 of dead/0 was replayed\n",

@@ -238,12 +238,49 @@ describe.skipIf(isExcused)("the console", () => {
     await page.getByText("bounce 0").click();
     await click("button", "Retry");
     await sees("Replayed.");
+    await page.getByRole("row", { name: "bounce 0 replayed or discarded" }).waitFor();
+    await page.getByRole("row", { name: "bounce 1 waiting" }).waitFor();
+    expect(await page.getByRole("button", { name: "Retry" }).isDisabled()).toBe(true);
     await page.getByText("bounce 0").first().click();
     await page.getByText("bounce 1").click();
     await click("button", "Discard");
     await sees("Discarded.");
     expect((await client.replayDeadLetters("mails-dead")).replayed).toEqual({});
     expect((await client.topic("mails").read({ from: 3 }).next()).value?.text()).toBe("ann");
+  });
+
+  test("shows when a retry is due, warns before its deletion, and limits a replay", async () => {
+    const { client } = cluster;
+    await client.createTopic("hooks");
+    await client.topic("hooks").append(["busy", "gone", "gone", "end"].map((value) => ({ value })));
+    const stop = new AbortController();
+    await client
+      .group("web")
+      .work(
+        "hooks",
+        (record) => (record.offset < 3 ? Promise.reject(new Error(record.text())) : stop.abort()),
+        {
+          retries: 0,
+          retryDelaysMs: [3_600_000],
+          isRetryable: (error) => `${error}`.endsWith("busy"),
+          deadLetter: "hooks-dead",
+          signal: stop.signal,
+        },
+      );
+    const { value: retry } = await client.topic("web.retry-1h.hooks").read({ limit: 1 }).next();
+    const due = new Date(Number(retry?.timestampMs) + 3_600_000)
+      .toISOString()
+      .slice(0, 19)
+      .replace("T", " ");
+    const retries = await open("#/topics/web.retry-1h.hooks", { timezoneId: "UTC" });
+    await retries.page.getByRole("row", { name: `Error: busy due ${due}` }).waitFor();
+    await retries.click("button", "Delete topic");
+    await expect.poll(() => retries.user.questions[0]).toContain("deletes 1 waiting retry");
+
+    const letters = await open("#/topics/hooks-dead");
+    await letters.fill("Limit", "1");
+    await letters.click("button", "Replay");
+    await letters.sees("Replayed: 1 letter to hooks, 1 letter left waiting.");
   });
 
   test("shows a member that is down", async () => {

@@ -51,6 +51,7 @@ export function addTopics(root: Command): void {
     .option("--to <NAME>", "append all of them to this topic instead")
     .option(...allowTopic)
     .option("--skip-refused", "pass over letters that cannot be replayed, for good")
+    .option("--limit <N>", "only the first N; the others keep waiting")
     .option("--dry-run", "only count them")
     .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
   const ofLetter = (verb: "retry" | "discard", what: string) =>
@@ -128,7 +129,11 @@ export function addGroups(root: Command): void {
     .option("--create", "create the group if it does not exist")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runGroupReset(name, flags));
-  add("delete <NAME>", "Delete a group without members, and its offsets.", "delete billing")
+  add(
+    "delete <NAME>",
+    "Delete a group without members, its offsets and its finished retries.",
+    "delete billing",
+  )
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runGroupDelete(name, flags));
 }

@@ -10,6 +10,7 @@ import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
 import { isFree } from "../../adapters/sockets/free-ports.ts";
 import { clusterIdOf } from "../../agent/config/member-names.ts";
+import type { ProblemCode } from "../../base/problems.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
 import { type ConsoleServer, serveConsole } from "../../console/server.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
@@ -21,6 +22,17 @@ import { writeProfile } from "../profile.ts";
 import { changesOf } from "../settings.ts";
 import { type DemoText, readText } from "./demo-text.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS, LocalCluster } from "./local-cluster.ts";
+
+/** The console leaves out these warnings, which apply to every cluster for development. */
+const EXPECTED_PROBLEMS: readonly ProblemCode[] = [
+  "authority-key-on-node",
+  "data-dir-temporary",
+  "everyone-allowed",
+  "kafka-without-tls",
+  "no-backup",
+  "no-retention",
+  "one-voter",
+];
 
 export interface DevFlags {
   readonly dir: string;
@@ -89,7 +101,7 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
         client.changeSettings(changes),
       );
     const text = findText();
-    page = await serveConsole(findTarget({ profile: profileFile }), 0);
+    page = await serveConsole(findTarget({ profile: profileFile }), 0, EXPECTED_PROBLEMS);
     const shown = {
       url: page.url,
       index: ready[0]?.index ?? "",

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 
 import { call, usePolled } from "./calls.ts";
 import type { RecordPlace, Replayed } from "./model.ts";
-import { Action, counted, type Fields, Form, Link, Table } from "./widgets.tsx";
+import { Action, counted, type Fields, Form, Link, numberOf, Table } from "./widgets.tsx";
 
 export function WaitingLetters(): VNode | null {
   const [letters] = usePolled("deadLetters", {});
@@ -28,9 +28,11 @@ export function WaitingLetters(): VNode | null {
 export function LetterActions({
   letter,
   origin,
+  isSettled,
 }: {
   letter: RecordPlace & { topic: string };
   origin: string | null;
+  isSettled: boolean;
 }): VNode {
   const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
@@ -50,8 +52,8 @@ export function LetterActions({
   );
   return (
     <>
-      <Action label="Retry" work={retry} />
-      <Action label="Discard" isDestructive work={discard} />
+      <Action label="Retry" isDisabled={isSettled} work={retry} />
+      <Action label="Discard" isDestructive isDisabled={isSettled} work={discard} />
     </>
   );
 }
@@ -59,7 +61,12 @@ export function LetterActions({
 /** A dry run first shows what would happen. */
 export function Replay({ topic }: { topic: string }): VNode {
   const replay = async (field: Fields): Promise<string> => {
-    const request = { topic, to: field("to").trim(), skipRefused: field("skip") !== "" };
+    const request = {
+      topic,
+      to: field("to").trim(),
+      skipRefused: field("skip") !== "",
+      limit: numberOf(field("limit")),
+    };
     const plan = await call("replay", { ...request, dryRun: true });
     const [planned, allowTopics] = [stepsOf(plan), Object.keys(plan.replayed)];
     if (planned.length === 0) return "There are no new dead letters.";
@@ -72,11 +79,14 @@ export function Replay({ topic }: { topic: string }): VNode {
       <h2>Dead letters</h2>
       <p class="dim">
         A replay appends all letters that were not replayed or discarded before, each once. They
-        also stay here.
+        also stay here. Set a limit to try a few first.
       </p>
       <Form action="Replay" submit={replay}>
         <label>
           Target topic <input name="to" placeholder="where each came from" />
+        </label>
+        <label>
+          Limit <input name="limit" type="number" min={1} placeholder="all" />
         </label>
         <label class="check">
           <input type="checkbox" name="skip" /> Skip letters that are refused
@@ -86,10 +96,11 @@ export function Replay({ topic }: { topic: string }): VNode {
   );
 }
 
-function stepsOf({ replayed, duplicates, refused }: Replayed): readonly string[] {
+function stepsOf({ replayed, duplicates, refused, left }: Replayed): readonly string[] {
   return [
     ...Object.entries(replayed).map(([topic, count]) => `${counted(count, "letter")} to ${topic}`),
     ...(duplicates > 0 ? [`${counted(duplicates, "duplicate")} skipped`] : []),
     ...(refused > 0 ? [`${counted(refused, "refused letter")} skipped for good`] : []),
+    ...(left ? [`${counted(left, "letter")} left waiting`] : []),
   ];
 }

@@ -5,12 +5,23 @@ import type { VNode } from "preact";
 import { call, usePolled } from "./calls.ts";
 import { absolute } from "./links.ts";
 import { Plot } from "./plot.tsx";
-import { Action, type Fields, Form, Link, numberOf, Offset, Problem, Table } from "./widgets.tsx";
+import {
+  Action,
+  type Fields,
+  Form,
+  Link,
+  numberOf,
+  Offset,
+  Problem,
+  Table,
+  warningsText,
+} from "./widgets.tsx";
 
 export function Group({ name }: { name: string }): VNode {
   const [group, problem] = usePolled("group", { name });
   const remove = async (): Promise<string> => {
-    if (!confirm(`Delete the group ${name} and its offsets?`)) return "";
+    const effects = warningsText(await call("effectsOfDeletion", { kind: "group", name }));
+    if (!confirm(`${effects}Delete the group ${name} and its offsets?`)) return "";
     await call("deleteGroup", { name });
     location.hash = "#/";
     return "";
@@ -24,7 +35,10 @@ export function Group({ name }: { name: string }): VNode {
           <h2>Members</h2>
           <Table
             rows={group?.members}
-            columns={{ Id: ({ id }) => id, Topics: ({ topics }) => topics.join(", ") }}
+            columns={{
+              Member: ({ id, instance }) => instance || id,
+              Topics: ({ topics }) => topics.join(", "),
+            }}
           />
         </section>
       </div>
@@ -39,7 +53,8 @@ export function Group({ name }: { name: string }): VNode {
             "Next offset": ({ topic, partition, offset }) =>
               offset !== null && <Offset topic={topic} partition={partition} offset={offset} />,
             Lag: ({ lag }) => lag,
-            Member: ({ member }) => member,
+            Member: ({ member }) =>
+              group?.members.find(({ id }) => id === member)?.instance || member,
           }}
         />
       </section>
@@ -64,8 +79,8 @@ function Reset({ name, topics }: { name: string; topics: readonly string[] }): V
     const where = partition === undefined ? "all partitions" : `partition ${partition}`;
     const effect = "It skips the records before that place, and processes all from there on.";
     if (!confirm(`Reset ${name} in ${where} of ${topic} to ${to}?\n\n${effect}`)) return "";
-    await call("resetGroup", { name, topic, partition, to });
-    return "Reset.";
+    const effects = await call("resetGroup", { name, topic, partition, to });
+    return `Reset. ${warningsText(effects)}`.trim();
   };
   return (
     <Form action="Reset group" submit={reset}>

@@ -78,6 +78,8 @@ export interface TopicDetails extends KnownTopic {
     readonly endOffset: number;
     readonly localStartOffset?: number;
   }[];
+  /** Null unless it is a retry topic. */
+  readonly retryDelayMs: number | null;
   /** In bytes, by partition, as far as they are known. */
   readonly sizes: readonly (number | null)[];
   readonly settings: SettingTexts;
@@ -108,7 +110,11 @@ export interface PositionRow {
 }
 
 export interface GroupDetails {
-  readonly members: readonly { readonly id: string; readonly topics: readonly string[] }[];
+  readonly members: readonly {
+    readonly id: string;
+    readonly instance: string;
+    readonly topics: readonly string[];
+  }[];
   readonly topics: readonly string[];
   /** The positions, with the largest lag first. */
   readonly positions: Listing<PositionRow>;
@@ -146,7 +152,7 @@ export interface RecordRow extends RecordPlace {
   readonly key: Shown | null;
   readonly value: Shown | null;
   readonly bytes: number;
-  /** Why the record is a dead letter; null if it is none. */
+  /** Why the record is a dead letter or a retry; null if it is neither. */
   readonly error: string | null;
 }
 
@@ -220,6 +226,8 @@ export interface Replay {
   /** The topics that the operator has confirmed. */
   readonly allowTopics?: readonly string[];
   readonly skipRefused: boolean;
+  /** Default: all letters. */
+  readonly limit?: number | undefined;
   readonly dryRun: boolean;
 }
 
@@ -228,6 +236,7 @@ export interface Replayed {
   readonly replayed: Readonly<Record<string, number>>;
   readonly duplicates: number;
   readonly refused: number;
+  readonly left?: number;
 }
 
 export interface Download {
@@ -270,7 +279,15 @@ export interface Api {
     request: RecordPlace & Pick<Replay, "topic" | "allowTopics">,
   ): Promise<{ isChanged: boolean }>;
   discardLetter(request: RecordPlace & { topic: string }): Promise<{ isChanged: boolean }>;
-  resetGroup(request: GroupReset): Promise<void>;
+  /** Whether each of these letters or retries waits, by "PARTITION/OFFSET". */
+  waiting(request: {
+    topic: string;
+    records: readonly RecordPlace[];
+  }): Promise<Readonly<Record<string, boolean>>>;
+  /** What a deletion would do to retries and dead letters. */
+  effectsOfDeletion(request: { kind: "topic" | "group"; name: string }): Promise<readonly string[]>;
+  /** Returns what the reset means for retries and dead letters. */
+  resetGroup(request: GroupReset): Promise<readonly string[]>;
   deleteGroup(request: { name: string }): Promise<void>;
   abortTransaction(request: { id: string }): Promise<void>;
 }

@@ -14,13 +14,18 @@ const ENDINGS = { json: "json", text: "txt", hex: "bin" };
 interface RowProps {
   readonly topic: string;
   readonly row: RecordRow;
-  /** The table has a column for the errors of dead letters. */
+  /** The table has columns for the errors and states of dead letters or retries. */
   readonly hasErrors: boolean;
+  /** Null unless the topic holds retries. */
+  readonly retryDelayMs: number | null;
+  /** Undefined until it is known, and for a record that has not failed. */
+  readonly isWaiting: boolean | undefined;
   readonly isOpen: boolean;
   onToggle(): void;
 }
 
-export function Row({ topic, row, hasErrors, isOpen, onToggle }: RowProps): VNode {
+export function Row(props: RowProps): VNode {
+  const { row, hasErrors, isWaiting, isOpen, onToggle } = props;
   const { partition, offset, timestampMs, key, value, error, bytes } = row;
   // The end of a selection is a click, too.
   const click = () => getSelection()?.isCollapsed !== false && onToggle();
@@ -42,15 +47,16 @@ export function Row({ topic, row, hasErrors, isOpen, onToggle }: RowProps): VNod
         <td>
           <Bytes shown={value} />
         </td>
-        {hasErrors && <td class="error bad">{error}</td>}
+        {hasErrors && <td class={isWaiting === false ? "error dim" : "error bad"}>{error}</td>}
+        {hasErrors && <td class={isWaiting ? "state" : "state dim"}>{stateOf(props)}</td>}
         <td class="size number dim">
           <Size bytes={bytes} />
         </td>
       </tr>
       {isOpen && (
         <tr class="details">
-          <td colSpan={hasErrors ? 7 : 6}>
-            <Details topic={topic} row={row} />
+          <td colSpan={hasErrors ? 8 : 6}>
+            <Details {...props} />
           </td>
         </tr>
       )}
@@ -58,7 +64,14 @@ export function Row({ topic, row, hasErrors, isOpen, onToggle }: RowProps): VNod
   );
 }
 
-function Details({ topic, row }: { topic: string; row: RecordRow }): VNode {
+function stateOf({ row, retryDelayMs, isWaiting }: RowProps): string {
+  if (isWaiting === undefined) return "";
+  if (retryDelayMs === null) return isWaiting ? "waiting" : "replayed or discarded";
+  if (!isWaiting) return "finished";
+  return `due ${timeText(row.timestampMs + retryDelayMs).replace(/\.\d+$/, "")}`;
+}
+
+function Details({ topic, row, retryDelayMs, isWaiting }: RowProps): VNode {
   const place = { partition: row.partition, offset: row.offset };
   const [details, setDetails] = useState<RecordDetails | null>(null);
   const [problem, setProblem] = useState("");
@@ -91,8 +104,12 @@ function Details({ topic, row }: { topic: string; row: RecordRow }): VNode {
           <Action label="Download value" work={save(ENDINGS[value.kind], "value")} />
         )}
         <Action label="Download record" work={save("jsonl", "json")} />
-        {row.error !== null && (
-          <LetterActions letter={{ topic, ...place }} origin={details.source?.topic ?? null} />
+        {row.error !== null && retryDelayMs === null && (
+          <LetterActions
+            letter={{ topic, ...place }}
+            origin={details.source?.topic ?? null}
+            isSettled={isWaiting === false}
+          />
         )}
       </div>
     </>

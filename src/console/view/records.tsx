@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 
-import { download } from "./calls.ts";
+import { download, usePolled } from "./calls.ts";
 import { Replay } from "./dead-letters.tsx";
 import { absolute, linkTo, timeText } from "./links.ts";
 import type { RecordPage, RecordQuery, RecordRow } from "./model.ts";
@@ -17,9 +17,15 @@ interface Props {
   readonly query: RecordQuery;
 }
 
-/** `isHeld`: an open transaction has records in the topic. */
-export function Records({ topic, partitions, query, isHeld }: Props & { isHeld: boolean }): VNode {
-  const keyOf = ({ partition, offset }: RecordRow) => `${partition}/${offset}`;
+interface ListProps extends Props {
+  /** An open transaction has records in the topic. */
+  readonly isHeld: boolean;
+  readonly retryDelayMs: number | null;
+}
+
+const keyOf = ({ partition, offset }: RecordRow) => `${partition}/${offset}`;
+
+export function Records({ topic, partitions, query, isHeld, retryDelayMs }: ListProps): VNode {
   const [open, setOpen] = useState<readonly string[]>([]);
   useLayoutEffect(() => {
     setOpen(query.offset === undefined ? [] : [`${query.partition ?? 0}/${query.offset}`]);
@@ -28,14 +34,18 @@ export function Records({ topic, partitions, query, isHeld }: Props & { isHeld: 
   const { page, problem } = feed;
   const isNewestFirst = (query.offset ?? query.from) === undefined;
   const rows = (isNewestFirst ? page?.records.toReversed() : page?.records) ?? [];
-  const hasErrors = rows.some(({ error }) => error !== null);
+  const failed = rows.flatMap(({ partition, offset, error }) =>
+    error === null ? [] : { partition, offset },
+  );
+  const hasErrors = failed.length > 0;
+  const [waiting, stateProblem] = usePolled("waiting", { topic, records: failed });
   const toggle = (key: string) =>
     setOpen(open.includes(key) ? open.filter((other) => other !== key) : [...open, key]);
   return (
     <>
       <section>
         <Controls topic={topic} partitions={partitions} query={query} />
-        <Problem text={problem} />
+        <Problem text={problem || stateProblem} />
         {page?.note && <p role="status">{page.note}</p>}
         {rows.length > 0 && (
           <div class="table records">
@@ -48,6 +58,7 @@ export function Records({ topic, partitions, query, isHeld }: Props & { isHeld: 
                   <th class="key">Key</th>
                   <th>Value</th>
                   {hasErrors && <th class="error">Error</th>}
+                  {hasErrors && <th class="state">State</th>}
                   <th class="size number">Size</th>
                 </tr>
               </thead>
@@ -55,7 +66,8 @@ export function Records({ topic, partitions, query, isHeld }: Props & { isHeld: 
                 {rows.map((row) => (
                   <Row
                     key={keyOf(row)}
-                    {...{ topic, row, hasErrors }}
+                    {...{ topic, row, hasErrors, retryDelayMs }}
+                    isWaiting={waiting?.[keyOf(row)]}
                     isOpen={open.includes(keyOf(row))}
                     onToggle={() => toggle(keyOf(row))}
                   />
@@ -72,7 +84,7 @@ export function Records({ topic, partitions, query, isHeld }: Props & { isHeld: 
           {page !== null && <Turning topic={topic} query={query} page={page} />}
         </div>
       </section>
-      {hasErrors && <Replay topic={topic} />}
+      {hasErrors && retryDelayMs === null && <Replay topic={topic} />}
     </>
   );
 }

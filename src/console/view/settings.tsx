@@ -6,7 +6,7 @@ import { useState } from "preact/hooks";
 
 import { call } from "./calls.ts";
 import type { SettingTexts, TopicDetails } from "./model.ts";
-import { Action, Form } from "./widgets.tsx";
+import { Action, Form, warningsText } from "./widgets.tsx";
 
 type Setting = keyof SettingTexts;
 
@@ -40,7 +40,10 @@ const CHOICES: Partial<Record<Setting, readonly string[]>> = {
 export function Settings({ topic }: { topic: TopicDetails }): VNode {
   const { name, id, warnings } = topic;
   const remove = async (): Promise<string> => {
-    const typed = prompt(`This deletes the topic ${name} with all its records. Type its name:`);
+    const effects = warningsText(await call("effectsOfDeletion", { kind: "topic", name }));
+    const typed = prompt(
+      `${effects}This deletes the topic ${name} with all its records. Type its name:`,
+    );
     if (typed === null) return "";
     if (typed.trim() !== name)
       throw new Error("That is not the topic's name. Nothing was deleted.");

@@ -31,6 +31,7 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
         topic={name}
         partitions={partitions.length}
         query={query}
+        retryDelayMs={topic.retryDelayMs}
         isHeld={Boolean(open?.total)}
       />
       <div class="columns">

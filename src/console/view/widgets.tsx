@@ -123,19 +123,25 @@ export function useWork(): [boolean, VNode, (work: Work) => void] {
 }
 
 interface ActionProps {
+  readonly isDisabled?: boolean;
   readonly label: string;
   readonly isDestructive?: boolean;
   readonly work: Work;
 }
 
-export function Action({ label, isDestructive = false, work }: ActionProps): VNode {
+export function Action({
+  label,
+  isDestructive = false,
+  isDisabled = false,
+  work,
+}: ActionProps): VNode {
   const [isBusy, outcome, start] = useWork();
   return (
     <>
       <button
         type="button"
         class={isDestructive ? "danger" : ""}
-        disabled={isBusy}
+        disabled={isBusy || isDisabled}
         onClick={() => start(work)}
       >
         {label}
@@ -178,4 +184,9 @@ export function numberOf(text: string): number | undefined {
 
 export function counted(count: number, one: string): string {
   return `${count.toLocaleString()} ${one}${count === 1 ? "" : "s"}`;
+}
+
+/** Turns the server's warnings into paragraphs that go before a question or a result. */
+export function warningsText(warnings: readonly string[]): string {
+  return warnings.map((warning) => `Warning: ${warning}.\n\n`).join("");
 }
