@@ -157,7 +157,7 @@ tests:
       - eval_time: 80m
         alertname: CairnGroupBehind
         exp_alerts:
-          - exp_labels: { severity: warning, job: cairn, instance: n1, group: billing, topic: orders }
+          - exp_labels: { severity: warning, group: billing, topic: orders }
             exp_annotations:
               summary: "The consumer group billing falls behind in orders"
               what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
@@ -179,7 +179,7 @@ tests:
       - eval_time: 35m
         alertname: CairnGroupStuck
         exp_alerts:
-          - exp_labels: { severity: warning, job: cairn, group: stuck, topic: orders }
+          - exp_labels: { severity: warning, group: stuck, topic: orders }
             exp_annotations:
               summary: "The lag of the running group stuck in orders does not fall"
               what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
@@ -259,3 +259,16 @@ tests:
           - { labels: '{alertname="CairnLimitReached", limit="cursors"}', value: 1 }
           - { labels: '{alertname="CairnIdsForgottenEarly"}', value: 1 }
           - { labels: '{alertname="CairnRefusals"}', value: 1 }
+
+  - name: an older cluster is reported at once, and so is a disk that wavers around the mark
+    interval: 15s
+    input_series:
+      - { series: 'cairn_finding{job="cairn", instance="n1", finding="clusters-differ", level="fault"}', values: 0x22 1x5 }
+      - { series: 'cairn_finding{job="cairn", instance="n2", finding="clusters-differ", level="fault"}', values: 0x27 }
+      - { series: 'cairn_log_room{job="cairn", instance="n3", room="scarce"}', values: 1 0x4 1 0x4 1 0x4 1 0x4 1 0x4 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", alertname!="CairnNoLeader"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="CairnOldClusterRuns", instance="n1"}', value: 1 }
+          - { labels: '{alertname="CairnDiskNearlyFull", instance="n3"}', value: 1 }

@@ -1,5 +1,8 @@
 # Alert rules for Prometheus. They expect the job `cairn`, and with several clusters a target label
 # `cairn_cluster` that tells them apart. Adjust times and thresholds to your cluster.
+#
+# Only the leader reports some facts of the cluster. Their rules drop the label `instance`, and look two
+# minutes back, so that neither a new leader nor a scrape during the election ends an alert.
 groups:
   - name: cairn
     rules:
@@ -34,7 +37,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Two members report that they lead"
-          what_to_do: "The older one has lost its majority and cannot commit: look for a broken network between them."
+          what_to_do: "Run cairn doctor. In one cluster, the older leader cannot commit: look for a broken network. After a recovery, old machines may have returned."
+      - alert: CairnOldClusterRuns
+        # Only the members of the newer cluster have this finding.
+        expr: cairn_finding{job="cairn", finding="clusters-differ"} == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is in a restored or recovered cluster, and members of the older one still run"
+          what_to_do: "They may acknowledge records that the newer cluster never gets. cairn doctor names them: stop and disable their agents (docs/runbooks.md)."
       - alert: CairnLeaderChanges
         # By the term, which outlives a restart; the counters of events do not.
         expr: max by (cairn_cluster) (max_over_time(cairn_raft_term{job="cairn"}[15m]) - min_over_time(cairn_raft_term{job="cairn"}[15m])) > 3
@@ -43,7 +53,7 @@ groups:
           summary: "Leadership changed more than three times in a quarter of an hour"
           what_to_do: "Look at disk times (cairn_disk_operation_seconds) and the network before raising election-timeout-ms."
       - alert: CairnFollowerBehind
-        expr: max by (cairn_cluster, peer) (cairn_raft_peer_lag_entries{job="cairn"}) > 10000
+        expr: max by (cairn_cluster, peer) (last_over_time(cairn_raft_peer_lag_entries{job="cairn"}[2m])) > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -113,7 +123,8 @@ groups:
           summary: "{{ $labels.instance }}: no room for records on the disk"
           what_to_do: "Add space, or delete a topic, trim one or lower its retention: cairn topics list --sizes."
       - alert: CairnDiskNearlyFull
-        expr: cairn_log_room{job="cairn", room="scarce"} == 1
+        # Near the mark, each merge and each new segment changes the state.
+        expr: max_over_time(cairn_log_room{job="cairn", room="scarce"}[2m]) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -137,12 +148,12 @@ groups:
       - alert: CairnRefusals
         # The first code is gRPC's. Kafka's clients get the others.
         expr: >-
-          sum by (cairn_cluster, instance) (rate(cairn_rpc_handled_total{job="cairn",
+          sum by (cairn_cluster) (rate(cairn_rpc_handled_total{job="cairn",
           code=~"RESOURCE_EXHAUSTED|NOT_ENOUGH_REPLICAS|COORDINATOR_NOT_AVAILABLE|POLICY_VIOLATION|GROUP_MAX_SIZE_REACHED|INVALID_COMMIT_OFFSET_SIZE"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses calls because it is busy, or a limit is reached"
+          summary: "The cluster refuses calls because it is busy, or a limit is reached"
           what_to_do: "Run cairn status. Batch appends, spread reads over the followers, or raise the limits (docs/reference.md)."
       - alert: CairnLimitNear
         expr: max by (cairn_cluster, limit) (cairn_limit_in_use{job="cairn"} / cairn_limit_max{job="cairn"}) >= 0.8
@@ -198,7 +209,7 @@ groups:
           summary: "{{ $labels.to }} has no backup from the last two days"
           what_to_do: "The members' logs say why: look for backup-failed. With a longer backup-every, raise the limit."
       - alert: CairnOffloadHeld
-        expr: max by (cairn_cluster) (cairn_offload_held{job="cairn"}) == 1
+        expr: max by (cairn_cluster) (max_over_time(cairn_offload_held{job="cairn"}[2m])) == 1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -212,8 +223,8 @@ groups:
           summary: "{{ $labels.instance }} lacks the store, the objects or a key of offloaded records"
           what_to_do: "cairn status says which. Compare its offload-to and offload-key-file with those of the other members."
       - alert: CairnOffloadRefusing
-        expr: max by (cairn_cluster) (cairn_offload_refusing{job="cairn"}) == 1
-        for: 1m
+        expr: max by (cairn_cluster) (max_over_time(cairn_offload_refusing{job="cairn"}[2m])) == 1
+        for: 3m
         labels: { severity: critical }
         annotations:
           summary: "Topics that offload refuse appends, because too much waits for the object store"
@@ -225,7 +236,9 @@ groups:
           summary: "{{ $labels.instance }} cannot read offloaded records"
           what_to_do: "The event object-unreadable in its log names the object and the reason."
       - alert: CairnGroupBehind
-        expr: min_over_time(cairn_group_behind_records{job="cairn"}[30m]) > 1000 and deriv(cairn_group_behind_records{job="cairn"}[30m]) > 0
+        expr: >-
+          min_over_time(max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m]))[30m:1m]) > 1000
+          and deriv(max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m]))[30m:1m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -233,35 +246,37 @@ groups:
           what_to_do: "cairn groups describe shows its members: start more of them, up to one for each partition, or find out why they are slow."
       - alert: CairnGroupStuck
         # Any lag counts, if it never falls. A group without members may rest.
-        expr: cairn_group_behind_records{job="cairn"} > 0 and resets(cairn_group_behind_records{job="cairn"}[10m]) == 0 and ignoring (topic) max_over_time(cairn_group_members{job="cairn"}[10m]) > 0
+        expr: >-
+          max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m])) > 0
+          and resets(max by (cairn_cluster, group, topic) (last_over_time(cairn_group_behind_records{job="cairn"}[2m]))[10m:15s]) == 0
+          and on (cairn_cluster, group) max_over_time(cairn_group_members{job="cairn"}[10m]) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "The lag of the running group {{ $labels.group }} in {{ $labels.topic }} does not fall"
           what_to_do: "cairn groups describe shows its members. Look in their logs for a record that keeps failing. cairn transactions shows whether a transaction holds it back."
       - alert: CairnRetriesOverdue
-        expr: max by (cairn_cluster, topic) (cairn_group_overdue_retries{job="cairn"}) > 0
+        expr: max by (cairn_cluster, topic) (last_over_time(cairn_group_overdue_retries{job="cairn"}[2m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Retries in {{ $labels.topic }} are overdue"
           what_to_do: "Run a worker of its group with retryDelaysMs, or find out why that is slow. Delete the topic if nobody needs the retries."
       - alert: CairnDeadLetters
-        expr: max by (cairn_cluster, topic) (cairn_dead_letters_waiting{job="cairn"}) > 0
+        expr: max by (cairn_cluster, topic) (last_over_time(cairn_dead_letters_waiting{job="cairn"}[2m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Dead letters wait in {{ $labels.topic }}"
           what_to_do: "Read their errors in cairn console. Fix the cause and run cairn topics replay, or give one up with cairn topics discard."
       - alert: CairnTransactionOpen
-        expr: max by (cairn_cluster) (cairn_transaction_oldest_seconds{job="cairn"}) > 120
-        for: 1m
+        expr: max by (cairn_cluster) (max_over_time(cairn_transaction_oldest_seconds{job="cairn"}[2m])) > 180
         labels: { severity: warning }
         annotations:
-          summary: "A transaction has held back readers for more than two minutes"
+          summary: "A transaction has held back readers for more than three minutes"
           what_to_do: "cairn transactions shows it. If its client is gone, cairn transactions abort ID discards its records."
       - alert: CairnGroupsOmitted
-        expr: cairn_groups_omitted{job="cairn"} > 0
+        expr: max by (cairn_cluster) (max_over_time(cairn_groups_omitted{job="cairn"}[2m])) > 0
         for: 1h
         labels: { severity: info }
         annotations:
