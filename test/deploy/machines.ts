@@ -78,7 +78,8 @@ export class Machine {
 
   /** Gives the machine another address. Connections to the old one are dead. */
   setAddress(address: string): void {
-    this.run(`ip address flush dev eth0; ip address add ${address}/24 dev eth0`);
+    const net = address.includes(":") ? "64 nodad" : "24";
+    this.run(`ip address flush dev eth0; ip address add ${address}/${net} dev eth0`);
   }
 
   /** What all names mean on this machine. A name may have several addresses. */

@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { bracketed } from "../../src/agent/config/member-names.ts";
 import type { Running } from "../e2e/program.ts";
 import { API_ADDRESS, type ClusterApi } from "./cluster-api.ts";
 import type { Machine, Network } from "./machines.ts";
@@ -23,8 +24,10 @@ export class Pod {
 
   /** The answer to a probe: 200, 503, or 000 if nothing answers. */
   probe(what: "livez" | "readyz"): string {
-    const url = `http://127.0.0.1:9464/${what}`;
-    return this.machine.run(`curl -s -o /dev/null -w '%{http_code}' ${url} || true`).trim();
+    const url = `http://${bracketed(this.address)}:9464/${what}`;
+    return this.machine
+      .run(`curl -sg --noproxy '*' -o /dev/null -w '%{http_code}' ${url} || true`)
+      .trim();
   }
 
   async untilReady(): Promise<void> {
@@ -47,14 +50,19 @@ export class Pod {
   }
 }
 
+type Api = Pick<ClusterApi, "authority" | "get" | "run">;
+
 export class StatefulSetPods {
-  readonly #api: ClusterApi;
+  readonly #api: Api;
   readonly #network: Network;
   readonly #set: string;
+  /** What the addresses of pods begin with. */
+  readonly #prefix: string;
   readonly #pods: Pod[] = [];
   #addresses = 0;
 
-  constructor(api: ClusterApi, network: Network, set: string) {
+  constructor(api: Api, network: Network, set: string, prefix = "10.0.0.") {
+    this.#prefix = prefix;
     this.#api = api;
     this.#network = network;
     this.#set = set;
@@ -69,7 +77,7 @@ export class StatefulSetPods {
   /** Starts the pod's agent, at a new address. A volume that exists is used again. */
   async start(ordinal: number): Promise<Pod> {
     const name = `${this.#set}-${ordinal}`;
-    const address = `10.0.0.${++this.#addresses}`;
+    const address = `${this.#prefix}${++this.#addresses}`;
     let pod = this.#pods[ordinal];
     if (pod === undefined) {
       pod = new Pod(name, await this.#network.add(name, address), address);
@@ -128,7 +136,7 @@ export class StatefulSetPods {
     ]);
     const expand = (text: string) => text.replace(/\$\((\w+)\)/g, (_, key) => env.get(key) ?? "");
     for (const { name: variable, value = name } of container.env) env.set(variable, expand(value));
-    const words = [...env].map(([variable, value]) => `${variable}=${value}`);
+    const words = [...env].map(([variable, value]) => `${variable}='${value}'`);
     return ["env", ...words, "cairn", ...container.args.map(expand)].join(" ");
   }
 }

@@ -9,7 +9,7 @@ env:
   - name: CAIRN_ADVERTISE_ADDR
     value: $(CAIRN_NODE_NAME).{{ include "cairn.pods" . }}
   - name: CAIRN_METRICS_ADDR
-    value: 0.0.0.0:9464
+    value: "[::]:9464"
   - name: CAIRN_PROFILE
     value: /etc/cairn/profile.yaml
   {{- if include "cairn.gossipSecret" . }}

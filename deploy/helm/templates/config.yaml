@@ -1,7 +1,7 @@
 {{- define "cairn.settings" }}
 {{- $settings := dict
   "stateful-set" (include "cairn.name" .)
-  "bind-addr" "0.0.0.0:7946"
+  "bind-addr" "[::]:7946"
   "start-join-addrs" (printf "%s:7946" (include "cairn.pods" .))
   "stop-timeout-ms" (mul 1000 (sub (int .Values.stopSeconds) 5))
 }}
@@ -12,7 +12,7 @@
 {{- end }}
 {{- if .Values.policy }}{{ $_ := set $settings "acl-policy-file" "/etc/cairn/policy.csv" }}{{ end }}
 {{- if (.Values.kafka).enabled }}
-{{- if not .Values.kafka.protocol }}{{ $_ := set $settings "kafka-addr" "0.0.0.0:9092" }}{{ end }}
+{{- if not .Values.kafka.protocol }}{{ $_ := set $settings "kafka-addr" "[::]:9092" }}{{ end }}
 {{- $places := list }}{{ $protocols := list }}
 {{- range $name, $listener := include "cairn.listeners" . | fromJson }}
 {{- $places = append $places (printf "%s://:%s" $name $listener.port) }}

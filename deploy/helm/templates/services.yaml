@@ -48,6 +48,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $outside.serviceType | default "LoadBalancer" }}
+  {{- with and (ne ($outside.serviceType | default "") "ClusterIP") $outside.externalTrafficPolicy }}
+  externalTrafficPolicy: {{ . }}
+  {{- end }}
   {{- with $outside.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}

@@ -89,6 +89,15 @@ export class GossipSockets implements GossipNetwork {
       } catch (error) {
         server.close();
         udp.close();
+        // On a machine without IPv6, all addresses are those of IPv4.
+        if (
+          (error as NodeJS.ErrnoException).code === "EAFNOSUPPORT" &&
+          describeIp(bind.ip) === "::"
+        )
+          return GossipSockets.open({
+            ...options,
+            bind: { ...bind, ip: freeze(new Uint8Array(4)) },
+          });
         if (bind.port === 0 && tries < FREE_PORT_TRIES) continue;
         const what = error instanceof Error ? error.message : String(error);
         const remedy = "free that port for UDP and TCP, or choose another address";

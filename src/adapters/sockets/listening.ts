@@ -7,7 +7,7 @@ import { ACCEPT_BURSTS } from "./accept-bursts.ts";
 const BACKLOG = 4096;
 
 /**
- * An empty host means all addresses.
+ * An empty host or `::` means all addresses, also on a machine without IPv6.
  * Resolves with the port. Rejects with an Error for the operator if the server cannot listen; it
  * may be called again then. Afterwards `lost` receives errors about single connections, for example
  * when no memory is left for one. The port stays open.
@@ -31,7 +31,11 @@ export function listenOn(
     };
     server.once("error", refuse);
     server.once("listening", begin);
-    server.listen({ host: host || undefined, port, backlog: BACKLOG });
+    server.listen({
+      host: host === "" || host === "::" ? undefined : host,
+      port,
+      backlog: BACKLOG,
+    });
   });
 }
 
