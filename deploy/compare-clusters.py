@@ -5,6 +5,7 @@ without --set-groups, and never the old one. Each pass continues from the last. 
 """
 
 import argparse
+import functools
 import hashlib
 import json
 import math
@@ -13,7 +14,7 @@ import re
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field
 from typing import Any, NamedTuple
 
@@ -33,6 +34,17 @@ TIMEOUT_S = 60
 CHECKPOINT_RECORDS = 2000
 INTERNAL_TOPIC = re.compile(r"__(consumer_offsets|transaction_state|share_group_state)|(mm2-.*|.*\.checkpoints)\.internal")
 INTERNAL_GROUP = re.compile(r"console-consumer-.*|.*-mm2")
+# A cluster answers with these while it elects a leader or loads its groups.
+RETRIABLE = {
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.OFFSET_NOT_AVAILABLE,
+    KafkaError.REQUEST_TIMED_OUT,
+    KafkaError._TRANSPORT,
+}
 
 Place = tuple[str, int]
 # For each offset that a group has on the old cluster, the same position on the new one.
@@ -52,6 +64,25 @@ class Difference(Exception):
 
 def results(futures: dict) -> list[Any]:
     return [future.result() for future in futures.values()]
+
+
+def retried(request: Callable) -> Callable:
+    """Repeats a request after temporary errors, for up to TIMEOUT_S."""
+
+    @functools.wraps(request)
+    def repeat(*arguments: Any) -> Any:
+        deadline = time.monotonic() + TIMEOUT_S
+        while True:
+            try:
+                return request(*arguments)
+            except KafkaException as exception:
+                error = exception.args[0]
+                if error.code() not in RETRIABLE or time.monotonic() > deadline:
+                    raise
+                print(f"trying again after {error.name()}", file=sys.stderr)
+                time.sleep(1)
+
+    return repeat
 
 
 class Cluster:
@@ -74,6 +105,7 @@ class Cluster:
         self.id = self.admin.list_topics(timeout=TIMEOUT_S).cluster_id
         self.shown_at = time.monotonic()
 
+    @retried
     def offsets(self, spec: OffsetSpec, level: IsolationLevel = IsolationLevel.READ_UNCOMMITTED) -> dict[Place, int]:
         """One for each partition of the cluster."""
         asked = {}
@@ -85,10 +117,12 @@ class Cluster:
         found = self.admin.list_offsets(asked, isolation_level=level) if asked else {}
         return {(each.topic, each.partition): future.result().offset for each, future in found.items()}
 
+    @retried
     def settings(self, topic: str) -> dict[str, str]:
         [found] = results(self.admin.describe_configs([ConfigResource("topic", topic)]))
         return {name: entry.value for name, entry in found.items()}
 
+    @retried
     def topic_id(self, topic: str) -> str:
         [found] = results(self.admin.describe_topics(TopicCollection([topic])))
         return f"{self.id}/{found.topic_id}"
@@ -99,11 +133,13 @@ class Cluster:
             raise KafkaException(found.errors[0])
         return sorted({each.group_id for each in found.valid if not INTERNAL_GROUP.fullmatch(each.group_id)})
 
+    @retried
     def running_groups(self) -> list[str]:
         names = self.groups()
         described = results(self.admin.describe_consumer_groups(names)) if names else []
         return [each.group_id for each in described if each.members]
 
+    @retried
     def positions(self) -> dict[tuple[str, Place], TopicPartition]:
         return {
             (group, (each.topic, each.partition)): each
@@ -412,6 +448,7 @@ class Comparison:
             if place in self.translations:
                 yield group, place, self.translations[place][each.offset]
 
+    @retried
     def set_groups(self) -> None:
         wanted = defaultdict(list)
         for group, place, offset in self.wanted_positions():

@@ -27,12 +27,19 @@ async function write({ client }: Side, letters: Iterable<string>, cleanup = "del
   while (records.length > 0) await client.topic("t").append(records.splice(0, 1000));
 }
 
-/** Runs the script, and counts the records that it hashes. */
+/** Runs the script, and counts the records that it hashes. Its first listing of groups meets a temporary error. */
 const COUNTING = `
 import atexit, hashlib, runpy, sys
 calls, sha256 = [], hashlib.sha256
 hashlib.sha256 = lambda data: calls.append(1) or sha256(data)
 atexit.register(lambda: print("hashed", len(calls)))
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
+listing = AdminClient.list_consumer_groups
+def loading(*_, **__):
+    AdminClient.list_consumer_groups = listing
+    raise KafkaException(KafkaError(KafkaError.COORDINATOR_LOAD_IN_PROGRESS))
+AdminClient.list_consumer_groups = loading
 sys.argv.pop(0)
 runpy.run_path(sys.argv[0], run_name="__main__")`;
 
