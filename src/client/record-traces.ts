@@ -45,11 +45,12 @@ export function inRecordSpan(
   if (trace.getSpanContext(parent) === undefined) return handle();
   const attributes = {
     "messaging.system": "cairn",
+    "messaging.operation.name": "process",
     "messaging.operation.type": "process",
     "messaging.consumer.group.name": group,
     "messaging.destination.name": topic,
     "messaging.destination.partition.id": `${record.partition}`,
-    "messaging.message.id": `${record.offset}`,
+    "messaging.message.id": `${record.partition}:${record.offset}`,
   };
   const options = { kind: SpanKind.CONSUMER, attributes };
   return trace
@@ -59,6 +60,7 @@ export function inRecordSpan(
         await handle();
       } catch (error) {
         span.recordException(error as Error);
+        span.setAttribute("error.type", error instanceof Error ? error.name : "_OTHER");
         span.setStatus({ code: SpanStatusCode.ERROR });
         throw error;
       } finally {

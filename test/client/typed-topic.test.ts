@@ -9,8 +9,8 @@ import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { BasicTracerProvider } from "@opentelemetry/sdk-trace-base";
 import { afterAll, expect, expectTypeOf, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-
 import { connect } from "../../src/client/client.ts";
+import { inRecordSpan } from "../../src/client/record-traces.ts";
 import { startCluster } from "../../src/exports/testing.ts";
 
 const cluster = await startCluster({ topics: { orders: 1, slow: 1, traced: 1, busy: 1 } });
@@ -243,6 +243,23 @@ test("a handler continues the trace that has appended its record", async () => {
     .work(traced, () => received.push(traceId()) === 3 && stop.abort(), { signal: stop.signal });
   expect(new Set(received).size).toBe(3);
   expect(received).toEqual([...sent, undefined]);
+
+  let span: unknown;
+  const headers = [
+    { name: "traceparent", value: Buffer.from(`00-${sent[0]}-${"1".repeat(16)}-01`) },
+  ];
+  const failing = inRecordSpan("g", "t", { partition: 2, offset: 7, headers } as never, () => {
+    span = trace.getActiveSpan();
+    throw new RangeError("no");
+  });
+  await expect(failing).rejects.toThrow("no");
+  expect(span).toMatchObject({
+    attributes: {
+      "messaging.operation.name": "process",
+      "messaging.message.id": "2:7",
+      "error.type": "RangeError",
+    },
+  });
 });
 
 test("SIGTERM ends a process within its batch, even if the handler never yields", async () => {
