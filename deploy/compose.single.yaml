@@ -9,7 +9,12 @@ services:
       CAIRN_BOOTSTRAP: "true"
       CAIRN_BOOTSTRAP_WAIT_MS: "0"
       CAIRN_ALLOW_EVERYONE: "true"
+      CAIRN_TOPICS: orders:3,prices:1:cleanup=compact
       CAIRN_KAFKA_AUTO_CREATE_TOPICS: "true"
       CAIRN_KAFKA_LISTENERS: INSIDE://:19092,OUTSIDE://:9092
       CAIRN_KAFKA_ADVERTISED_LISTENERS: INSIDE://kafka:19092,OUTSIDE://localhost:9092
       CAIRN_KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT
+    healthcheck:
+      test: [CMD, node, -e, "fetch('http://127.0.0.1:9464/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+      start_period: 5m
+      start_interval: 1s

@@ -43,8 +43,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   offline: HOST,
   backup: [...HOST, "offline", "type proto"],
-  agent: [...HOST, "offline", "backup"],
   notation: [...BASE, "terminal", "type client"],
+  agent: [...HOST, "offline", "backup", "notation"],
   mirror: [...BASE, "terminal", "client", "proto"],
   console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
   // It loads the mutants from test/.

@@ -26,6 +26,7 @@ export const SETTING_GROUPS: Readonly<Record<string, readonly string[]>> = {
     "advertise-addr",
     "rpc-port",
     "rest-addr",
+    "topics",
     "stop-timeout-ms",
     "log-level",
     "record",

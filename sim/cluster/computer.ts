@@ -114,6 +114,7 @@ export class SimComputer extends SimServer implements Computer {
   retentionMs: number | undefined = undefined;
   /** The settings of the cluster in its configuration, from the next start on. */
   firstSettings: SettingChanges | undefined = undefined;
+  declaredTopics: NodeOptions["declaredTopics"] = undefined;
   /** From the next start on, its hellos report commits that no other node has. */
   overstatesCommits = false;
   /** These settings hold from the next start on. Null: it has no store. */
@@ -603,6 +604,7 @@ function nodeOptionsOf(
     clusterId,
     retentionMs,
     firstSettings,
+    declaredTopics,
     isRolledBack,
     place,
     storeSettings,
@@ -626,6 +628,7 @@ function nodeOptionsOf(
     ...bounds,
     ...(retentionMs === undefined ? {} : { retentionMs }),
     ...(firstSettings && { firstSettings }),
+    ...(declaredTopics && { declaredTopics }),
     isCopy: isRolledBack,
     name,
     clusterId,

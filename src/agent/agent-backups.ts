@@ -11,7 +11,6 @@ import { takeBackup } from "../backup/bucket/upload.ts";
 import type { KnownBackup } from "../backup-format/files.ts";
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
-import type { ProblemCode } from "../base/problems.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { BackupFinding } from "../node/protocol.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
@@ -37,6 +36,7 @@ export class AgentBackups {
   readonly #place: BackupConfig;
   readonly #telemetry: Telemetry;
   readonly #stopped = new AbortController();
+  #checked: BackupBucket | null = null;
   #schedule: ScheduledBackups | null = null;
 
   constructor(config: AgentConfig, place: BackupConfig, telemetry: Telemetry) {
@@ -79,14 +79,19 @@ export class AgentBackups {
     return (await this.#open()).keys?.ids ?? [];
   }
 
-  /** What keeps the cluster `founding` from using the path. Temporary errors are retried for minutes. */
-  async probe(founding: string): Promise<ProblemCode | null> {
-    try {
-      const owner = await (await this.#open(() => undefined)).cluster();
-      return owner === null || owner.founding === founding ? null : "backup-path-taken";
-    } catch {
-      return "backup-path-unreadable";
-    }
+  /** The bucket with the present keys. All calls share its connections, and the first `failed`. */
+  async openForChecks(failed: () => void): Promise<BackupBucket> {
+    this.#checked ??= await this.#open(failed);
+    return this.#withPresentKeys(this.#checked);
+  }
+
+  /** Reads the keys again, because they may have been rotated. Throws if their file is wrong. */
+  #withPresentKeys({ store }: BackupBucket): BackupBucket {
+    const { keyFile } = this.#place;
+    return new BackupBucket(
+      store,
+      keyFile === null ? null : BackupKeys.read(keyFile, "backup-key-file"),
+    );
   }
 
   /** Asks until the store answers or the node has joined. Rejects when the agent stops. */
@@ -140,11 +145,8 @@ export class AgentBackups {
       nodeName: this.#config.nodeName,
       founding: () => status().founding?.id ?? null,
       take: (received) => {
-        // The key may have been rotated. If the file cannot be read, the backup fails.
-        const { keyFile } = this.#place;
-        const keys = keyFile === null ? null : BackupKeys.read(keyFile, "backup-key-file");
         return takeBackup({
-          bucket: new BackupBucket(bucket.store, keys),
+          bucket: this.#withPresentKeys(bucket),
           version,
           open: (known) => messagesOf(requests, known),
           mayContinue: (error) => error instanceof NodeFault && error.code === "backup-ended",

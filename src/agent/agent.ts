@@ -214,6 +214,7 @@ class Agent {
       security,
       telemetry,
       users: servers.users,
+      store,
       backups: this.#backups,
     });
     this.#checkup = checkup;
@@ -232,7 +233,12 @@ class Agent {
       await retryAtStart(listen, this.#log, stopTimeoutMs, () => this.#isEnding);
     } catch (error) {
       const key = `rpc-port: ${describeError(error)}`;
-      throw new CommandError(`${key}; choose another address with --bind-addr and --rpc-port`);
+      const { peers, bindAddr, nodeName } = this.#config;
+      const remedy =
+        peers !== null && bindAddr === null
+          ? `peers has this address for ${nodeName}: correct peers or node-name, or set bind-addr if the address is forwarded to this machine`
+          : "choose another address with --bind-addr and --rpc-port";
+      throw new CommandError(`${key}; ${remedy}`);
     }
     this.#logger.info({ address: `${listenHost}:${listenPort}` }, "listening");
     await this.#node.servers.listen();
@@ -366,7 +372,7 @@ class Agent {
     const { listenHost, listenPort } = this.#config;
     const address = `${listenHost}:${listenPort}`;
     this.#logger.info({ address, index: this.#node.indexKind }, "serving");
-    notifyReady().catch((error: unknown) =>
+    notifyReady((error) =>
       this.#logger.warn({ why: describeError(error) }, "systemd-not-notified"),
     );
     const ready: AgentReady = { ready: true, address, index: this.#node.indexKind };

@@ -4,9 +4,20 @@ import { execFile } from "node:child_process";
 import { fstatSync } from "node:fs";
 import { promisify } from "node:util";
 
-/** Does nothing outside a unit with `Type=notify`. Node.js cannot send to the socket itself. */
-export async function notifyReady(): Promise<void> {
-  if (process.env["NOTIFY_SOCKET"]) await promisify(execFile)("systemd-notify", ["--ready"]);
+const RETRY_MS = 10_000;
+
+/**
+ * Does nothing outside a unit with `Type=notify`. Node.js cannot send to the socket itself. The unit
+ * waits without a timeout, so a failure is retried.
+ */
+export function notifyReady(failed: (error: Error) => void): void {
+  if (!process.env["NOTIFY_SOCKET"]) return;
+  const notify = async (): Promise<unknown> =>
+    promisify(execFile)("systemd-notify", ["--ready"], { timeout: RETRY_MS });
+  notify().catch((error: NodeJS.ErrnoException) => {
+    failed(error);
+    if (error.code !== "ENOENT") setTimeout(notifyReady, RETRY_MS, failed).unref();
+  });
 }
 
 /** Whether standard output is the journal. Programs with other outputs inherit the variable, too. */

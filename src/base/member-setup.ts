@@ -9,6 +9,10 @@ export interface MemberSetup {
   readonly nextDigests: Readonly<Record<string, string>>;
   /** The problems of this member alone: a detail, or "", by their code. Every client may read it. */
   readonly problems: Readonly<Record<string, string>>;
+  /** The addresses in its setting `peers`, by name. 0.4 sends neither this nor `certified`. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** The subjects of rules that have no password, and are known to have a certificate. */
+  readonly certified: readonly string[];
   /** 0 without scheduled backups. */
   readonly backupEveryMs: number;
   /** When the newest backup that it knows began, when its last attempt failed, and when it started. 0: never. */
@@ -22,6 +26,8 @@ export const EMPTY_SETUP: MemberSetup = {
   digests: {},
   nextDigests: {},
   problems: {},
+  peers: {},
+  certified: [],
   backupEveryMs: 0,
   backupMs: 0,
   backupFailedMs: 0,

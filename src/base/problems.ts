@@ -56,7 +56,27 @@ export const AGENT_PROBLEMS = {
   ),
   "member-unreachable": fault(
     "it cannot be reached",
-    "start it, check the network and its log, or remove it from the cluster",
+    "start it, or check its log and the network; if its machine is lost, see docs/runbooks.md",
+  ),
+  "disk-failed": fault(
+    "its disk has failed, and it acknowledges nothing",
+    "keep the other members up, repair the disk and restart this agent; keep its directory (docs/runbooks.md#a-disk-has-failed)",
+  ),
+  "no-inodes": fault(
+    "its file system has free space, but almost no inodes for new files",
+    "delete files of other programs there (`df -i` counts them), or grow the file system",
+  ),
+  "clusters-differ": fault(
+    "the members belong to different clusters",
+    "after a restore or recovery, stop and disable the agents of the older cluster now, and keep their directories (docs/runbooks.md#old-machines-have-returned); if the newer one is only a trial, stop that instead; otherwise check the addresses",
+  ),
+  "member-runs-twice": fault(
+    "two processes run on copies of its data directory",
+    "stop the clone and leave the original running; start the clone only with its own name and an empty directory",
+  ),
+  "not-a-member": fault(
+    "it runs, but was removed from the cluster or has not been added",
+    "stop and disable its agent, or add it with `cairn admin add`",
   ),
   "rules-differ": fault(
     "members have different access rules",
@@ -127,14 +147,29 @@ export const AGENT_PROBLEMS = {
     "its backup-to has the backups of another cluster, as after a restore",
     "set backup-to to a new path on every member, and restart them one at a time",
   ),
+  "backup-damaged": fault(
+    "the newest backup cannot be restored",
+    "take a backup now with `cairn backup`, which uploads what is missing, and check the bucket's lifecycle rules",
+  ),
+  "offloaded-objects-missing": fault(
+    "the store lacks objects of offloaded records, which readers and the newest backup need",
+    "list them with `cairn backup verify`, and put them back from the bucket's versions or replica",
+  ),
+  "backup-key-missing": fault(
+    "it lacks a key that the newest backup needs",
+    "put that key back into backup-key-file, below the new one; if it is lost, take a backup now with `cairn backup`",
+  ),
   "access-suspended": fault(
     "the log's users and rules are suspended since a restore",
     "check `cairn access list`, repeat lost changes, and run `cairn access resume`",
   ),
-  "two-voters": fault("the cluster stops if either of its two voters fails", "add a third voter"),
+  "two-voters": fault(
+    "the cluster stops if either of its two voters fails",
+    "add a third voter, or make a learner one with `cairn admin promote`",
+  ),
   "one-voter": warning(
     "the cluster stops if its only voter fails",
-    "add two more members, unless a backup is enough",
+    "add or promote two more members, unless a backup is enough",
   ),
   "user-doubled": warning(
     "users are in both the log and the users file, and only the file's password counts",
@@ -155,6 +190,34 @@ export const AGENT_PROBLEMS = {
   "no-retention": warning(
     "topics grow without a limit",
     "set the cluster's topic-retention-ms, or the retention of each topic (for `default`, the agents' retention-ms); that deletes older records at once",
+  ),
+  "retention-only-default": warning(
+    "its retention applies only to the topic `default`",
+    "if it is meant for all topics, use topic-retention-ms or topic-retention-bytes instead; that deletes older records at once",
+  ),
+  "backup-keep-short": warning(
+    "its backup-keep is at most an hour, or shorter than backup-every",
+    "give it in days, such as 90d: m means minutes",
+  ),
+  "keys-readable": warning(
+    "every user of its machine may read files with private keys",
+    "run `chmod o=` on them, and make sure that the agent's user or group owns them",
+  ),
+  "peers-differ": warning(
+    "members have different addresses for one member in peers",
+    "give every member the same peers",
+  ),
+  "rules-without-user": warning(
+    "rules name subjects that have no password, and whose certificate no running member has seen",
+    "look for a mistyped name in `cairn access list`, or add the user; for a certificate, this ends when its client connects",
+  ),
+  "topics-missing": warning(
+    "topics in the setting topics do not exist",
+    "create them with `cairn topics create`, or take them out of the setting",
+  ),
+  "reserve-too-small": warning(
+    "topics allow larger records than its record-bytes-max, so one could block deletions on a full disk",
+    "raise record-bytes-max on every member (at most 16M), or let no other program write to the disks",
   ),
   "versions-differ": warning(
     "members run different versions",
@@ -221,16 +284,29 @@ export const AGENT_PROBLEMS = {
 /** Commands and the console see these in a member's answer, or from where they run. */
 const CLIENT_PROBLEMS = {
   "not-serving": fault("it does not serve", "read its log"),
-  "no-leader": fault(
-    "it knows no leader",
-    "start a majority of the voters, and check the network; if it was removed from the cluster, stop it",
+  "no-leader": fault("it knows no leader", "start a majority of the voters, and check the network"),
+  "majority-lost": fault(
+    "the cluster has no majority without these voters, and takes no writes",
+    "bring them back with their directories, or repair the network, and nothing is lost; only if their disks are gone for good, use `cairn recover` (docs/runbooks.md#the-majority-is-lost)",
+  ),
+  "link-down": fault(
+    "they answer, but have no link to each other",
+    "check the network between them, their peers, and the refusals in their logs",
+  ),
+  "certificate-refused": fault(
+    "it closes the connection for a certificate that other members accept",
+    "check its machine's clock, and its ca.pem; its log has the reason; behind a proxy, check first that it runs",
+  ),
+  "member-wiped": fault(
+    "it answers with an empty or another data directory",
+    "check that its volume is mounted; otherwise wait until the leader has replaced it (docs/members.md)",
+  ),
+  "address-unused": warning(
+    "this command was given an address that does not answer, and that no member advertises",
+    "correct the profile or --addr",
   ),
   "log-trouble": fault("its log needs attention", "see docs/disks.md#disk-damage"),
   "offload-trouble": fault("offloading is held up", "see docs/offloading.md"),
-  "clusters-differ": fault(
-    "the members belong to different clusters",
-    "check the addresses, and see docs/members.md#cluster-identity",
-  ),
   "permission-denied": fault(
     "it denies this command",
     "compare its rules with those of the others",
@@ -261,6 +337,49 @@ export const PROBLEMS = { ...CONDITIONS, ...AGENT_PROBLEMS, ...CLIENT_PROBLEMS }
 
 export type ProblemCode = keyof typeof PROBLEMS;
 export type Condition = keyof typeof CONDITIONS;
+
+interface Consequences {
+  /** At the members that have the cause. */
+  readonly there?: readonly ProblemCode[];
+  /** At any member. */
+  readonly anywhere?: readonly ProblemCode[];
+}
+
+const CUT_OFF = ["link-down", "no-leader", "commit-stalled"] as const;
+
+/**
+ * The problems of an outage, and what each causes. The doctor prints them first, in this order.
+ * So a row may cause only later rows, and problems without a row.
+ */
+export const CAUSES: ReadonlyMap<string, Consequences> = new Map<ProblemCode, Consequences>([
+  ["clusters-differ", { anywhere: ["link-down"] }],
+  ["member-runs-twice", { there: [...CUT_OFF, "log-incomplete", "log-trouble"] }],
+  ["disk-failed", { there: [...CUT_OFF, "not-serving", "log-trouble", "listener-unreachable"] }],
+  ["no-inodes", { there: ["disk-full", "disk-nearly-full"], anywhere: ["commit-stalled"] }],
+  ["disk-full", { there: ["disk-nearly-full"], anywhere: ["commit-stalled"] }],
+  ["disk-hung", { there: ["no-leader"], anywhere: ["commit-stalled"] }],
+  ["clock-wrong", { there: ["certificate-refused", "certificate-ends", "link-down"] }],
+  ["certificate-refused", { there: CUT_OFF }],
+  ["not-serving", { there: CUT_OFF }],
+  [
+    "majority-lost",
+    {
+      there: ["member-unreachable", "member-wiped"],
+      anywhere: ["no-leader", "commit-stalled", "log-trouble", "backup-overdue", "two-voters"],
+    },
+  ],
+  ["member-unreachable", {}],
+  ["member-wiped", { there: CUT_OFF }],
+  ["link-down", { there: ["no-leader", "commit-stalled"] }],
+  ["log-trouble", { there: ["log-incomplete", "withholds-records", "no-leader"] }],
+  ["disk-nearly-full", {}],
+  ["commit-stalled", {}],
+  ["no-leader", {}],
+  ["not-a-member", {}],
+  ["wrong-store", { anywhere: ["offloaded-objects-missing"] }],
+  ["backup-path-unreadable", { anywhere: ["backup-overdue", "no-backup"] }],
+  ["backup-path-taken", { anywhere: ["backup-overdue", "no-backup"] }],
+]);
 
 export const CONDITION_CODES = Object.keys(CONDITIONS) as readonly Condition[];
 

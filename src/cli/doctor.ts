@@ -5,41 +5,49 @@ import { readCertificates } from "../adapters/tls/pem-certificates.ts";
 import { isLoopbackAddress } from "../agent/config/member-names.ts";
 import { expiryOf } from "../agent/security/certificate-expiry.ts";
 import { parseKafkaAddresses } from "../base/kafka-addresses.ts";
-import { type ClusterFinding, findingOf, mergeFindings } from "../base/problems.ts";
+import { type ClusterFinding, findingOf } from "../base/problems.ts";
 import { CairnError } from "../client/client.ts";
 import { hasCertificate } from "../client/connection/channel.ts";
+import { CLOSED } from "../client/connection/connection-errors.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target } from "./connect.ts";
+import { type Answer, findingsOf, foldFindings, isRefusal, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
-import { type Answer, askAll, askMember, findingsOf, statusesIn } from "./status.ts";
+import { askAll, askMember } from "./status.ts";
 
 const CONNECT_MS = 5000;
 const SLOW_ANSWER_MS = 20_000;
 
 export async function runDoctor(flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
-  let seen = await askAll(target, askSlowMember);
-  // A question makes a member read its changed files. The others may have answered before its report.
-  if (findingsOf(statusesIn(seen)).length > 0) {
-    const failed = seen.filter(({ status }) => status instanceof CairnError);
-    seen = await askAll(
-      target,
-      async (_, address) =>
-        failed.find((each) => each.address === address) ?? askSlowMember(target, address),
-    );
-  }
-  const findings = mergeFindings([
-    ...findingsOf(statusesIn(seen)),
-    ...ofAnswers(seen),
+  const first = await askAll(target, askSlowMember);
+  // A question makes a member read its changed files and its backups. The others may have answered
+  // before its report.
+  const failed = first.filter(({ status }) => status instanceof CairnError);
+  const seen = await askAll(
+    target,
+    async (_, address) =>
+      failed.find((each) => each.address === address) ?? askSlowMember(target, address),
+  );
+  const causes = foldFindings([
+    ...findingsOf(seen, target.addresses),
+    ...statusesIn(seen).flatMap(({ name, version }) =>
+      version === "" ? findingOf("not-examined", [name]) : [],
+    ),
     ...(await ofListeners(seen)),
     ...ofOwnCertificate(target),
   ]);
-  const faults = findings.filter(({ level }) => level === "fault").length;
-  const warnings = findings.length - faults;
-  const lines = findings.flatMap(({ code, level, what, remedy }) => [
+  const faults = causes.filter(({ level }) => level === "fault").length;
+  const warnings = causes.length - faults;
+  const lines = causes.flatMap(({ code, level, what, remedy, consequences }) => [
     `${paint(level === "fault" ? "red" : "bold", level, process.stdout)}: ${what} [${code}]`,
     `  remedy: ${remedy}`,
+    ...consequences.map((each) => `  with it: ${each.what} [${each.code}]`),
+  ]);
+  const findings = causes.flatMap(({ consequences, ...cause }) => [
+    cause,
+    ...consequences.map((each) => ({ ...each, remedy: cause.remedy, cause: cause.code })),
   ]);
   const summary = `${counted(faults, "fault")}, ${counted(warnings, "warning")}`;
   await printResult(flags, { faults, warnings, findings }, [...lines, summary]);
@@ -54,27 +62,10 @@ function counted(count: number, thing: string): string {
 async function askSlowMember(target: Target, address: string): Promise<Answer> {
   const answer = await askMember(target, address);
   if (!(answer.status instanceof CairnError) || isRefusal(answer.status.code)) return answer;
+  if (answer.status.message.includes(CLOSED)) return askMember(target, address);
   if (!(await acceptsConnection(address, CONNECT_MS))) return answer;
   printNote(`${answer.status.message}: trying for ${SLOW_ANSWER_MS / 1000} s more`);
   return askMember(target, address, SLOW_ANSWER_MS);
-}
-
-function isRefusal(code: string): code is "permission-denied" | "unauthenticated" {
-  return code === "permission-denied" || code === "unauthenticated";
-}
-
-function* ofAnswers(seen: readonly Answer[]): Generator<ClusterFinding> {
-  const members = statusesIn(seen).flatMap((status) => status.members);
-  for (const { address, status } of seen) {
-    if (status instanceof CairnError) {
-      const name = members.find((member) => member.address === address)?.name ?? address;
-      yield findingOf(
-        isRefusal(status.code) ? status.code : "member-unreachable",
-        [name],
-        status.message,
-      );
-    } else if (status.version === "") yield findingOf("not-examined", [status.name]);
-  }
 }
 
 /** Dials what Kafka's clients dial, except the loopback addresses of other machines. */

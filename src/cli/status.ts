@@ -1,40 +1,32 @@
 // `cairn status`: prints the state of each member, one row each, including those that do not
 // answer.
 
-import {
-  type ClusterFinding,
-  findingOf,
-  mergeFindings,
-  type ProblemCode,
-} from "../base/problems.ts";
 import { CairnError, type ServerStatus } from "../client/client.ts";
-import { problemsOfMember } from "../notation/member-problems.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { grouped, Output, paint, printNote } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
+import { type Answer, findingsOf, foldFindings, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
 import { drawOffload } from "./offload.ts";
 
 const ANSWER_MS = 2_000;
 
-export interface Answer {
-  readonly address: string;
-  readonly status: ServerStatus | CairnError;
-}
-
 export async function runStatus(flags: OutputFlags & { readonly limits?: boolean }): Promise<void> {
-  const seen = await askAll(findTarget(flags));
-  await print(seen, flags.json === true, flags.limits === true);
+  const target = findTarget(flags);
+  const seen = await askAll(target);
+  await print(seen, target, flags.json === true, flags.limits === true);
   if (!seen.every(({ status }) => isServing(status))) process.exitCode = EXIT.failed;
 }
 
 /** Asks the target's addresses, and the members that they know. Throws if none answers. */
 export async function askAll(target: Target, ask = askMember): Promise<Answer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
-  const known = new Set(target.addresses);
-  const further = new Set(seen.flatMap(({ status }) => addressesIn(status)));
-  const unknown = [...further].filter((address) => !known.has(address));
-  seen.push(...(await Promise.all(unknown.map((address) => ask(target, address)))));
+  // The first answers may be those of removed members, which do not know all present ones.
+  for (let round = 0; round < 2; round++) {
+    const unknown = new Set(seen.flatMap(({ status }) => addressesIn(status)));
+    for (const { address } of seen) unknown.delete(address);
+    seen.push(...(await Promise.all([...unknown].map((address) => ask(target, address)))));
+  }
   const errors = seen.flatMap(({ status }) => (status instanceof CairnError ? [status] : []));
   const [first] = errors;
   if (first !== undefined && errors.length === seen.length) throw describeCairnError(first, target);
@@ -104,13 +96,20 @@ function cellsOf({ address, status }: Answer): string[] {
     featureLevel < featureLevelMax ? `${featureLevel}/${featureLevelMax}` : `${featureLevel}`;
   return [
     ...cells,
-    status.disk?.room ?? "-",
+    roomOf(status),
     usedOf(status.disk),
     index,
     scrubbed(status.disk),
     level,
     status.version || "-",
   ];
+}
+
+function roomOf({ name, disk, findings }: ServerStatus): string {
+  const lacksInodes = findings.some(
+    ({ code, members }) => code === "no-inodes" && members.includes(name),
+  );
+  return lacksInodes ? "no-inodes" : (disk?.room ?? "-");
 }
 
 function usedOf(disk: ServerStatus["disk"]): string {
@@ -126,31 +125,6 @@ function scrubbed(disk: ServerStatus["disk"]): string {
   const { scrubPasses, scrubBytes, scrubIndex } = disk;
   if (scrubBytes === 0) return "-";
   return scrubIndex > 1 ? `${scrubPasses} + to ${scrubIndex}` : `${scrubPasses}`;
-}
-
-/** What the members report about the cluster and about themselves, each once. */
-export function findingsOf(statuses: readonly ServerStatus[]): ClusterFinding[] {
-  const all = statuses.flatMap((status) => [...status.findings, ...problemsOfMember(status)]);
-  const compare = (code: ProblemCode, valueIn: (status: ServerStatus) => string): void => {
-    const known = statuses.filter(valueIn);
-    if (new Set(known.map(valueIn)).size < 2) return;
-    all.push(
-      findingOf(
-        code,
-        [],
-        known.map((status) => `${status.name} has ${valueIn(status)}`).join(", "),
-      ),
-    );
-  };
-  compare("clusters-differ", ({ founding }) => founding);
-  // COMPAT 0.2: later agents find this themselves.
-  if (statuses.some(({ version }) => version === ""))
-    compare("store-differs", ({ offload }) => offload?.address || "none");
-  return mergeFindings(all);
-}
-
-export function statusesIn(seen: readonly Answer[]): ServerStatus[] {
-  return seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
 }
 
 /** By the leader, or else by any member. Nothing while no topic has used the store. */
@@ -174,6 +148,7 @@ function limitsOf(statuses: readonly ServerStatus[], isAll: boolean): string[] {
 
 async function print(
   seen: readonly Answer[],
+  target: Target,
   asJson: boolean,
   hasAllLimits: boolean,
 ): Promise<void> {
@@ -204,7 +179,7 @@ async function print(
   const statuses = statusesIn(seen);
   for (const line of [...offloadOf(statuses), ...limitsOf(statuses, hasAllLimits)])
     await output.line(line);
-  const findings = findingsOf(statuses);
+  const findings = foldFindings(findingsOf(seen, target.addresses));
   const faults = findings.filter(({ level }) => level === "fault");
   for (const { code, what, remedy } of faults)
     await output.line(paint("red", `${what}; ${remedy} [${code}]`, process.stdout));

@@ -21,14 +21,22 @@ export interface TopicFlags extends OutputFlags, SettingFlags {
   readonly partitions?: string;
 }
 
-export async function runTopicCreate(name: string, flags: TopicFlags): Promise<void> {
-  const options = { ...partitionsOf(flags), settings: settingsOf(flags) };
+export async function runTopicCreate(
+  name: string,
+  flags: TopicFlags & { readonly ifMissing?: boolean },
+): Promise<void> {
+  const { ifMissing = false } = flags;
+  const options = { ...partitionsOf(flags), settings: settingsOf(flags), ifMissing };
   const topic = await withClient(findTarget(flags), {}, async (client) => {
     await client.createTopic(name, options);
     return client.describeTopic(name);
   });
   const count = counted(topic.partitions.length, "partition");
-  await printResult(flags, topic, `the topic ${name} was created with ${count}`);
+  await printResult(
+    flags,
+    topic,
+    `the topic ${name} ${ifMissing ? "exists" : "was created"} with ${count}`,
+  );
   if (flags.json === true) return;
   const hint = `${hintOf("produce", flags)} --topic ${quoted(name)}`;
   printNote(paint("dim", hint, process.stderr));

@@ -93,3 +93,11 @@ export function inheritedDigits({ id, madeOf }: Founding): string | null {
   const digits = id.slice(-INHERITED_DIGITS);
   return madeOf?.startsWith(digits) || madeOf?.endsWith(digits) ? digits : null;
 }
+
+/** Whether `ours` was restored or recovered from `theirs`, or later than it from a common ancestor. */
+export function supersedes(ours: Founding, theirs: Founding): boolean {
+  if (ours.madeOf === theirs.id) return true;
+  const digits = inheritedDigits(ours);
+  if (digits === null) return false;
+  return theirs.id.startsWith(digits) || (theirs.id.endsWith(digits) && theirs.at < ours.at);
+}

@@ -49,6 +49,7 @@ export function nodeStatus(parts: StatusParts, now: Instant): NodeStatus {
     appliedIndex: parts.machine?.applier.appliedIndex ?? committed.index,
     ...(replica.state.transactions.owesMarkers && { owesMarkers: true }),
     ...(replica.isDiskHung && { isDiskHung: true }),
+    ...(parts.duties.awaitsTopics && { awaitsTopics: true }),
     conditions: parts.duties.conditions,
     members: memberInfos(parts, raft, now),
     membershipIndex,
@@ -169,7 +170,7 @@ export function describeRefusal(refusal: OpenRefusal): string {
   }
 }
 
-const messageOf = (fault: Fault): string =>
+export const messageOf = (fault: Fault): string =>
   fault.code === "disk-failed" ? fault.message : JSON.stringify(fault);
 
 /** The end of the log is damaged, and peers can send it again. */

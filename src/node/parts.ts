@@ -8,6 +8,7 @@ import type { LogOpened } from "../log/protocol.ts";
 import type { NodeContext } from "./context.ts";
 import { AbortLists } from "./duties/abort-lists.ts";
 import { Archiving } from "./duties/archiving.ts";
+import { DeclaredTopics } from "./duties/declared-topics.ts";
 import { DiskBudget } from "./duties/disk-budget.ts";
 import { DiskGuard } from "./duties/disk-guard.ts";
 import type { Duty } from "./duties/duties.ts";
@@ -102,8 +103,7 @@ export function buildParts(
   const limits = new LimitWatch(context);
   const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.poll(now) });
   const { settingDuties, setups, retention } = buildSettings(context, links);
-  const helpers = { standing, admin, diskGuard, expiry, retention };
-  const built = buildRequests(context, links, helpers);
+  const built = buildRequests(context, links, { standing, admin, diskGuard, expiry, retention });
   const { requests, forwarding, reads, backups, groups, offloading } = built;
   const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
 
@@ -118,6 +118,7 @@ export function buildParts(
     bootstrap,
     level,
     ...settingDuties,
+    built.declared,
     new RecoveryWatch(replica, output, opened),
     comparison,
     new ScrubSchedule(options, replica),
@@ -209,8 +210,12 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const backups = new Backups(replica, output, options.backupTimeout);
   const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
-  const requests: Requests = new Requests({ replica, output, standing, ...handlers });
-  return { requests, ...handlers };
+  const declared = new DeclaredTopics(
+    context,
+    () => diskGuard.refusal() !== null || standing.withoutTopics().length > 0,
+  );
+  const requests: Requests = new Requests({ replica, output, standing, declared, ...handlers });
+  return { requests, declared, ...handlers };
 }
 
 function buildLinks(

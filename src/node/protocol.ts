@@ -9,6 +9,7 @@ import type { MemberSetup } from "../base/member-setup.ts";
 import type { Notice } from "../base/notice.ts";
 import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Founding } from "../entries/founding.ts";
+import type { TopicSettings } from "../entries/topics.ts";
 import type { GroupOptions } from "../groups/protocol.ts";
 import type { Answer, ClientRequest } from "../ports/client-requests.ts";
 import type { Lane } from "../ports/network.ts";
@@ -117,6 +118,8 @@ export interface NodeOptions
   readonly resumeDelayMs?: number | undefined;
   /** Settings of the cluster. As leader, this node sets those that no entry has named yet. */
   readonly firstSettings?: SettingChanges;
+  /** See duties/declared-topics.ts. */
+  readonly declaredTopics?: readonly DeclaredTopic[];
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */
   readonly autoReplaceWiped: boolean;
   /** The cluster does not go beyond this feature level while this node is a member; absent: 0. */
@@ -258,3 +261,10 @@ export type StopReason =
   | "machine-failed"
   /** The log is trimmed, and its checkpoint has no state of the user's state machine. */
   | "machine-lost";
+
+/** A topic in the settings of a node. Its partitions and retention may be CLUSTER_DEFAULT. */
+export interface DeclaredTopic {
+  readonly name: string;
+  readonly partitions: number;
+  readonly settings: TopicSettings;
+}

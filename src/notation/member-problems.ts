@@ -10,6 +10,7 @@ export function* problemsOfMember(
   members: readonly string[] = [status.name],
 ): Generator<ClusterFinding> {
   const { state, leader, conditions, disk, offload } = status;
+  if (state === "poisoned") yield findingOf("disk-failed", members);
   if (state !== "serving") yield findingOf("not-serving", members, `it is ${state}`);
   else if (leader === "") yield findingOf("no-leader", members);
   const isFilling = disk?.room === "full" || disk?.room === "scarce";

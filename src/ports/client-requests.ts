@@ -555,6 +555,8 @@ export interface NodeStatus {
   readonly owesMarkers?: boolean;
   /** The disk has operations pending, and has completed none for too long. */
   readonly isDiskHung?: boolean;
+  /** Topics in its settings are about to be created. */
+  readonly awaitsTopics?: true;
   /** What is wrong with this member; empty if it is healthy. */
   readonly conditions: readonly Condition[];
   readonly members: readonly MemberInfo[];

@@ -26,6 +26,8 @@ import type { RightsLease } from "./rights/lease.ts";
 import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
 import { validateChoice } from "./rights/validation.ts";
 
+const CERTIFIED_MAX = 10_000;
+
 export const ACTIONS = ["produce", "consume", "describe", "admin", "grant"] as const;
 export type Action = (typeof ACTIONS)[number];
 
@@ -300,6 +302,8 @@ function isAllowing(ground: Ground): boolean {
 type Asked = { readonly object: string; readonly action: string; readonly hint?: string };
 
 export class Access {
+  /** The subjects that have called without a password, for `cairn doctor`. */
+  readonly certified = new Set<string>();
   readonly #authorizer: Authorizer;
   readonly #telemetry: Telemetry;
   readonly #anonymous: string | null;
@@ -455,6 +459,7 @@ export class Access {
     if (subject === null) return null;
     const action = this.#actionFor(caller, subject, need);
     const { use } = need;
+    if (caller.login === null && this.certified.size < CERTIFIED_MAX) this.certified.add(subject);
     if (view === undefined || use === undefined) return action;
     const who: Requester = {
       subject,

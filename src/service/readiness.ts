@@ -1,6 +1,7 @@
 // Whether a node is ready for clients, and for the next step of a rolling update: it knows the
 // leader, and has everything that was committed when it began to follow it. It is checked in the
-// same way as a linearizable read. A node whose disk hangs is not ready.
+// same way as a linearizable read. A node whose disk hangs is not ready, nor is one that waits for
+// its declared topics.
 
 import { type Micros, millis } from "../base/ids.ts";
 import type { NodeStatus } from "../ports/client-requests.ts";
@@ -10,7 +11,10 @@ export const CATCH_UP: Micros = millis(5000);
 
 export interface ReadinessPorts {
   /** Null until there is a node. */
-  readonly status: () => Pick<NodeStatus, "state" | "leader" | "isDiskHung"> | null;
+  readonly status: () => Pick<
+    NodeStatus,
+    "state" | "leader" | "isDiskHung" | "awaitsTopics"
+  > | null;
   /** Resolves with true once this node has everything that was committed at the call. */
   readonly catchUp: () => Promise<boolean>;
 }
@@ -38,6 +42,6 @@ export class Readiness {
         this.#hasCaughtUp = hasCaughtUp;
       });
     }
-    return this.#hasCaughtUp;
+    return this.#hasCaughtUp && status.awaitsTopics !== true;
   }
 }

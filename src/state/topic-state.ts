@@ -331,6 +331,11 @@ export class TopicState {
     return this.#nextPartition.latest > 1;
   }
 
+  /** Includes those of deleted topics. */
+  get partitionsEverCreated(): number {
+    return this.#nextPartition.latest - 1;
+  }
+
   /** The partitions that were created, which the limit counts. */
   get partitionCount(): number {
     return this.#places.size - 1;

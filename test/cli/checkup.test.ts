@@ -52,8 +52,14 @@ test.each([
 test("a lasting fault is logged once, and a passing one is not", () => {
   const config = configOf({ "backup-to": "s3://vault", "s3-endpoint": "http://127.0.0.1:1" });
   const host = {
-    status: () => ({ name: "n1", state: "serving", members: [] }),
-    survey: () => ({ setups: [], unlimitedTopics: [] }),
+    status: () => ({ name: "n1", state: "serving", members: [{ id: "n1" }] }),
+    survey: () => ({
+      setups: [],
+      unlimitedTopics: [],
+      missingTopics: [],
+      strays: [],
+      outsiders: [],
+    }),
     discovered: () => undefined,
   };
   const logged: unknown[] = [];
@@ -64,8 +70,20 @@ test("a lasting fault is logged once, and a passing one is not", () => {
     version: "1",
     host: host as never,
     nextConfig: () => config,
-    users: { ofFile: new Map(), survey: () => ({ isSuspended: false, doubled: [], separate: [] }) },
-    backups: { newestMs: () => (beat === 10 ? Date.now() : 0), probe: async () => null },
+    users: {
+      ofFile: new Map(),
+      survey: () => ({
+        isSuspended: false,
+        doubled: [],
+        separate: [],
+        passwordless: [],
+        certified: [],
+      }),
+    },
+    backups: {
+      newestMs: () => (beat === 10 ? Date.now() : 0),
+      openForChecks: () => Promise.reject(),
+    },
     telemetry: { notice: ({ what, facts }) => logged.push([beat, what, facts["finding"]]) },
   });
   checkup.noticed({ level: "error", what: "backup-failed", facts: {} });

@@ -19,6 +19,7 @@ const HEALTHY = {
   backupEveryMs: HOUR,
   backupMs: nowMs - HOUR,
 };
+const NO_USERS = { isSuspended: false, doubled: [], separate: [], passwordless: [], certified: [] };
 
 type Change = Partial<ReportedSetup & ClusterView["members"][number]>;
 type Changes = Partial<Record<"all" | "n1" | "n2" | "n3", Change> & ClusterView>;
@@ -63,9 +64,16 @@ test.each<[Changes, string]>([
   [{ n2: { backupFailedMs: nowMs } }, "backup-overdue"],
   [{ n2: { backupMs: 0, backupFailedMs: nowMs - 2 * HOUR } }, ""],
   [
-    { users: { isSuspended: true, doubled: [], separate: ["ann"] } },
+    { users: { ...NO_USERS, isSuspended: true, separate: ["ann"] } },
     "access-suspended ; passwords-separate",
   ],
+  [{ users: { ...NO_USERS, passwordless: ["ann"] } }, "rules-without-user"],
+  [{ users: { ...NO_USERS, passwordless: ["ann"] }, n3: { certified: ["ann"] } }, ""],
+  [{ n1: { peers: { n3: "a:1" } }, n2: { peers: { n3: "a:2" } } }, "peers-differ"],
+  [{ n1: { peers: { n3: "a:1", gone: "b:1" } }, n2: { peers: { gone: "b:2" } } }, ""],
+  [{ isServing: false, diskError: "EIO", all: { isUp: false } }, "disk-failed n1"],
+  [{ self: "removed", all: { isUp: false } }, ""],
+  [{ missingTopics: ["orders"] }, "topics-missing"],
   [{ unlimitedTopics: ["orders"] }, "no-retention"],
   [{ n3: { version: "2" }, featureLevel: 1 }, "versions-differ"],
   [{ featureLevel: FEATURE_LEVEL_MAX - 1 }, "upgrade-unfinished"],
@@ -85,7 +93,12 @@ test.each<[Changes, string]>([
     nowMs,
     featureLevel: FEATURE_LEVEL_MAX,
     unlimitedTopics: [],
-    users: { isSuspended: false, doubled: [], separate: [] },
+    users: NO_USERS,
+    isServing: true,
+    missingTopics: [],
+    strays: [],
+    outsiders: [],
+    diskError: null,
     allows: () => false,
     members,
     setups: members,

@@ -1,4 +1,4 @@
-// The commands of docs/production.md, on three machines and an operator's computer.
+// The commands of docs/production.md and docs/runbooks.md, on three machines and an operator's computer.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -16,6 +16,7 @@ import { deployFolder, fetchTool } from "./tools.ts";
 
 useProgram();
 const PAGE = "docs/production.md";
+const RUNBOOKS = "docs/runbooks.md";
 const unit = readFileSync(path.join(deployFolder, "systemd", "cairn.service"), "utf8");
 const command = /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "";
 /** In place of `npm install`, which needs a registry. */
@@ -72,6 +73,24 @@ function lose(machine: Machine): void {
   machine.run("kill -KILL $(< pid); rm -r /etc/cairn /var/lib/cairn");
 }
 
+/** Deletes `orders`, and follows both ways of the runbook. Later steps find the topic and its rules. */
+async function copyTopicBack(run: (...blocks: string[]) => Promise<string>): Promise<void> {
+  const [backUp = "", , toTime = "", ofOlder = "", ...copy] = blocksOf(
+    "A topic was deleted",
+    RUNBOOKS,
+  );
+  const accident = "topic=orders before=$(date -u +%FT%T.%3NZ); cairn topics delete orders --yes";
+  const records = () => run("cairn consume --topic orders | sort");
+  const [older] = /s3:\S+json/.exec(await run(backUp)) ?? [];
+  await run(accident, backUp, `older=${older}`, ofOlder, ...copy);
+  expect(await records()).toBe("hello\n");
+
+  // Another topic keeps the segment, so a record that is in no backup yet comes back, too.
+  await run("cairn topics create audit; echo kept | cairn produce --topic audit", backUp);
+  await run("echo late | cairn produce --topic orders", accident, backUp, toTime, ...copy, backUp);
+  expect(await records()).toBe("hello\nlate\n");
+}
+
 test("three empty machines become a cluster without a finding, and again after each loss", {
   timeout: 1_800_000,
 }, async ({ skip }) => {
@@ -114,6 +133,8 @@ test("three empty machines become a cluster without a finding, and again after e
       .toContain(text);
   const CONTENT = "no faults, no warnings";
 
+  await copyTopicBack((...blocks) => type(operator, prelude, ...blocks));
+
   // A lost machine comes back by the same steps.
   lose(n3);
   await doctorSays("[member-unreachable]");
@@ -123,7 +144,7 @@ test("three empty machines become a cluster without a finding, and again after e
   await doctorSays(CONTENT);
 
   const startNewCluster = async (value: string): Promise<string> => {
-    const [newPath = "", ...rest] = blocksOf("Start the new cluster", PAGE);
+    const [newPath = "", ...rest] = blocksOf("Start the new cluster", RUNBOOKS);
     await type(operator, prelude, newPath);
     for (const machine of machines) await setUp(machine, operator, unpack, start);
     await type(operator, prelude, ...rest);
@@ -140,17 +161,17 @@ test("three empty machines become a cluster without a finding, and again after e
 
   machines.forEach(lose);
   for (const machine of machines) await setUp(machine, operator, install, unpack);
-  await type(n1, ...blocksOf("All machines are lost", PAGE));
-  expect(await startNewCluster("restored")).toBe("hello\nrestored\n");
+  await type(n1, ...blocksOf("All machines are lost", RUNBOOKS));
+  expect(await startNewCluster("restored")).toBe("hello\nlate\nrestored\n");
 
   [n2, n3].forEach(lose);
   // `script` gives the question a terminal.
-  const recover = `set -e\n${STAND_INS}\n${blocksOf("The majority is lost", PAGE)}`;
+  const recover = `set -e\n${STAND_INS}\n${blocksOf("The majority is lost", RUNBOOKS)}`;
   expect(
     await type(n1, `echo yes | SHELL=/bin/bash script -qec ${quoted(recover)} /dev/null`),
   ).toContain("users (shop)");
   for (const machine of [n2, n3]) await setUp(machine, operator, install, unpack);
-  expect(await startNewCluster("survived")).toBe("hello\nrestored\nsurvived\n");
+  expect(await startNewCluster("survived")).toBe("hello\nlate\nrestored\nsurvived\n");
 
   // Mistakes that need a bucket, or another user, to show.
   await type(n3, STAND_INS, "systemctl stop; chown root /var/lib/cairn/*.store");

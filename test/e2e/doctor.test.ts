@@ -1,6 +1,6 @@
 // `cairn doctor` on three real agents, each with its own copy of all files.
 
-import { appendFileSync, cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
@@ -46,7 +46,7 @@ beforeAll(async () => {
     at("files/policy.csv"),
     "p, root, *, admin\np, root, *, grant\np, ann, *, consume\n",
   );
-  writeFileSync(at("files/keys"), `${"1".repeat(64)}\n`);
+  writeFileSync(at("files/keys"), `${"1".repeat(64)}\n`, { mode: 0o600 });
   const settings = [
     `peers: ${[1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]}`)}`,
     "data-dir: data\ncerts-dir: .\nacl-policy-file: policy.csv\nkafka-users-file: users.txt",
@@ -122,6 +122,31 @@ test("a user of the log is added to a file", SLOW, async () => {
   await run("users add bob --file n1/users.txt");
   await untilFound("users-differ", "user-doubled");
   cpSync(at("files/users.txt"), at("n1/users.txt"));
+  await untilFound();
+});
+
+test("likely mistakes are warned of, until they are corrected", SLOW, async () => {
+  await ask("access allow carl --producer --topic orders");
+  await ask("topics create scans --record-bytes-max 16M");
+  chmodSync(at("n2/n2-key.pem"), 0o644);
+  const settings = readFileSync(at("n2/cairn.yaml"), "utf8").replace(
+    "n3=127.0.0.1",
+    "n3=127.0.0.3",
+  );
+  writeFileSync(at("n2/cairn.yaml"), settings);
+  await untilFound(
+    "rules-without-user",
+    "reserve-too-small",
+    "keys-readable",
+    "peers-differ",
+    "restart-needed",
+  );
+  // Another member than n1 sees the certificate.
+  await run("certs client carl --dir files");
+  await run(`members --as carl --addr 127.0.0.1:${ports[1]} --certs-dir files`);
+  await ask("topics delete scans --yes");
+  chmodSync(at("n2/n2-key.pem"), 0o640);
+  cpSync(at("files/cairn.yaml"), at("n2/cairn.yaml"));
   await untilFound();
 });
 

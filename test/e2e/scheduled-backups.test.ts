@@ -99,3 +99,65 @@ test("a cluster with many topics comes back from its scheduled backups", async (
   expect(await described()).toEqual(before);
   expect(await run(`consume --topic t7 ${at}`)).toBe("one\ntwo\n");
 }, 300_000);
+
+test("the doctor finds no fault only while the newest backup can be restored", async () => {
+  const { store } = await serveS3();
+  const [port] = await findFreePorts(1);
+  const at = `--plaintext --addr 127.0.0.1:${port}`;
+  write("own.key", OLD_KEY);
+  const node = `--bootstrap --allow-everyone --data-dir alone --rpc-port ${port} --retention-ms 7d`;
+  const agent = start(
+    `agent ${node} --backup-to ${BUCKET} --backup-keep 3m --backup-key-file own.key`.split(" "),
+    { cwd },
+  );
+  await agent.says(/became-leader/);
+  const doctorSays = (text: RegExp) =>
+    expect
+      .poll(async () => (await cairn(`doctor ${at}`.split(" "), { cwd })).stdout, {
+        timeout: 120_000,
+      })
+      .toMatch(text);
+  const backUp = () => run(`backup --to ${BUCKET} --key-file own.key ${at}`);
+  const newest = (prefix: string) => store.puts.findLast((key) => key.startsWith(prefix)) ?? "";
+  await backUp();
+  await doctorSays(/3m \[backup-keep-short].*\[retention-only-default].*no faults/s);
+
+  write("own.key", NEW_KEY);
+  await doctorSays(/^fault: .*\[backup-key-missing]/);
+  write("own.key", `${NEW_KEY}\n${OLD_KEY}`);
+  await doctorSays(/no faults/);
+
+  await store.remove(newest("files/"));
+  await doctorSays(/^fault: .* files\/.*\[backup-damaged]/);
+  await run(`produce ${at}`, "later\n");
+  await backUp();
+  await doctorSays(/no faults/);
+
+  await store.put(newest("backups/"), Buffer.from("{"));
+  await doctorSays(/^fault: .*cannot be read \[backup-damaged]/);
+  await stop(agent);
+}, 300_000);
+
+test("the doctor finds that an offloaded object of the newest backup is gone", async () => {
+  const { store } = await serveS3();
+  const [port] = await findFreePorts(1);
+  const at = `--plaintext --addr 127.0.0.1:${port}`;
+  const node = `--bootstrap --allow-everyone --data-dir offloads --rpc-port ${port} --segment-bytes 64K`;
+  const agent = start(`agent ${node} --backup-to ${BUCKET}/b --offload-to ${BUCKET}/o`.split(" "), {
+    cwd,
+  });
+  await agent.says(/became-leader/);
+  await run(`topics create t --local-retention-bytes 64K ${at}`);
+  await run(`produce --topic t ${at}`, `${"x".repeat(100_000)}\n`.repeat(100));
+  await expect
+    .poll(() => run(`topics describe t ${at}`), { interval: 1000 })
+    .toMatch(/in [1-9]\d* object/);
+  await run(`backup --to ${BUCKET}/b ${at}`);
+  await run(`doctor ${at}`);
+  await store.remove(
+    store.puts.find((key) => key.startsWith("o/") && !key.includes("/claims/")) ?? "",
+  );
+  const doctor = async () => (await cairn(`doctor ${at}`.split(" "), { cwd })).stdout;
+  await expect.poll(doctor).toContain(": 1 [offloaded-objects-missing]");
+  await stop(agent);
+}, 300_000);

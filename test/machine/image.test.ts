@@ -37,7 +37,7 @@ test("three nodes elect a leader, and serve the commands of the page", async () 
 
 test("they serve Kafka clients with a certificate, inside and through the published ports", async () => {
   await guest.run(`${THREE} cp n1:/certs certs
-    ${THREE} exec n1 cairn topics create orders --certs-dir /certs --addr n1:8400`);
+    ${THREE} exec n1 cairn topics describe orders --certs-dir /certs --addr n1:8400`);
   const tls =
     "-X security.protocol=SSL -X ssl.ca.location=/root/certs/ca.pem -X ssl.certificate.location=/root/certs/root-client.pem -X ssl.key.location=/root/certs/root-client-key.pem";
   expect(await roundTrip(`kcat -b localhost:19092 ${tls}`, "outside")).toMatch(/^outside$/m);

@@ -14,10 +14,9 @@ import {
   type Server,
   type TLSSocket,
 } from "node:tls";
-
 import { watchTlsSocket } from "../sockets/dead-sockets.ts";
 import { readCertificates, writeCertificates } from "./pem-certificates.ts";
-import { whyUntrusted } from "./tls-trust.ts";
+import { explainVerdict, whyUntrusted } from "./tls-trust.ts";
 
 /** Contents of PEM files. */
 export interface ServerTls {
@@ -134,7 +133,7 @@ export function tcpOf(socket: Socket): Socket {
 export function whyRefused(error: HandshakeError, socket: TLSSocket): string {
   // A code such as CERT_HAS_EXPIRED, despite the types.
   const verdict: unknown = socket.authorizationError;
-  if (typeof verdict === "string" && verdict !== "") return verdict;
+  if (typeof verdict === "string" && verdict !== "") return explainVerdict(verdict);
   if (error.code === "ERR_SSL_HTTP_REQUEST") return "it speaks HTTP without TLS";
   // The message has also the functions and lines of OpenSSL's source.
   return error.reason ?? error.message;

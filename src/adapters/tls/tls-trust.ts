@@ -28,9 +28,15 @@ export function whyUntrusted(socket: TLSSocket, ca: Buffer | string): string | n
   if (socket.authorized) return null;
   // A code such as CERT_HAS_EXPIRED, despite the types.
   const verdict = String(socket.authorizationError ?? "not authorized");
-  if (!OTHER_AUTHORITY.has(verdict)) return verdict;
+  if (!OTHER_AUTHORITY.has(verdict)) return explainVerdict(verdict);
   const theirs = signerOf(String(issuer.CN ?? "another authority"), { raw });
   return `${verdict}: its certificate is from ${theirs}, this end trusts ${describeAuthorities(ca)}; ${REMEDY}`;
+}
+
+/** Adds a remedy to a verdict that a wrong clock may have caused. */
+export function explainVerdict(verdict: string): string {
+  if (verdict !== "CERT_NOT_YET_VALID" && verdict !== "CERT_HAS_EXPIRED") return verdict;
+  return `${verdict}: check the certificate's dates, and this machine's clock`;
 }
 
 function describeAuthorities(ca: Buffer | string): string {

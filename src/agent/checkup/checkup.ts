@@ -6,18 +6,23 @@ import { isDeepStrictEqual } from "node:util";
 import { traceOf } from "../../adapters/disk/file-watch.ts";
 import { EMPTY_SETUP, type MemberSetup } from "../../base/member-setup.ts";
 import type { Notice } from "../../base/notice.ts";
-import { type ClusterFinding, keyOfFinding, type ProblemCode } from "../../base/problems.ts";
+import { type ClusterFinding, keyOfFinding } from "../../base/problems.ts";
 import { isClusterSetting, withStandards } from "../../entries/cluster-settings.ts";
+import type { Survey } from "../../node/health/setups.ts";
 import type { NodeHost } from "../../node/ports.ts";
+import { sizeText } from "../../notation/topic-settings.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Need } from "../../service/access.ts";
 import type { Examination } from "../../service/requests/admin.ts";
-import type { AgentBackups } from "../agent-backups.ts";
+import type { DirectStore } from "../../service/requests/offload.ts";
 import type { AgentConfig } from "../config/config.ts";
+import { batchBytesMax } from "../config/node-options.ts";
 import { fieldName, SETTINGS } from "../config/settings.ts";
 import type { AgentSecurity } from "../security/agent-security.ts";
 import type { AgentUsers } from "../security/agent-users.ts";
+import { BackupWatch, type WatchedBackups } from "./backup-watch.ts";
 import { diagnose } from "./diagnosis.ts";
+import { InodeWatch } from "./inode-watch.ts";
 import { digestsOf, filesOf, type OwnFiles, readOwnFiles } from "./own-files.ts";
 import { allWarnings, type Warning } from "./start-warnings.ts";
 
@@ -25,6 +30,9 @@ import { allWarnings, type Warning } from "./start-warnings.ts";
 const LASTING_BEATS = 12;
 /** The status waits this long for the files, whose disk may hang. */
 const FRESH_MS_MAX = 250;
+/** It waits this long for the bucket. A slower check shows in a later status. */
+const BUCKET_MS_MAX = 600;
+const CERTIFIED_MAX = 200;
 
 export interface CheckupParts {
   readonly config: AgentConfig;
@@ -34,7 +42,9 @@ export interface CheckupParts {
   readonly host: NodeHost;
   readonly security: AgentSecurity;
   readonly users: Pick<AgentUsers, "ofFile" | "survey">;
-  readonly backups: Pick<AgentBackups, "newestMs" | "probe"> | null;
+  readonly backups: WatchedBackups | null;
+  /** The store of offloaded records. */
+  readonly store?: DirectStore | null;
   readonly telemetry: Telemetry;
 }
 
@@ -47,9 +57,10 @@ export class Checkup {
   /** The steps at which the next start would fail. */
   #failingSteps: readonly string[] = [];
   #warnings: readonly Warning[] = [];
-  #bucketProblem: ProblemCode | null = null;
-  #isProbeDue = true;
-  #isProbing = false;
+  readonly #backups: BackupWatch | null;
+  readonly #inodes: InodeWatch;
+  /** What those two had found at the last report. */
+  #watched: readonly Warning[] = [];
   #files: readonly string[];
   /** The state of the files when they were last read; null to read them again. */
   #trace: string | null = null;
@@ -59,7 +70,9 @@ export class Checkup {
   #faults = new Map<string, number>();
 
   constructor(parts: CheckupParts) {
-    const { config, version } = parts;
+    const { config, version, backups, host } = parts;
+    this.#backups = backups && new BackupWatch(backups, host, parts.store ?? null);
+    this.#inodes = new InodeWatch(config.dataDir);
     this.#parts = parts;
     this.#next = config;
     this.#files = filesOf(config);
@@ -75,14 +88,15 @@ export class Checkup {
     const { host, users } = this.#parts;
     const survey = host.survey?.();
     if (!survey) return [];
-    const { name, members, featureLevel } = host.status();
+    const { name, state, members, featureLevel } = host.status();
     return diagnose({
+      ...survey,
       self: name,
+      isServing: state === "serving",
       nowMs: Date.now(),
       featureLevel,
       members,
       setups: [{ ...this.#setup, name, clockAheadMs: 0 }, ...survey.setups],
-      unlimitedTopics: survey.unlimitedTopics,
       users: users.survey(),
       allows,
     });
@@ -90,7 +104,15 @@ export class Checkup {
 
   /** For the status. It includes a file that was edited a moment ago. */
   async examine(allows: (need: Need) => boolean): Promise<Examination> {
-    await Promise.race([this.#poll(), sleep(FRESH_MS_MAX, null, { ref: false })]);
+    const within = (ms: number, work: unknown): Promise<unknown> =>
+      Promise.race([work, sleep(ms, null, { ref: false })]);
+    await Promise.all([
+      within(FRESH_MS_MAX, this.#poll()),
+      within(FRESH_MS_MAX, this.#inodes.poll()),
+      within(BUCKET_MS_MAX, this.#backups?.demand()),
+    ]);
+    const problems = [...this.#watchedProblems()];
+    if (!isDeepStrictEqual(problems, this.#watched)) this.#report();
     return { version: this.#parts.version, findings: this.findings(allows) };
   }
 
@@ -101,9 +123,9 @@ export class Checkup {
     if (beat % LASTING_BEATS === 0) {
       this.#warnings = [...allWarnings(this.#parts.config, this.#contents)];
       if (this.#failingSteps.length > 0) this.#trace = null;
-      if (this.#bucketProblem !== null) this.#askForProbe();
     }
-    void this.#probeBucket();
+    void this.#backups?.poll();
+    void this.#inodes.poll();
     void this.#poll();
     this.#report();
     const before = this.#faults;
@@ -121,7 +143,7 @@ export class Checkup {
   noticed({ what }: Notice): void {
     if (what === "backup-failed" || what === "backup-stored") {
       this.#setup = { ...this.#setup, backupFailedMs: what === "backup-failed" ? Date.now() : 0 };
-      this.#askForProbe();
+      this.#backups?.invalidate();
       this.#report();
     }
     if (!what.endsWith("-reloaded")) return;
@@ -160,7 +182,7 @@ export class Checkup {
       digests: digestsOf(config, this.#contents),
       nextDigests: this.#failingSteps.length > 0 ? {} : digestsOf(this.#next, next.files),
     };
-    this.#askForProbe();
+    this.#backups?.invalidate();
     this.#report();
   }
 
@@ -177,33 +199,35 @@ export class Checkup {
     }
   }
 
-  #askForProbe(): void {
-    this.#isProbeDue = true;
-    void this.#probeBucket();
+  /** The settings of this agent that do not fit the cluster's topics. */
+  *#topicProblems({ settings, unlimitedTopics, messageBytesMax }: Survey): Generator<Warning> {
+    const { config, host } = this.#parts;
+    if (messageBytesMax >= batchBytesMax(config))
+      yield { what: "reserve-too-small", detail: `up to ${sizeText(messageBytesMax)}` };
+    const isDoubtful = unlimitedTopics.length > 0 || host.status().endOffset === 0;
+    if (isDoubtful && this.#next.retentionMs !== null && !("topic-retention-ms" in settings))
+      yield { what: "retention-only-default", detail: "retention-ms" };
+    if (isDoubtful && this.#next.retentionBytes !== null && !("topic-retention-bytes" in settings))
+      yield { what: "retention-only-default", detail: "retention-bytes" };
   }
 
-  /** While other members take the backups, nothing else would show that this one cannot. */
-  async #probeBucket(): Promise<void> {
-    const { backups, host } = this.#parts;
-    const founding = host.status().founding?.id;
-    if (!this.#isProbeDue || this.#isProbing || backups === null || founding === undefined) return;
-    this.#isProbeDue = false;
-    this.#isProbing = true;
-    this.#bucketProblem = await backups.probe(founding);
-    this.#isProbing = false;
-    this.#report();
+  *#watchedProblems(): Generator<Warning> {
+    if (this.#inodes.isExhausted) yield { what: "no-inodes" };
+    yield* this.#backups?.problems ?? [];
   }
 
-  *#ownProblems(): Generator<Warning> {
+  *#ownProblems(survey: Survey | null): Generator<Warning> {
     const { config, host } = this.#parts;
     yield* this.#warnings;
     for (const detail of this.#failingSteps) yield { what: "start-would-fail", detail };
     const { backupFailedMs, backupEveryMs } = this.#setup;
-    if (this.#bucketProblem !== null) yield { what: this.#bucketProblem };
-    else if (Date.now() < backupFailedMs + backupEveryMs) yield { what: "backup-failed" };
+    yield* this.#watched;
+    if (survey !== null) yield* this.#topicProblems(survey);
+    if (!this.#backups?.problems.length && Date.now() < backupFailedMs + backupEveryMs)
+      yield { what: "backup-failed" };
     if (config.featureLevel < host.status().featureLevel)
       yield { what: "setting-ignored", detail: "feature-level" };
-    const { settings: inLog = {}, pendingSettings = [] } = host.survey?.() ?? {};
+    const { settings: inLog = {}, pendingSettings = [] } = survey ?? {};
     if (pendingSettings.length > 0)
       yield { what: "setting-pending", detail: pendingSettings.join("; ") };
     for (const name of SETTINGS.keys()) {
@@ -218,11 +242,24 @@ export class Checkup {
   }
 
   #report(): void {
-    const { host, backups } = this.#parts;
+    const { host, backups, users } = this.#parts;
+    const survey = host.survey?.() ?? null;
+    this.#watched = [...this.#watchedProblems()];
     const problems: Record<string, string> = {};
-    for (const { what, detail = "" } of this.#ownProblems())
+    for (const { what, detail = "" } of this.#ownProblems(survey))
       problems[what] = problems[what] ? `${problems[what]}, ${detail}` : detail;
-    this.#setup = { ...this.#setup, problems, backupMs: backups?.newestMs() ?? 0 };
+    // Members pass on what they hear, so that a rolling restart forgets no certificate.
+    const own = users.survey();
+    const known = new Set(
+      [own, this.#setup, ...(survey?.setups ?? [])].flatMap((each) => each.certified),
+    );
+    this.#setup = {
+      ...this.#setup,
+      problems,
+      peers: Object.fromEntries(this.#next.peers?.map(({ id, address }) => [id, address]) ?? []),
+      certified: own.passwordless.filter((name) => known.has(name)).slice(0, CERTIFIED_MAX),
+      backupMs: backups?.newestMs() ?? 0,
+    };
     if (host.status().state === "serving") host.discovered({ kind: "setup", setup: this.#setup });
   }
 }

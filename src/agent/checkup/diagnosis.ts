@@ -9,6 +9,7 @@ import {
   isProblem,
   type ProblemCode,
 } from "../../base/problems.ts";
+import type { Survey } from "../../node/health/setups.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 import { LIST_RIGHTS, type Need, topicNeed } from "../../service/access.ts";
 import { isLoopbackAddress } from "../config/member-names.ts";
@@ -19,16 +20,21 @@ export interface UserSurvey {
   readonly doubled: readonly string[];
   /** With two credentials that are not known to be one password. */
   readonly separate: readonly string[];
+  /** The subjects of rules that are no users. */
+  readonly passwordless: readonly string[];
+  /** Those of them that have shown this member a certificate. */
+  readonly certified: readonly string[];
 }
 
-export interface ClusterView {
+export interface ClusterView
+  extends Pick<Survey, "unlimitedTopics" | "missingTopics" | "strays" | "outsiders" | "diskError"> {
+  readonly isServing: boolean;
   /** Whether the reader of the findings has a right. */
   readonly allows: (need: Need) => boolean;
   readonly users: UserSurvey;
   readonly self: string;
   readonly nowMs: number;
   readonly featureLevel: number;
-  readonly unlimitedTopics: readonly string[];
   readonly members: readonly Pick<
     MemberInfo,
     "id" | "address" | "standing" | "isUp" | "kafkaAddress"
@@ -37,6 +43,8 @@ export interface ClusterView {
   readonly setups: readonly ReportedSetup[];
 }
 
+/** Each member finds these for itself, but they are no fault of that member. */
+const OF_THE_STORES: readonly ProblemCode[] = ["backup-damaged", "offloaded-objects-missing"];
 const NAMES_MAX = 100;
 /** Far more than a report takes to arrive. */
 const CLOCKS_APART_MS_MAX = 10_000;
@@ -47,7 +55,15 @@ type Findings = Generator<ClusterFinding>;
 
 export function diagnose(given: ClusterView): ClusterFinding[] {
   const view = { ...given, setups: given.setups.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+  const { self, isServing, members, setups, diskError } = view;
+  // A node that has failed or was removed has no links and an old state, so it speaks only of itself.
+  if (!isServing || !members.some(({ id }) => id === self)) {
+    const own = [...ofMembers({ ...view, setups: setups.filter(({ name }) => name === self) })];
+    return diskError === null ? own : [findingOf("disk-failed", [self], diskError), ...own];
+  }
   return [
+    ofStrays,
+    ofPeers,
     ofMembers,
     ofDifferences,
     ofUsers,
@@ -55,7 +71,7 @@ export function diagnose(given: ClusterView): ClusterFinding[] {
     ofAddresses,
     ofClocks,
     ofBackups,
-    ofRetention,
+    ofTopics,
     ofVersions,
   ].flatMap((check) => [...check(view)]);
 }
@@ -63,7 +79,34 @@ export function diagnose(given: ClusterView): ClusterFinding[] {
 function* ofMembers({ setups }: ClusterView): Findings {
   for (const { name, problems } of setups)
     for (const [code, detail] of Object.entries(problems))
-      if (isProblem(code)) yield findingOf(code, [name], detail);
+      if (isProblem(code))
+        yield findingOf(code, OF_THE_STORES.includes(code) ? [] : [name], detail);
+}
+
+function* ofStrays({ self, strays, outsiders }: ClusterView): Findings {
+  const old = strays.flatMap(({ kind, name, address }) =>
+    kind === "ancestor" ? `${name} at ${address}` : [],
+  );
+  if (old.length > 0)
+    yield findingOf(
+      "clusters-differ",
+      [],
+      `the older one still runs on ${old.sort().join(", ")}, and ${self} was restored or recovered since`,
+    );
+  for (const { kind, name, address } of strays)
+    if (kind === "clone")
+      yield findingOf("member-runs-twice", [name], `the later one connects from ${address}`);
+  for (const name of outsiders) yield findingOf("not-a-member", [name]);
+}
+
+/** A list may lack a member, as after the cluster has grown. */
+function* ofPeers({ members, setups }: ClusterView): Findings {
+  const differences = members.flatMap(({ id }) => {
+    const sides = [...grouped(setups.map(({ name, peers }) => [name, peers[id]]))];
+    const each = sides.map(([address, names]) => `${id}=${address} on ${names.join(", ")}`);
+    return sides.length > 1 ? each.join(" versus ") : [];
+  });
+  if (differences.length > 0) yield findingOf("peers-differ", [], differences.join("; "));
 }
 
 /** Every client may read findings, so they only count the names that it may not see. */
@@ -109,10 +152,13 @@ function* ofDifferences({ setups }: ClusterView): Findings {
   }
 }
 
-function* ofUsers({ users, allows }: ClusterView): Findings {
+function* ofUsers({ users, setups, allows }: ClusterView): Findings {
   if (users.isSuspended) yield findingOf("access-suspended", []);
   yield* naming("user-doubled", users.doubled, () => allows(LIST_RIGHTS));
   yield* naming("passwords-separate", users.separate, () => allows(LIST_RIGHTS));
+  const certified = new Set([users, ...setups].flatMap((each) => each.certified));
+  const unknown = users.passwordless.filter((name) => !certified.has(name));
+  yield* naming("rules-without-user", unknown, () => allows(LIST_RIGHTS));
 }
 
 function* ofVoters({ self, members }: ClusterView): Findings {
@@ -120,8 +166,11 @@ function* ofVoters({ self, members }: ClusterView): Findings {
     if (!isUp && id !== self && standing !== "none")
       yield findingOf("member-unreachable", [id], `${self} has no link to it`);
   const voters = members.filter(({ standing }) => standing === "voter").length;
-  if (voters === 1) yield findingOf("one-voter", []);
-  if (voters === 2) yield findingOf("two-voters", []);
+  const learners = members
+    .flatMap(({ id, standing }) => (standing === "learner" ? `${id} is a learner` : []))
+    .join(", ");
+  if (voters === 1) yield findingOf("one-voter", [], learners);
+  if (voters === 2) yield findingOf("two-voters", [], learners);
 }
 
 function* ofAddresses({ members }: ClusterView): Findings {
@@ -174,8 +223,10 @@ function* ofBackups({ setups, nowMs }: ClusterView): Findings {
   else if (newestMs === 0) yield findingOf("no-backup", []);
 }
 
-function ofRetention({ unlimitedTopics, allows }: ClusterView): Findings {
-  return naming("no-retention", unlimitedTopics, (name) => allows(topicNeed(name, "describe")));
+function* ofTopics({ unlimitedTopics, missingTopics, allows }: ClusterView): Findings {
+  const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
+  yield* naming("no-retention", unlimitedTopics, maySee);
+  yield* naming("topics-missing", missingTopics, maySee);
 }
 
 function* ofVersions({ setups, members, featureLevel }: ClusterView): Findings {

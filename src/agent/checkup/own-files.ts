@@ -2,7 +2,7 @@
 // touches neither the data directory nor a store: they may hang.
 
 import { createHash } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import { readPolicyLines } from "../../adapters/access/policy-lines.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
@@ -38,11 +38,37 @@ function authorityKeysOf({ serverTls, peerTls }: AgentConfig): string[] {
   );
 }
 
+function readableKeysOf(config: AgentConfig): string[] {
+  const {
+    serverTls,
+    peerTls,
+    backupKeyFile,
+    offloadKeyFile,
+    gossipKeyringFile,
+    s3CredentialsDir: folder,
+  } = config;
+  const secret = folder && path.join(folder, "AWS_SECRET_ACCESS_KEY");
+  const files = [
+    serverTls?.key,
+    peerTls?.key,
+    ...authorityKeysOf(config),
+    backupKeyFile,
+    offloadKeyFile,
+    gossipKeyringFile,
+    secret,
+  ];
+  return [...new Set(files)].flatMap((file) =>
+    file && existsSync(file) && (statSync(file).mode & 0o004) !== 0 ? path.basename(file) : [],
+  );
+}
+
 /** What a start reads. A field is absent if its file is wrong, or if the agent does not use the feature. */
 export interface OwnFiles {
   serverTls?: TlsPems | null;
   peerTls?: TlsPems | null;
   hasAuthorityKey?: boolean;
+  /** The names of files with secrets that every user may read. */
+  readableKeys?: readonly string[];
   rules?: AccessRules;
   users?: Users;
   gossipKeys?: readonly string[];
@@ -61,6 +87,7 @@ export const FILE_STEPS: StartSteps = {
     peerTls: readPems(config, "peer"),
     hasAuthorityKey: authorityKeysOf(config).some(existsSync),
   }),
+  permissions: (config) => ({ readableKeys: readableKeysOf(config) }),
   "access rules": async (config) => ({ rules: await openRules(config) }),
   "kafka-users-file": ({ kafkaUsersFile: file }) => ({
     users: file === null ? new Map() : readUsers(file, "kafka-users-file"),

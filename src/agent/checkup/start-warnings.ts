@@ -3,6 +3,7 @@
 
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { ProblemCode } from "../../base/problems.ts";
+import { timeText } from "../../notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { isTemporaryPlace } from "../config/data-dir.ts";
 import { bracketed, isLoopback, isUnspecified, splitAddress } from "../config/member-names.ts";
@@ -11,6 +12,8 @@ import { hasEnoughDescriptors } from "../descriptor-share.ts";
 import { expiryOf } from "../security/certificate-expiry.ts";
 import { hostsMissingIn } from "../security/certificate-hosts.ts";
 import type { OwnFiles } from "./own-files.ts";
+
+const HOUR_MS = 3_600_000;
 
 export interface Warning {
   readonly what: ProblemCode;
@@ -41,12 +44,17 @@ export function* settingWarnings(config: AgentConfig, { serverTls }: OwnFiles): 
       };
 }
 
-/** Adds the warnings that the agent's parts log with facts of their own, and the authority's key. */
+/** Adds the warnings that the agent's parts log with facts of their own, and those that no start logs. */
 export function* allWarnings(config: AgentConfig, files: OwnFiles): Generator<Warning> {
   yield* settingWarnings(config, files);
   if (config.record !== null) yield { what: "recording" };
   if (!hasEnoughDescriptors(config.limits)) yield { what: "few-descriptors" };
   if (files.rules?.casbin.warnings.length) yield { what: "access-rules-doubtful" };
+  if (files.readableKeys?.length)
+    yield { what: "keys-readable", detail: files.readableKeys.join(", ") };
+  const { backupKeep: keepMs, backupEvery: everyMs } = config;
+  if (keepMs !== null && (keepMs <= HOUR_MS || keepMs < everyMs))
+    yield { what: "backup-keep-short", detail: timeText(keepMs) };
   if (files.hasAuthorityKey) yield { what: "authority-key-on-node" };
   const [end] = [files.serverTls, files.peerTls]
     .flatMap((pems) => (pems ? [...readCertificates(pems.cert), ...readCertificates(pems.ca)] : []))

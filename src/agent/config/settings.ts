@@ -38,6 +38,7 @@ import {
   TAGS,
   TIME,
 } from "./setting-values.ts";
+import { topicList } from "./topic-list.ts";
 
 interface Details {
   /** The default, as it would be written in the configuration file. Without one it is null. */
@@ -193,6 +194,7 @@ const TABLE = {
     orUnlimited(amount("MS", 1000)),
     "only for the topic `default`: age of records [unlimited]",
   ),
+  topics: setting(kind("LIST", topicList), "create at the bootstrap: name:partitions,..."),
   ...FIRST_SETTINGS,
   "backup-to": setting(BUCKET, "back up to s3://bucket/path, and start from there [off]"),
   "backup-every": setting(TIME, "time between backups, such as 15m", { standard: "24h" }),

@@ -2,12 +2,14 @@
 
 import { Sasl } from "../../adapters/kafka/sasl.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
+import { EVERY, subjectOfRule } from "../../entries/access.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Access } from "../../service/access.ts";
 import type { LogService } from "../../service/log-service.ts";
 import type { RightsLease } from "../../service/rights/lease.ts";
 import { isOnePassword } from "../../service/rights/validation.ts";
 import type { UserSurvey } from "../checkup/diagnosis.ts";
+import { ANONYMOUS } from "../config/kafka-listeners.ts";
 import { Reloader } from "./reload.ts";
 import { readUsers } from "./users-file.ts";
 
@@ -17,7 +19,11 @@ export class AgentUsers {
   readonly #access: Access;
   readonly #lease: RightsLease;
   /** PERF: listing all users takes milliseconds, so the result is kept until the log changes them. */
-  #separate: { readonly version: unknown; readonly names: readonly string[] } | null = null;
+  #listed = {
+    version: undefined as unknown,
+    separate: [] as string[],
+    passwordless: [] as string[],
+  };
   #reloader: Reloader | null = null;
 
   constructor({ access, rights }: LogService) {
@@ -34,17 +40,25 @@ export class AgentUsers {
   survey(): UserSurvey {
     const view = this.#lease.views?.committed;
     const version = view?.summary();
-    if (view !== undefined && this.#separate?.version !== version) {
-      const all = [...new Set(view.all().credentials.map(({ user }) => user))];
-      this.#separate = {
+    if (view !== undefined && this.#listed.version !== version) {
+      const { credentials, rules } = view.all();
+      const users = new Set(credentials.map(({ user }) => user));
+      const subjects = [...new Set(rules.map(subjectOfRule))];
+      this.#listed = {
         version,
-        names: all.filter((user) => !isOnePassword(view.credentialsOf(user))),
+        separate: [...users].filter((user) => !isOnePassword(view.credentialsOf(user))),
+        passwordless: subjects.filter(
+          (name) => !users.has(name) && name !== EVERY && name !== ANONYMOUS,
+        ),
       };
     }
+    const passwordless = this.#listed.passwordless.filter((name) => !this.ofFile.has(name));
     return {
       isSuspended: version?.mode === "suspended",
       doubled: [...this.ofFile.keys()].filter((name) => this.#access.hasUser(name)),
-      separate: this.#separate?.names ?? [],
+      separate: this.#listed.separate,
+      passwordless,
+      certified: passwordless.filter((name) => this.#access.certified.has(name)),
     };
   }
 

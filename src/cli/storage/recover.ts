@@ -280,13 +280,13 @@ function describePlan(plan: Plan): string[] {
     return [row, `    cut in ${placeIn(lost)}:`, `    ${lost.what}`];
   });
   return [
-    `Cluster ${chosen.identity.clusterId}, in these directories:`,
+    `Cluster ${chosen.membership.founding?.id ?? chosen.identity.clusterId}, in these directories:`,
     ...rows,
     ...empty.map((each) => `  ${describeEmpty(each)}`),
     ...unusable.map(({ directory, why }) => `  ${directory}  cannot be used: ${why}`),
     ...describeCorruptEntries(plan),
     `The longest log becomes a new cluster of ${identity.nodeName} alone, in ${into}:`,
-    `  cluster id ${identity.clusterId}, term ${term}`,
+    `  it gets a new identity, and begins with term ${term}`,
     "The directories above are not changed.",
     ...(mayBeLost.length === 0
       ? ["No acknowledged record is lost."]

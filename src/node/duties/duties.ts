@@ -28,6 +28,8 @@ export interface Duty {
   /** Whether it cannot go on until the disk has more room, although the log may have enough. */
   readonly lacksRoom?: boolean;
   readonly pressure?: Pressure;
+  /** Whether the node is not ready, because declared topics are still to be created. */
+  readonly awaitsTopics?: boolean;
 
   /** The log is open, and the node begins to serve. */
   start?(now: Instant): void;
@@ -87,6 +89,10 @@ export class Duties {
 
   get conditions(): readonly Condition[] {
     return this.#duties.find(({ conditions }) => conditions !== undefined)?.conditions ?? [];
+  }
+
+  get awaitsTopics(): boolean {
+    return this.#duties.some(({ awaitsTopics }) => awaitsTopics === true);
   }
 
   /** The worst that any duty reports. */

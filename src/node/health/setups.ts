@@ -6,12 +6,14 @@ import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids
 import { EMPTY_SETUP, type MemberSetup, type ReportedSetup } from "../../base/member-setup.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { SettingChanges } from "../../entries/cluster-settings.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { DEFAULT_TOPIC, largestLimitOf } from "../../entries/topics.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { FirstSettings } from "../duties/first-settings.ts";
+import { messageOf } from "../node-status.ts";
 import type { Links } from "../peers/links.ts";
+import type { Stray } from "../peers/strays.ts";
 import { encodeReport } from "../peers/wire/report-wire.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
 import { reportedSettingsOf, type VoterSettings } from "./voter-settings.ts";
@@ -29,6 +31,17 @@ export interface Survey {
   readonly settings: SettingChanges;
   /** Describes each value of this node that cannot become a setting of the cluster yet. */
   readonly pendingSettings: readonly string[];
+  /** The declared topics that do not exist. */
+  readonly missingTopics: readonly string[];
+  /** The highest limit on a message that a topic or the cluster has; 0 for none. */
+  readonly messageBytesMax: number;
+  /** Lists the live objects of offloaded records that entries up to this one have stored. */
+  readonly objectsUpTo: (index: number) => string[];
+  readonly strays: readonly Stray[];
+  /** The nodes that have a link, and are no members. */
+  readonly outsiders: readonly string[];
+  /** The error with which this node's disk has failed; null if it has not. */
+  readonly diskError: string | null;
 }
 
 export class Setups implements Duty {
@@ -37,6 +50,8 @@ export class Setups implements Duty {
   readonly #firstSettings: FirstSettings;
   readonly #voters: VoterSettings;
   #own: MemberSetup | null = null;
+  /** Whether this node has had an entry of its leader's term. Until then its state may be far behind. */
+  #hasCaughtUp = false;
   /** The links that have carried it. */
   readonly #sent = new Set<LinkId>();
   readonly #reported = new Map<MemberId, { readonly setup: ReportedSetup; readonly at: Instant }>();
@@ -61,8 +76,10 @@ export class Setups implements Duty {
   }
 
   advance(now: Instant): void {
-    if (this.#own === null) return;
     const { replica, clocks, duties, options } = this.#context;
+    this.#hasCaughtUp ||=
+      replica.raft?.leader != null && replica.state.committed.term === replica.raft.term;
+    if (this.#own === null) return;
     for (const { id } of replica.state.membership.members) {
       const to = this.#links.routeTo(id, "control");
       if (to === null || this.#sent.has(to.link) || !this.#links.helloOf(id)?.knowsReports)
@@ -96,12 +113,31 @@ export class Setups implements Duty {
         ? (this.#reported.get(id)?.setup ?? [])
         : { ...OLDER, name: nameOf(id) };
     });
-    const { settings, committed } = this.#context.replica.state;
+    const { replica, options, lifecycle } = this.#context;
+    const { settings, committed, topics, membership } = replica.state;
+    const ifCaughtUp = (found: string[]): string[] => (this.#hasCaughtUp ? found : []);
+    const declared = options.declaredTopics?.map(({ name }) => name) ?? [];
+    const linked = new Set(this.#links.greetings.map(({ member }) => nameOf(member)));
+    for (const { id } of membership.members) linked.delete(nameOf(id));
     return {
       setups,
       unlimitedTopics: unlimitedTopics(this.#context),
       settings: settings.changesAt(committed.index),
-      pendingSettings: this.#firstSettings.describePending(),
+      pendingSettings: ifCaughtUp(this.#firstSettings.describePending()),
+      missingTopics: ifCaughtUp(declared.filter((name) => topics.latest(name) === null)),
+      messageBytesMax: Math.max(
+        largestLimitOf(topics.all),
+        settings.committed["topic-message-bytes"],
+      ),
+      objectsUpTo: (last) =>
+        ifCaughtUp(
+          topics.offload.topics.flatMap(({ objects }) =>
+            objects.flatMap(({ name, index }) => (index <= last ? name : [])),
+          ),
+        ),
+      strays: this.#links.strays.recent(this.#context.now()),
+      outsiders: ifCaughtUp([...linked]),
+      diskError: lifecycle.poison && messageOf(lifecycle.poison),
     };
   }
 

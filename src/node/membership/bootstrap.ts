@@ -37,6 +37,7 @@ import {
 import type { Founding } from "../../entries/founding.ts";
 import type { RaftMessage } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
+import { hasOnlyDeclaredTopics } from "../duties/declared-topics.ts";
 import type { Duty } from "../duties/duties.ts";
 import { bootstrapSettings } from "../duties/first-settings.ts";
 import type { OutputDraft } from "../output.ts";
@@ -275,8 +276,12 @@ export class Bootstrap implements Duty {
 
   /** Whether this node may give up the log of its own cluster for the other one. */
   #mayGiveUp({ ours }: ClusterConflict): boolean {
-    const { end, producerCount, committed, topics } = this.#replica.state;
-    const isEmpty = end.endOffset === 0 && producerCount === 0 && !topics.isUsed;
+    const { end, producerCount, committed, groups } = this.#replica.state;
+    const isEmpty =
+      end.endOffset === 0 &&
+      producerCount === 0 &&
+      groups.size === 0 &&
+      hasOnlyDeclaredTopics(this.#context);
     const isUnused = isEmpty && committed.index === end.index;
     return isUnused || this.#options.givesUpFounding === ours.id;
   }

@@ -22,7 +22,7 @@ import {
 } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
 import { MEMBERS_MAX, memberId, nameOf } from "../../entries/cluster-members.ts";
-import type { Founding } from "../../entries/founding.ts";
+import { type Founding, supersedes } from "../../entries/founding.ts";
 import type { Lane } from "../../ports/network.ts";
 import type { Dial, LinkClose, LinkSend, MemberAddress } from "../protocol.ts";
 import { AcceptedLinks, type Dialer } from "./accepted-links.ts";
@@ -30,6 +30,7 @@ import { type ClusterInfo, clusterMismatch, type LogReach } from "./cluster-info
 import { DuplicateProcesses } from "./duplicate-processes.ts";
 import { greetingFault, isBound, notBound } from "./identity.ts";
 import { PeerFaults } from "./peer-faults.ts";
+import { Strays } from "./strays.ts";
 import { type Route, RouteBytes } from "./wire/head.ts";
 import {
   decodeMessage,
@@ -142,6 +143,7 @@ interface Outgoing {
 }
 
 export class Links {
+  readonly strays = new Strays();
   readonly #options: LinksOptions;
   /** See startOf. The one that was heard last is at the end. */
   readonly #starts = new Map<MemberId, number>();
@@ -728,6 +730,7 @@ export class Links {
     const to = nameOf(member);
     const parts = encodeHello(this.#routeTo(to), { ...this.#hello(to, lane), toCopy: true });
     this.#output.sends.push({ link, parts });
+    this.strays.note(now, { kind: "clone", name: to, address: double.copy.from });
     const facts = { peer: nameOf(member), at: double.first.from, copyAt: double.copy.from };
     this.#warn(now, "peer-runs-twice", `${member} twice`, { ...facts, why: RUNS_TWICE });
     return true;
@@ -754,6 +757,8 @@ export class Links {
     const claim = clusterInfo?.claim ?? (hello.awaits ? "none" : "member");
     const { founding } = this.#options.clusterInfo();
     const isOurs = founding !== null && clusterInfo?.founding?.id === founding.id;
+    if (founding !== null && clusterInfo?.founding && supersedes(founding, clusterInfo.founding))
+      this.strays.note(now, { kind: "ancestor", name, address: hello.address });
     const isNamed = claim !== "none" && clusterInfo?.hasLog !== false && !isOurs;
     if (isNamed) this.#claimant = { name, claim, clusterInfo, receivedAt: now };
     // Its cluster no longer lists this node, which it had mistaken for another member.

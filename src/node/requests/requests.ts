@@ -17,6 +17,7 @@ import type { Draft, EntryHead } from "../../entries/entry.ts";
 import { startsOffloading } from "../../entries/offload-settings.ts";
 import { hasKafkaSettings } from "../../entries/topics.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
+import type { DeclaredTopics } from "../duties/declared-topics.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
@@ -51,6 +52,7 @@ export interface RequestParts {
   readonly admin: Administration;
   readonly groups: ConsumerGroups;
   readonly offloading: Offloading;
+  readonly declared: DeclaredTopics;
   readonly output: OutputDraft;
   readonly standing: Standing;
 }
@@ -207,6 +209,7 @@ export class Requests implements Duty {
       appends.refuse(given.requestId, fault);
       return;
     }
+    if (given.draft.kind === "topic") this.#parts.declared.advance(now);
     const request = given.draft.kind === "topic" ? this.#withDefaults(given) : given;
     if (!forwarding.maybeForward(now, request)) appends.request(now, request, this.#notLeader);
   }

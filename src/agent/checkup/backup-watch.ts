@@ -1,0 +1,126 @@
+// Checks whether this member could restore the newest backup. It reads the manifest and lists the
+// objects, but downloads none. While other members take the backups, nothing else would show that.
+
+import type { BackupBucket } from "../../backup/bucket/bucket.ts";
+import { keyIdsOf } from "../../backup/bucket/manifest.ts";
+import { writerOf } from "../../entries/offload.ts";
+import type { NodeHost } from "../../node/ports.ts";
+import type { StoreResult } from "../../ports/object-store.ts";
+import type { DirectStore } from "../../service/requests/offload.ts";
+import type { AgentBackups } from "../agent-backups.ts";
+import type { Warning } from "./start-warnings.ts";
+
+const EVERY_MS = 600_000;
+/** Requests cost money, and the console asks for the status all the time. So it gets a burst of checks, and then one a minute. */
+const ASKED_EVERY_MS = 60_000;
+const BURST = 20;
+/** The store retries for minutes. It counts as unreadable after this many errors in one check. */
+const FAILURES_MAX = 3;
+const UNREADABLE: Warning = { what: "backup-path-unreadable" };
+
+export type WatchedBackups = Pick<AgentBackups, "newestMs" | "openForChecks">;
+
+export class BackupWatch {
+  problems: readonly Warning[] = [];
+  readonly #backups: WatchedBackups;
+  readonly #host: NodeHost;
+  readonly #offloaded: DirectStore | null;
+  #checking: Promise<void> | null = null;
+  #dueMs = 0;
+  /** Each check on demand moves this time ahead. */
+  #spentUntilMs = 0;
+  #failures = 0;
+
+  constructor(backups: WatchedBackups, host: NodeHost, offloaded: DirectStore | null) {
+    this.#backups = backups;
+    this.#host = host;
+    this.#offloaded = offloaded;
+  }
+
+  /** Makes a check due, because keys, credentials or backups have changed. */
+  invalidate(): void {
+    this.#dueMs = 0;
+  }
+
+  /** Begins a check if one is due. Resolves when none runs. */
+  async poll(): Promise<void> {
+    const founding = this.#host.status().founding?.id;
+    if (founding !== undefined && performance.now() >= this.#dueMs)
+      this.#checking ??= this.#check(founding).finally(() => {
+        this.#checking = null;
+      });
+    await this.#checking;
+  }
+
+  /** Checks now, unless that was demanded too often. */
+  async demand(): Promise<void> {
+    const nowMs = performance.now();
+    if (this.#spentUntilMs - nowMs > BURST * ASKED_EVERY_MS) return;
+    this.#spentUntilMs = Math.max(this.#spentUntilMs, nowMs) + ASKED_EVERY_MS;
+    this.invalidate();
+    await this.poll();
+  }
+
+  async #check(founding: string): Promise<void> {
+    this.#dueMs = performance.now() + EVERY_MS;
+    this.#failures = 0;
+    try {
+      const bucket = await this.#backups.openForChecks(() => {
+        if (++this.#failures >= FAILURES_MAX) this.problems = [UNREADABLE];
+      });
+      this.problems = await this.#examine(bucket, founding);
+    } catch {
+      this.problems = [UNREADABLE];
+    }
+    if (this.problems.length > 0)
+      this.#dueMs = Math.min(this.#dueMs, performance.now() + ASKED_EVERY_MS);
+  }
+
+  async #examine(bucket: BackupBucket, founding: string): Promise<Warning[]> {
+    const hadBackup = this.#backups.newestMs() > 0;
+    const owner = await bucket.cluster();
+    if (owner !== null && owner.founding !== founding) return [{ what: "backup-path-taken" }];
+    const newest = (await bucket.backups()).at(-1);
+    if (newest === undefined)
+      return hadBackup ? [{ what: "backup-damaged", detail: "it was deleted" }] : [];
+    const backup = await bucket.readIfIntact(newest.key);
+    if (backup === null)
+      return [{ what: "backup-damaged", detail: `${newest.key} cannot be read` }];
+    const problems: Warning[] = [];
+    // The manifest is written last, so a later listing has all its objects.
+    const stored = await bucket.files();
+    const lost = backup.files.filter(({ object, bytes }) => stored.get(object)?.bytes !== bytes);
+    if (lost[0] !== undefined) {
+      const detail = `${lost.length} of its ${backup.files.length} objects are missing or have another size, such as ${lost[0].object}`;
+      problems.push({ what: "backup-damaged", detail });
+    }
+    const keyIds = keyIdsOf(backup).filter((id) => !bucket.keys?.get(id));
+    if (keyIds.length > 0) problems.push({ what: "backup-key-missing", detail: keyIds.join(", ") });
+    return [...problems, ...(await this.#examineOffloaded(backup.end.index))];
+  }
+
+  /** A backup only refers to offloaded records. The node itself reports a store that fails. */
+  async #examineOffloaded(lastIndex: number): Promise<Warning[]> {
+    if (this.#offloaded === null) return [];
+    const needed = (): string[] => this.#host.survey?.()?.objectsUpTo(lastIndex) ?? [];
+    const unseen = new Set(needed());
+    for (const writer of new Set([...unseen].map(writerOf))) {
+      let token: string | null = null;
+      do {
+        const page: StoreResult = await this.#offloaded.perform({
+          kind: "list",
+          prefix: `${writer}/`,
+          token,
+        });
+        if (page.kind !== "listed") return [];
+        for (const { name } of page.objects) unseen.delete(name);
+        token = page.next;
+      } while (token !== null);
+    }
+    // Retention may have deleted some meanwhile.
+    const lost = unseen.size === 0 ? [] : needed().filter((name) => unseen.has(name));
+    return lost.length === 0
+      ? []
+      : [{ what: "offloaded-objects-missing", detail: `${lost.length}` }];
+  }
+}

@@ -1,0 +1,78 @@
+// Parses the setting `topics`, such as `orders:3:retention=7d,prices:cleanup=compact`.
+
+import { z } from "zod";
+import { Failure } from "../../base/failure.ts";
+import {
+  CLUSTER_DEFAULT,
+  DEFAULT_TOPIC,
+  isPartitionCount,
+  NEW_TOPIC_SETTINGS,
+  PARTITIONS_MAX,
+  validateTopicName,
+  validateTopicSettings,
+} from "../../entries/topics.ts";
+import type { DeclaredTopic } from "../../node/protocol.ts";
+import { type SettingFlags, settingsOf } from "../../notation/topic-settings.ts";
+import { refuse } from "./setting-values.ts";
+
+const RULE = "expected NAME[:PARTITIONS][:SETTING=VALUE],... such as orders:3:retention=7d,audit";
+/** The leader creates all of them in one turn. */
+const TOPICS_MAX = 200;
+
+/** By the flags of `cairn topics create`. */
+const FLAGS = new Map<string, keyof SettingFlags>([
+  ["retention", "retention"],
+  ["retention-bytes", "retentionBytes"],
+  ["cleanup", "cleanup"],
+  ["record-bytes-max", "recordBytesMax"],
+  ["compact-after", "compactAfter"],
+  ["tombstones", "tombstones"],
+]);
+
+/** Takes a text with commas, or a list of texts. */
+export const topicList: z.ZodType<readonly DeclaredTopic[]> = z
+  .unknown()
+  .transform((value, context) => {
+    // The comma of `cleanup=compact,delete` does not begin another topic.
+    const separator = /(?<!=compact|=delete),|,(?!\s*(?:compact|delete)\s*(?:[:,]|$))/;
+    const items = typeof value === "string" ? value.split(separator) : value;
+    if (!Array.isArray(items) || items.some((item) => typeof item !== "string"))
+      return refuse(context, RULE);
+    if (items.length > TOPICS_MAX) return refuse(context, `expected at most ${TOPICS_MAX} topics`);
+    try {
+      const topics = items.map(parseTopic);
+      const names = topics.map(({ name }) => name.toLowerCase());
+      const twice = names.find((name, at) => names.indexOf(name) < at);
+      return twice === undefined ? topics : refuse(context, `the topic ${twice} is listed twice`);
+    } catch (error) {
+      if (error instanceof Failure)
+        return refuse(context, error.message.replace(/^--|, got .*/g, ""));
+      throw error;
+    }
+  });
+
+function parseTopic(text: string): DeclaredTopic {
+  const [name = "", ...parts] = text.split(":").map((part) => part.trim());
+  const count = /^\d+$/.test(parts[0] ?? "") ? Number(parts.shift()) : null;
+  if (count !== null && !isPartitionCount(count))
+    throw new Failure(`expected 1 to ${PARTITIONS_MAX} partitions for ${name}`);
+  if (name === DEFAULT_TOPIC) throw new Failure("the topic default always exists: leave it out");
+  const settings = settingsOf(Object.fromEntries(parts.map(parseFlag)));
+  const fault = validateTopicName(name) ?? validateTopicSettings(settings);
+  if (fault !== null) throw new Failure(fault);
+  return {
+    name,
+    partitions: count ?? CLUSTER_DEFAULT,
+    settings: { ...NEW_TOPIC_SETTINGS, ...settings },
+  };
+}
+
+function parseFlag(text: string): [keyof SettingFlags, string] {
+  if (/^\d+$/.test(text))
+    throw new Failure("every member stores every topic: leave out the number of replicas");
+  const [, name = "", value = ""] = /^(.*?)=(.*)$/.exec(text) ?? [];
+  const flag = FLAGS.get(name);
+  if (flag === undefined)
+    throw new Failure(`${RULE}; the settings are ${[...FLAGS.keys()].join(", ")}`);
+  return [flag, value];
+}
