@@ -170,9 +170,9 @@ test.each([
   const name = "jobs-0.retry-1h.jobs-0";
   const begin = vi.spyOn(History.prototype, "begin");
   const { checkTail, read } = Topic.prototype;
-  // The program reads the retry topic to see whether work is left.
+  // The program reads one retry to see whether work is left. The trim itself reads them all.
   vi.spyOn(Topic.prototype, "read").mockImplementation(async function* (this: Topic, options) {
-    if (this.name === name) {
+    if (this.name === name && options?.limit === 1) {
       const endOffset = await this.trim(await checkTail.call(this));
       const history = begin.mock.contexts[0] as History;
       if (who === "the operator") history.roomTrims.push({ name, partition: 0, endOffset });
