@@ -37,6 +37,8 @@ export class Visits {
   readonly #startedAt = performance.now();
   #lastAt = this.#startedAt;
   #longestGapMs = 0;
+  /** The longest gap before an append or a mark. A timer may cause those, with no lag to show it. */
+  #longestWorkGapMs = 0;
 
   get points(): VisitedPoint[] {
     return [...this.#points.values()];
@@ -49,6 +51,8 @@ export class Visits {
     visited.visits++;
     this.#points.set(name, visited);
     this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#lastAt);
+    if (this.last !== null && (point.at === "before-append" || point.at === "mark"))
+      this.#longestWorkGapMs = Math.max(this.#longestWorkGapMs, now - this.#lastAt);
     this.#lastAt = now;
     this.last = point;
   }
@@ -57,8 +61,9 @@ export class Visits {
   habits(doneAt: number, shape: Pick<Habits, "isJob" | "groups" | "hasOffsets">): Habits {
     const { points } = this;
     const start = points.find(({ at }) => at === "after-fetch") ?? (points[0] as VisitedPoint);
-    // Offsets show that work is left, however long the gaps between the points are.
-    const silenceMs = Math.max(doneAt - this.#lastAt, shape.hasOffsets ? 0 : this.#longestGapMs);
+    // Offsets show that a fetch or a commit is still to come, however long it takes.
+    const gapMs = shape.hasOffsets ? this.#longestWorkGapMs : this.#longestGapMs;
+    const silenceMs = Math.max(doneAt - this.#lastAt, gapMs);
     return {
       ...shape,
       points,

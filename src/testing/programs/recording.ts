@@ -35,7 +35,8 @@ export async function awaitWork(
   if ((await waitFor(hasRecords)) || supervisor.hasGivenUp) return;
   const lines = [
     "the program has connected, but has neither received nor sent a record",
-    "--setup must append its input through $KAFKA_BOOTSTRAP_SERVERS. If the program is only slow, raise --patience.",
+    "--setup must append its input through $KAFKA_BOOTSTRAP_SERVERS.",
+    "The program must not log in with SASL. If it is only slow, raise --patience.",
   ];
   throw new InvalidTest("proves-nothing", lines, command.lastLines());
 }

@@ -115,7 +115,7 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
     story: story.lines(),
     check: complaint ?? [],
     output: lastOutputOf(instances, story.begunAt),
-    hints: hintsFor(judgement, instances),
+    hints: hintsFor(judgement, supervisor),
     habits:
       isRecording && !hasFailed ? await learnHabits(stage, supervisor, judgement, doneAt) : null,
   };
@@ -138,8 +138,9 @@ function lastOutputOf(instances: readonly Instance[], begunAt: number): RunResul
     .filter(({ lines }) => lines.length > 0);
 }
 
-function hintsFor({ program }: Judgement, instances: readonly Instance[]): string[] {
-  if (program === "done" || program === "exits") return [];
+function hintsFor({ program }: Judgement, { instances, live, faults }: Supervisor): string[] {
+  const mayBeSlow = program !== "done" || (faults.struck === 0 && live.length > 0);
+  if (program === "exits" || !mayBeSlow) return [];
   const hints = ["If the program is only slow, or waits for a timeout, raise --patience."];
   const mayHang = instances.some(
     ({ proxy: { view } }) =>

@@ -20,6 +20,7 @@ export class ShellCommand {
   /** Resolves when the processes that the shell has started have ended, too. */
   readonly closed: Promise<unknown>;
   readonly groups: ProcessGroups;
+  isKilled = false;
   readonly #pipes: readonly Readable[];
   #output = "";
 
@@ -68,6 +69,7 @@ export class ShellCommand {
 
   /** Sends SIGKILL before it returns, and resolves when the processes have ended. */
   async kill(): Promise<void> {
+    this.isKilled = true;
     this.groups.kill();
     await within(KILL_WAIT_MS, this.closed);
     for (const pipe of this.#pipes) pipe.destroy();

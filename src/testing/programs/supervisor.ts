@@ -73,8 +73,9 @@ export class Supervisor {
       // The program is up by now, so its wrappers have made their groups.
       if (!isUp) command.groups.discover();
       isUp = true;
+      const subject = command.isKilled ? `a last request of ${name}` : name;
       if (!stage.options.ignoredTopics.includes(topic))
-        stage.story.addRoutine(`${name} ${action}`, detail);
+        stage.story.addRoutine(`${subject} ${action}`, detail);
     };
     const proxy = new ProxyServer((passages) => this.#passes(instance, passages), {
       onEvent,
