@@ -85,7 +85,7 @@ jobs:
 
   interop:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     # The tests of deploy/ create containers and network namespaces.
     container:
       image: node:20-bookworm

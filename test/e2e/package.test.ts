@@ -217,6 +217,29 @@ describe("the packed package", () => {
     expect(stdout).toMatch(passed);
   });
 
+  test("runs `cairn test` through npx", async () => {
+    mkdirSync(join(home, "node_modules", ".bin"));
+    symlinkSync(
+      join(packed, manifest.bin["cairnlog"] ?? ""),
+      join(home, "node_modules", ".bin", "cairnlog"),
+    );
+    const service = `node '${join(root, "test/e2e/crash-shop.mjs")}' seed`;
+    const check = 'test -s "$CAIRN_RUN_DIR/topics/orders.jsonl"';
+    const flags = ["--topic", "orders", "--fault", "crash@before-append:orders", "--tries", "1"];
+    const words = [
+      "--no-install",
+      "cairnlog",
+      "test",
+      "--service",
+      service,
+      "--check",
+      check,
+      ...flags,
+    ];
+    const { stdout } = await promisify(execFile)("npx", words, { cwd: home });
+    expect(stdout).toContain("1 run passed; 1 fault struck");
+  });
+
   test("contains the command, the contract and the license", () => {
     for (const bin of Object.values(manifest.bin)) {
       const help = execFileSync(process.execPath, [join(packed, bin), "--help"], {

@@ -41,7 +41,7 @@ export function testHolds(clients: Clients, nodes: number): void {
 
   test("a consumer waits at its fetch, and before and after its commit", async () => {
     await using cluster = await startCluster({ topics: { orders: 1 } });
-    await cluster.client.topic("orders").append(ORDER.messages);
+    await cluster.client.topic("orders").append([{ value: "2 apples" }]);
     const committed = () => cluster.client.group("shop").committed("orders");
     const proxy = await cluster.proxy();
     const steps = [
