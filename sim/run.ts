@@ -17,7 +17,7 @@ import { BadPlan, type Plan } from "./plan/plan.ts";
 import { hasPrograms } from "./plan/programs.ts";
 import { type Verdict, World } from "./world.ts";
 
-/** The result of a run in one word; docs/simulation.md explains each. */
+/** The result of a run in one word; docs/internals/simulation.md explains each. */
 export type VerdictName = "pass" | "safety" | "liveness" | "crash" | "unknown";
 
 /** The exit codes of `npm run sim`. The shell uses 126 and above. */

@@ -1,4 +1,4 @@
-// Imports point downwards only (docs/design.md). Biome checks cycles and purity; its import rule
+// Imports point downwards only (docs/internals/design.md). Biome checks cycles and purity; its import rule
 // sees only specifiers, and so cannot tell src/gossip from src/adapters/gossip.
 
 import { readdirSync, readFileSync } from "node:fs";

@@ -5,7 +5,7 @@
 //
 //   900.summary  500.earlier  900.checkpoint  1-400.frames  401-900.frames  901.store  950.store
 //
-// They have the format of a data directory (docs/formats.md) without markers and preallocated
+// They have the format of a data directory (docs/internals/formats.md) without markers and preallocated
 // space: a segment file begins with its header, each frame begins at a multiple of 8, and the last
 // one ends the file.
 

@@ -1,5 +1,5 @@
 // backup.json: what a backup contains. It is written last, so a backup without it is incomplete.
-// This file has its format (docs/formats.md), with a checksum of its own; the other
+// This file has its format (docs/internals/formats.md), with a checksum of its own; the other
 // files are read by src/backup-format/files.ts.
 
 import { z } from "zod";

@@ -1,5 +1,5 @@
 // Transactions as all layers see them, and the changes that entries of the log make to them.
-// src/state/transactions has the rules. docs/formats.md has the bytes.
+// src/state/transactions has the rules. docs/internals/formats.md has the bytes.
 
 import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
 import * as layout from "../base/encoding/layout.ts";

@@ -1,6 +1,6 @@
 // What a gossip member stores for a restart: its incarnation, so that its first message refutes
 // what was claimed about it before, and the other members, so that it finds one even if all
-// configured addresses are gone. The format is described in docs/formats.md;
+// configured addresses are gone. The format is described in docs/internals/formats.md;
 // src/adapters/gossip/gossip-file.ts writes the file.
 
 import { describeAddress, parseIp, splitHostPort } from "../base/address.ts";

@@ -56,7 +56,7 @@ export const GROUP_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * From this size on, writing a group takes longer than growing the file, and zeros ahead would only
- * be overwritten at once. See docs/design.md#the-log.
+ * be overwritten at once. See docs/internals/design.md#the-log.
  */
 const LARGE_GROUP_BYTES = 64 * 1024;
 

@@ -1,4 +1,4 @@
-// The producers in a checkpoint, as bytes. docs/formats.md has the layout.
+// The producers in a checkpoint, as bytes. docs/internals/formats.md has the layout.
 
 import { getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
 import {

@@ -1,6 +1,6 @@
 // Topics and partitions in a checkpoint, as bytes. They are divided into pages by the numbers of
 // the partitions, so that a checkpoint encodes only the pages that have changed since the last one.
-// Partition 0 is in the checkpoint's head, not in a page. docs/formats.md has the layout.
+// Partition 0 is in the checkpoint's head, not in a page. docs/internals/formats.md has the layout.
 
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
 import { FieldReader, FieldWriter } from "../base/encoding/varint.ts";

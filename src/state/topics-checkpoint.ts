@@ -1,5 +1,5 @@
 // The part of a checkpoint about topics, as bytes: pages of topics and partitions, and the
-// producers that append to them. docs/formats.md has the layout.
+// producers that append to them. docs/internals/formats.md has the layout.
 
 import { viewOf } from "../base/encoding/bytes.ts";
 import type { LogIndex } from "../base/ids.ts";

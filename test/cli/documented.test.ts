@@ -7,7 +7,7 @@ import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 
 const program = createProgram({ version: "0", mainFile: "", settings: { SETTINGS } });
-const pages = readdirSync("docs")
+const pages = readdirSync("docs", { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(".md"))
   .map((name) => `docs/${name}`);
 

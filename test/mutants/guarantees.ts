@@ -22,7 +22,7 @@ export function tableOf(page: string, heading: string): string[][] {
 
 export function testedGuarantees(): TestedGuarantee[] {
   const names = (cell = ""): string[] => cell.replaceAll("`", "").split(", ");
-  return tableOf("simulation.md", "How each guarantee is tested").map(
+  return tableOf("internals/simulation.md", "How each guarantee is tested").map(
     ([subject = "", rows, properties, mutants]) => ({
       subject,
       rows: names(rows),

@@ -1,4 +1,4 @@
-// What a checkpoint has to contain after each entry of a log, as docs/formats.md describes it. It
+// What a checkpoint has to contain after each entry of a log, as docs/internals/formats.md describes it. It
 // shares no code with src/state, so that a bug there is not repeated here.
 
 import type { Membership } from "../../../src/entries/cluster-members.ts";

@@ -1,4 +1,4 @@
-// Which entries decide transactions, as docs/formats.md describes it. The models of topics, groups and
+// Which entries decide transactions, as docs/internals/formats.md describes it. The models of topics, groups and
 // checkpoints each follow the log with one of these. It shares no code with src/state.
 
 import type { EntryHead } from "../../../src/entries/entry.ts";

@@ -5,7 +5,7 @@
 // itself on a good disk. But a thread that waits for a
 // hanging disk does nothing else, and under load the event loop has other work. So a write is made
 // directly only after many writes in a row were small and quick; the first large or slow one sends
-// the next ones to the pool again. See docs/design.md#the-log.
+// the next ones to the pool again. See docs/internals/design.md#the-log.
 //
 // A small read mostly finds its bytes in the system's memory and takes a few microseconds; through
 // the pool it takes a hundred. If such a read has to wait for the disk after all, the event loop

@@ -1,5 +1,5 @@
 // The objects of the backups in one path of object storage, and what the manifest of a backup says
-// (docs/formats.md). Backups share the files of the log; each manifest names all that belong to it.
+// (docs/internals/formats.md). Backups share the files of the log; each manifest names all that belong to it.
 //
 // cluster.json the cluster of these backups
 //   files/<name>-<checksum>             base checkpoints and segments

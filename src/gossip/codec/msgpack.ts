@@ -1,6 +1,6 @@
 // MessagePack as go-msgpack 0.5 writes it for memberlist: the old format, in which texts and bytes
 // have the same type. The reader accepts the new format, too. Callers write the keys of a map in
-// ascending order. docs/design.md says why no package is used.
+// ascending order. docs/internals/design.md says why no package is used.
 
 import {
   EMPTY_BYTES,

@@ -1,7 +1,7 @@
 // Turns a membership change into proposals for Raft. A name becomes the instance that answers at
 // its address; the next step is planned from the membership in force, so that a new leader
 // continues where the last one stopped. One change is under way at a time. A member that lost its
-// disk is automatically replaced by the new instance at its address (docs/design.md). Which changes
+// disk is automatically replaced by the new instance at its address (docs/internals/design.md). Which changes
 // are safe is decided by Raft.
 
 import { assert } from "../../base/assert.ts";

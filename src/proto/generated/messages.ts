@@ -201,7 +201,7 @@ export const BackupHead = wire.message<BackupHead>("BackupHead", {
   framesIndex: wire.uint(14),
 });
 
-/** A complete file. docs/formats.md describes its content. */
+/** A complete file. docs/internals/formats.md describes its content. */
 export interface BackupFile {
   /** Without a folder. */
   readonly name: string;

@@ -1,5 +1,5 @@
 // The message by which members learn how far the others have compacted each partition, as bytes
-// (docs/formats.md). What it is for is in compaction.ts.
+// (docs/internals/formats.md). What it is for is in compaction.ts.
 
 import { getU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";
 import { isCount, type LogIndex, type PartitionId } from "../../../base/ids.ts";

@@ -1,5 +1,5 @@
 // The messages by which the leader has a voter compare an offloaded object with its own frames, as
-// bytes (docs/formats.md). What they are for is in src/node/offload/comparison.ts.
+// bytes (docs/internals/formats.md). What they are for is in src/node/offload/comparison.ts.
 
 import {
   count,

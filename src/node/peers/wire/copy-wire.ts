@@ -1,5 +1,5 @@
 // The question of a copied directory and its answer (src/raft/copy.ts) as bytes. The voters of an
-// answer follow the head, which has their checksum (docs/formats.md).
+// answer follow the head, which has their checksum (docs/internals/formats.md).
 
 import { concat, readU32, readU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";
 import { crc32c } from "../../../base/encoding/crc32c.ts";

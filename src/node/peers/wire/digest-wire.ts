@@ -1,4 +1,4 @@
-// The message by which members compare the same range of the log, as bytes (docs/formats.md). When
+// The message by which members compare the same range of the log, as bytes (docs/internals/formats.md). When
 // it is sent is decided in disputes.ts.
 
 import { getU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";

@@ -1,5 +1,5 @@
 // The two messages by which a member gets the frame of one corrupt entry from a peer, as bytes
-// (docs/formats.md). When they are sent is decided in entry-repair.ts.
+// (docs/internals/formats.md). When they are sent is decided in entry-repair.ts.
 
 import { type FrozenBytes, getU64, writeU64 } from "../../../base/encoding/bytes.ts";
 import { isCount, type LogIndex, type Term } from "../../../base/ids.ts";

@@ -1,5 +1,5 @@
 // Raft's messages as bytes: fields after the head (head.ts), and for appends the frames of
-// the entries as they are on disk, each with its checksums (docs/formats.md).
+// the entries as they are on disk, each with its checksums (docs/internals/formats.md).
 
 import {
   EMPTY_BYTES,

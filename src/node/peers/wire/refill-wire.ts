@@ -1,5 +1,5 @@
 // The two messages by which a member gets back entries whose files it has lost, as bytes
-// (docs/formats.md). When they are sent is decided in start-repair.ts.
+// (docs/internals/formats.md). When they are sent is decided in start-repair.ts.
 
 import {
   type FrozenBytes,

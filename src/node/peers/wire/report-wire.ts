@@ -1,4 +1,4 @@
-// What a member reports about itself to the others, as bytes (docs/formats.md). It has codes and
+// What a member reports about itself to the others, as bytes (docs/internals/formats.md). It has codes and
 // digests, never the text of an error.
 
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";

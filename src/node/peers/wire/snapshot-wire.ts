@@ -1,5 +1,5 @@
 // The messages that carry a snapshot, as bytes: parts of at most 64 KiB, each with its position and
-// a checksum, and the receiver's answer with the position to continue at (docs/formats.md). When
+// a checksum, and the receiver's answer with the position to continue at (docs/internals/formats.md). When
 // they are sent is decided in snapshots.ts.
 
 import { type FrozenBytes, getU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";

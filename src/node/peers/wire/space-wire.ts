@@ -1,5 +1,5 @@
 // The message by which a follower tells the leader how many bytes of records its disk can take, as
-// bytes (docs/formats.md). What it is for is in disk-budget.ts.
+// bytes (docs/internals/formats.md). What it is for is in disk-budget.ts.
 
 import { getU64, writeU64 } from "../../../base/encoding/bytes.ts";
 import { isCount } from "../../../base/ids.ts";

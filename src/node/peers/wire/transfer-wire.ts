@@ -1,4 +1,4 @@
-// The messages of a transfer of archived frames, as bytes (docs/formats.md). They all have the same
+// The messages of a transfer of archived frames, as bytes (docs/internals/formats.md). They all have the same
 // fields. src/node/transfer/download.ts describes the protocol.
 
 import {
