@@ -9,6 +9,7 @@ import { hasPrograms } from "../plan/programs.ts";
 import { Answers } from "./answers/answers.ts";
 import { ClassicGroups } from "./answers/classic-groups.ts";
 import { CompletedChanges } from "./answers/completed-changes.ts";
+import { JoinedBatches } from "./answers/joined-batches.ts";
 import { OpenRequests } from "./answers/open-requests.ts";
 import { RefusalReasons } from "./answers/refusal-reasons.ts";
 import { RetriedAppends } from "./answers/retried-appends.ts";
@@ -81,6 +82,7 @@ function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
   return [
     new Answers(truth),
     new RetriedAppends(truth),
+    new JoinedBatches(),
     new ClassicGroups(truth.groups),
     ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
     new Trims(truth, plan),

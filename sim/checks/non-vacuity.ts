@@ -91,6 +91,7 @@ const COMMON_MARKS: ReadonlySet<Mark> = new Set([
   "archive-merged",
   "archive-file-removed",
   "archive-read",
+  "joined-read",
   "archive-received",
   "compacted",
   "compacted-read",

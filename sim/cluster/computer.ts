@@ -38,7 +38,13 @@ import type { SimEndpoint } from "../world/sim-network.ts";
 import { SIM_STORE_ADDRESS, type SimStore, type StoreSettings } from "../world/sim-store.ts";
 import { NODE_FILES } from "./node-files.ts";
 import { withOverstatedCommits } from "./node-frames.ts";
-import { type Answer, type ClientRequest, longFetch, shortAnswer } from "./requests.ts";
+import {
+  type Answer,
+  type ClientRequest,
+  longFetch,
+  shortAnswer,
+  splitAnswer,
+} from "./requests.ts";
 import { loadedDisk } from "./restored-disk.ts";
 import { contactsOf, isLate, type KeptGossip, SimDiscovery } from "./sim-discovery.ts";
 
@@ -388,9 +394,10 @@ export class SimComputer extends SimServer implements Computer {
   }
 
   #answered(answer: NodeAnswer): void {
-    if (this.#discovery?.maybeAnswered(answer) === true) return;
+    const split = splitAnswer(answer);
+    if (this.#discovery?.maybeAnswered(split) === true) return;
     const isShort = this.#shortFetches.delete(answer.requestId);
-    this.#parts.answered(this, isShort ? shortAnswer(answer) : answer);
+    this.#parts.answered(this, isShort ? shortAnswer(split) : split);
   }
 
   /** Starts the node if it is down and may be started. */

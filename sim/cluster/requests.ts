@@ -2,6 +2,8 @@
 // short form for a fetch of one partition, which the computer translates for its node.
 
 import type { RequestId } from "../../src/base/ids.ts";
+import type { Entry } from "../../src/entries/entry.ts";
+import { splitJoined } from "../../src/entries/joining/joined-batch.ts";
 import type { TopicPlace } from "../../src/entries/topics.ts";
 import type * as node from "../../src/ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
@@ -15,25 +17,56 @@ export interface ShortFetch extends Omit<node.FetchPart, "topic"> {
 
 export type ClientRequest = node.ClientRequest | ShortFetch;
 
-export type Answer =
-  | node.Answer
-  | ({ readonly kind: "fetched"; readonly requestId: RequestId } & node.PartitionEntries);
+type FetchAnswer = Extract<node.Answer, { kind: "fetched-partitions" }>;
+
+interface Fetched {
+  readonly requestId: RequestId;
+  /** The answer as the node gave it, if that has joined batches. Here they are split into entries. */
+  readonly joined?: FetchAnswer;
+}
+
+export type LongAnswer =
+  | Exclude<node.Answer, FetchAnswer>
+  | (Fetched & {
+      readonly kind: "fetched-partitions";
+      readonly parts: readonly node.FetchedPart<Entry>[];
+    });
+
+export type Answer = LongAnswer | (Fetched & { readonly kind: "fetched" } & node.PartitionEntries);
+
+/** Short fetches take turns, so that every run reads in all three ways. */
+const JOINS = [{}, { joins: "kafka" }, { joins: "cairn" }] as const;
+
+/** Replaces joined batches with their entries. checks/answers/joined-batches.ts compares the two. */
+export function splitAnswer(answer: node.Answer): LongAnswer {
+  if (answer.kind !== "fetched-partitions") return answer;
+  const hasJoined = answer.parts.some(
+    ({ result }) => "entries" in result && result.entries.some(({ kind }) => kind === "joined"),
+  );
+  if (!hasJoined) return answer as LongAnswer;
+  const parts = answer.parts.map(({ nth, result }) => ({
+    nth,
+    result: "code" in result ? result : { ...result, entries: splitJoined(result.entries) },
+  }));
+  return { ...answer, parts, joined: answer };
+}
 
 export function longFetch({
   kind: _,
   requestId,
   ...part
 }: ShortFetch): Extract<ClientRequest, { kind: "fetch-partitions" }> {
-  const parts = [{ topic: DEFAULT_PLACE, ...part }];
+  const parts = [{ topic: DEFAULT_PLACE, ...JOINS[requestId % JOINS.length], ...part }];
   return { kind: "fetch-partitions", requestId, parts, bytesMax: part.bytesMax };
 }
 
 /** The answer to a short fetch. */
-export function shortAnswer(answer: node.Answer): Answer {
+export function shortAnswer(given: node.Answer): Answer {
+  const answer = splitAnswer(given);
   if (answer.kind !== "fetched-partitions") return answer;
-  const { requestId, parts } = answer;
-  const { result } = parts[0] as node.FetchedPart;
+  const { requestId, parts, joined } = answer;
+  const { result } = parts[0] as node.FetchedPart<Entry>;
   return "code" in result
     ? { kind: "fault", requestId, fault: result }
-    : { kind: "fetched", requestId, ...result };
+    : { kind: "fetched", requestId, ...(joined && { joined }), ...result };
 }

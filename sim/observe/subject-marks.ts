@@ -21,6 +21,8 @@ export const SUBJECT_MARKS = {
   "archive-merged": "a merge copies archive files",
   "archive-file-removed": "an archive file is deleted",
   "archive-read": "a client reads archived records",
+  "joined-read": "a client gets small entries as one batch",
+  "joined-archive-read": "such a batch comes from the archive",
   "archive-received": "a node gets archived frames from a peer",
   "archive-repaired": "a node repairs a lost or corrupt archive file",
   "crash-in-archiving": "a crash while an archive file is not yet in the manifest",
@@ -167,14 +169,17 @@ export class SubjectMarks implements Observer {
     const fault = answer.kind === "fault" ? answer.fault : null;
     if (fault?.code === "store-unavailable") this.#reach("store-away");
     if (fault?.code === "damaged" && fault.file.includes("object")) this.#reach("object-damaged");
-    if (answer.kind === "fetched") this.#served(node, answer.entries);
+    if (answer.kind === "fetched") this.#served(node, answer.entries, "joined" in answer);
     else if (answer.kind === "group-member") this.#toldMember(answer.answer);
     else if (fault?.code === "unknown-member") this.#reach("member-expelled");
   }
 
-  #served(node: Computer, entries: readonly Entry[]): void {
+  #served(node: Computer, entries: readonly Entry[], isJoined: boolean): void {
     const first = entries[0]?.index ?? Infinity;
-    if (first <= (this.#archivedTo.get(node) ?? 0)) this.#reach("archive-read");
+    const isArchived = first <= (this.#archivedTo.get(node) ?? 0);
+    if (isArchived) this.#reach("archive-read");
+    if (isJoined) this.#reach("joined-read");
+    if (isJoined && isArchived) this.#reach("joined-archive-read");
     if (entries.some(({ isCompacted }) => isCompacted)) this.#reach("compacted-read");
     const { id = 0, offset = 0 } = entries[0]?.partition ?? {};
     if (this.#loading.delete(node) && offset < (this.#offloadedTo.get(id) ?? 0))

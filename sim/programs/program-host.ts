@@ -152,7 +152,7 @@ export class ProgramHost implements Observer {
 
   answered(node: Computer, answer: Answer): void {
     if (answer.requestId >= REQUEST_IDS && answer.kind !== "fetched")
-      this.#services.get(node)?.answered(answer);
+      this.#services.get(node)?.answered("joined" in answer ? answer.joined : answer);
   }
 
   raftChanged(node: Computer, { role, term }: RaftStatus): void {

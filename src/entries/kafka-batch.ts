@@ -69,6 +69,21 @@ export interface KafkaHead {
   readonly count: number;
 }
 
+/** The head of an empty batch without compression or a producer. */
+export const PLAIN_HEAD: KafkaHead = {
+  compression: COMPRESSION.none,
+  isLogAppendTime: false,
+  isTransactional: false,
+  isControl: false,
+  lastOffsetDelta: 0,
+  baseTimestamp: -1,
+  maxTimestamp: -1,
+  producerId: -1,
+  epoch: -1,
+  sequence: -1,
+  count: 0,
+};
+
 export interface KafkaHeader {
   readonly name: string;
   readonly value: Uint8Array | null;
@@ -317,16 +332,10 @@ export function encodeKafkaBody(
     }
   }
   writeKafkaHead(body, {
-    compression: COMPRESSION.none,
-    isLogAppendTime: false,
-    isTransactional: false,
-    isControl: false,
+    ...PLAIN_HEAD,
     lastOffsetDelta: records.at(-1)?.offsetDelta ?? 0,
     baseTimestamp,
     maxTimestamp,
-    producerId: -1,
-    epoch: -1,
-    sequence: -1,
     count: records.length,
     ...head,
   });

@@ -109,6 +109,12 @@ export const BATCH_TAGS = {
   key: KEY_FIELD,
   length: LENGTH_FIELD,
   header: HEADERS_FIELD,
+  timestampDelta: TIMESTAMP_DELTA_FIELD,
+  isNull: NULL_FIELD,
+  createdMs: CREATED_FIELD,
+  headerName: HEADER_NAME_FIELD,
+  headerValue: HEADER_VALUE_FIELD,
+  headerIsNull: HEADER_NULL_FIELD,
 } as const;
 
 /** What limits and topics need to know of the records of a batch. */
@@ -283,12 +289,36 @@ function putBytes(bytes: Uint8Array, from: number, tag: number, part: Uint8Array
  * in the table do not add up, or the offsets do not ascend.
  */
 export function decodeBatch(body: Uint8Array): RecordView[] | null {
+  const records: RecordView[] = [];
+  const last = visitRecords(
+    body,
+    (offsetDelta, timestampDelta, key, headers, value, isNull, createdMs) => {
+      records.push(
+        withExtras({ offsetDelta, timestampDelta, key, headers, value }, isNull, createdMs),
+      );
+    },
+  );
+  return last === null ? null : records;
+}
+
+/** Gets the fields of a RecordView. PERF: the client builds its own object from them. */
+export type RecordVisitor = (
+  offsetDelta: number,
+  timestampDelta: number,
+  key: Uint8Array | null,
+  headers: readonly RecordHeader[],
+  value: Uint8Array,
+  isNull: boolean | undefined,
+  createdMs: number | undefined,
+) => void;
+
+/** Returns the last record's offset delta. Null if the batch turns out to be invalid, as in `decodeBatch`. */
+export function visitRecords(body: Uint8Array, visit: RecordVisitor): number | null {
   const values = valuesOf(body);
   if (values === null) return null;
   // PERF: `subarray` would look these up for each record. A view of a Buffer is still a Buffer.
   const { buffer, byteOffset } = values;
   const View: Uint8ArrayConstructor = Reflect.get(values.constructor, Symbol.species);
-  const records: RecordView[] = [];
   const reader = new FieldReader(body);
   let at = 0;
   let before = -1;
@@ -327,11 +357,10 @@ export function decodeBatch(body: Uint8Array): RecordView[] | null {
     if (isCut || offsetDelta <= before) return null;
     before = offsetDelta;
     const value = new View(buffer, byteOffset + at, length);
-    const record = { offsetDelta, timestampDelta, key, headers: headers ?? NO_HEADERS, value };
-    records.push(withExtras(record, isNull, createdMs));
+    visit(offsetDelta, timestampDelta, key, headers ?? NO_HEADERS, value, isNull, createdMs);
     at += length;
   }
-  return records.length > 0 && at === values.length ? records : null;
+  return before >= 0 && at === values.length ? before : null;
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];

@@ -136,15 +136,16 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
   takeOutput(): LogOutput | null {
     const operations = this.#runner.take();
     const reads = takeAll(this.#reports.reads);
+    const joinedReads = takeAll(this.#reports.joinedReads);
     const report = this.#reports.take();
     // What follows a failed write or sync is not durable.
     const isPoisoned = this.#state === "poisoned";
     const persisted = isPoisoned ? null : (this.#parts?.writer.takePersisted() ?? null);
     const isRoutine = report === null;
-    const hasResults = persisted !== null || reads.length > 0;
+    const hasResults = persisted !== null || reads.length > 0 || joinedReads.length > 0;
     if (isRoutine && !hasResults && operations.length === 0) return null;
-    if (isRoutine) return { ...ROUTINE_OUTPUT, operations, persisted, reads };
-    const output = { isRoutine, operations, persisted, reads, ...report };
+    if (isRoutine) return { ...ROUTINE_OUTPUT, operations, persisted, reads, joinedReads };
+    const output = { isRoutine, operations, persisted, reads, joinedReads, ...report };
     return isPoisoned ? { ...output, hardStateOf: null } : output;
   }
 

@@ -15,6 +15,7 @@ import type {
   TermRun,
 } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
+import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
 import type {
   Absence,
   ArchiveSummary,
@@ -159,6 +160,8 @@ export type LogEvent =
       readonly lastIndex: LogIndex;
       /** Limit in frame bytes; but at least one entry is returned if there is one. */
       readonly bytesMax: number;
+      /** A partition's small entries from the disk may come back as joined batches of this format. */
+      readonly joins?: JoinFormat | undefined;
     }
   /**
    * The state as of a committed, durable index. It is best taken at or soon after a position that
@@ -396,7 +399,7 @@ export type ReadFrom =
       readonly since: LogIndex;
     };
 
-export type LogRead =
+export type LogRead<Batch = Entry> =
   /**
    * Whole entries in order, without gaps; of a partition, all its entries in order. Empty if `from`
    * is after lastIndex.
@@ -404,7 +407,7 @@ export type LogRead =
   | {
       readonly kind: "entries";
       readonly readId: number;
-      readonly entries: readonly Entry[];
+      readonly entries: readonly Batch[];
       /** Only for a "kept" read: it has looked at all entries up to this one. */
       readonly through?: LogIndex;
     }
@@ -469,6 +472,8 @@ export interface LogOutput {
    */
   readonly hardStateOf: WriteId | null;
   readonly reads: readonly LogRead[];
+  /** The answers that have a joined batch. Only a read that asks for joins gets one. */
+  readonly joinedReads: readonly LogRead<FetchedBatch>[];
   readonly excess: readonly LogExcess[];
   readonly sizes: readonly LogMeasured[];
   readonly opened: LogOpened | null;

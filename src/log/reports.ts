@@ -4,6 +4,7 @@
 import type { Fault } from "../base/faults.ts";
 import type { WriteId } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
+import type { FetchedBatch } from "../entries/joining/joined-batch.ts";
 import type {
   LogBase,
   LogExcess,
@@ -61,12 +62,14 @@ export const ROUTINE_OUTPUT: LogOutput = {
   operations: [],
   persisted: null,
   reads: [],
+  joinedReads: [],
   ...emptyReport(),
 };
 
 export class Reports {
   /** The results of reads since the last output. */
   readonly reads: LogRead[] = [];
+  readonly joinedReads: LogRead<FetchedBatch>[] = [];
   #next: Report | null = null;
 
   /** The report of the next output, to add to. */

@@ -38,6 +38,7 @@ import {
   type Snapshot,
 } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
+import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import { Log } from "../log/log.ts";
 import type {
@@ -85,7 +86,9 @@ interface FirstWrite {
 }
 
 /** Which entries to read from the log, and how many bytes of them. */
-export type ReadPlace = Omit<Extract<LogEvent, { kind: "read" }>, "kind" | "readId">;
+export type ReadPlace = Omit<Extract<LogEvent, { kind: "read" }>, "kind" | "readId" | "joins">;
+/** Only such a read can get anything but entries. */
+export type JoiningPlace = ReadPlace & { readonly joins: JoinFormat | undefined };
 type FramesEvent =
   | Omit<Extract<LogEvent, { kind: "begin-frames" }>, "readId">
   | Omit<Extract<LogEvent, { kind: "frames" }>, "readId">;
@@ -356,7 +359,9 @@ export class Replica implements Storage {
   // ---- requests whose results come back to the caller ----
 
   /** Reads entries of this node's own log. */
-  read(now: Instant, place: ReadPlace, then: Then<LogRead>): void {
+  read(now: Instant, place: JoiningPlace, then: Then<LogRead<FetchedBatch>>): void;
+  read(now: Instant, place: ReadPlace, then: Then<LogRead>): void;
+  read(now: Instant, place: ReadPlace, then: Then<never>): void {
     this.stepLog(now, { kind: "read", readId: this.#pending.add(then), ...place });
   }
 
@@ -418,11 +423,12 @@ export class Replica implements Storage {
   }
 
   /** The log has finished reads. */
-  settleReads(now: Instant, { bases, sizes, excess, reads }: LogOutput): void {
+  settleReads(now: Instant, { bases, sizes, excess, reads, joinedReads }: LogOutput): void {
     for (const { readId, trims } of excess) this.#pending.settle(readId, trims, now);
     for (const read of sizes) this.#pending.settle(read.readId, read, now);
     for (const read of bases) this.#pending.settle(read.readId, read, now);
     for (const read of reads) this.#pending.settle(read.readId, read, now);
+    for (const read of joinedReads) this.#pending.settle(read.readId, read, now);
   }
 
   /** Raft has decided on proposals, transfers and reads. */

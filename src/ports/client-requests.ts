@@ -19,6 +19,7 @@ import type { SettingChanges } from "../entries/cluster-settings.ts";
 import type { Draft, Entry, LogPoint } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { MemberProtocol } from "../entries/groups.ts";
+import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
 import {
   DEFAULT_TOPIC,
   type OffloadSizes,
@@ -58,12 +59,14 @@ export interface FetchPart {
    * all entries up to there. "uncommitted": all entries.
    */
   readonly isolation?: "stable" | "uncommitted";
+  /** The reader does not care which records were appended together, and takes joined batches of this format. */
+  readonly joins?: JoinFormat;
 }
 
 /** Entries with records of one partition, and its committed bounds on this node. */
-export interface PartitionEntries extends RecordBounds {
+export interface PartitionEntries<Batch = Entry> extends RecordBounds {
   /** The first may begin before the requested offset. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly Batch[];
   /** Where to continue, if hidden entries follow these. There may then be no entries. */
   readonly nextOffset?: Offset;
   /** An open transaction holds back the record at `nextOffset`, and the part does not wait. */
@@ -72,10 +75,10 @@ export interface PartitionEntries extends RecordBounds {
   readonly aborted?: readonly AbortedRange[];
 }
 
-export interface FetchedPart {
+export interface FetchedPart<Batch = FetchedBatch> {
   /** The place of the part in the request. */
   readonly nth: number;
-  readonly result: PartitionEntries | Fault;
+  readonly result: PartitionEntries<Batch> | Fault;
 }
 
 export type ClientRequest =

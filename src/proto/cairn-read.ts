@@ -218,11 +218,13 @@ function readBatch(reader: MessageReader): ReadBatch {
  * The records of a batch that is not compressed, as views of its body. Compaction may have removed
  * some of the `count` records.
  */
-export function recordsOfBatch({ offset, count, body }: ReadBatch): RecordView[] | Malformed {
-  const records = decodeBatch(body);
-  const last = records?.at(-1)?.offsetDelta ?? count;
-  if (records === null || last >= count) {
-    return new Malformed(`the batch at offset ${offset} is not one of ${count} records`);
-  }
+export function recordsOfBatch(batch: ReadBatch): RecordView[] | Malformed {
+  const records = decodeBatch(batch.body);
+  const last = records?.at(-1)?.offsetDelta ?? batch.count;
+  if (records === null || last >= batch.count) return malformedBatch(batch);
   return records;
+}
+
+export function malformedBatch({ offset, count }: ReadBatch): Malformed {
+  return new Malformed(`the batch at offset ${offset} is not one of ${count} records`);
 }

@@ -4,6 +4,7 @@
 import type { Fault } from "../base/faults.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../base/features.ts";
 import { after, type Instant, type Micros, millis, type Offset } from "../base/ids.ts";
+import type { FetchedBatch } from "../entries/joining/joined-batch.ts";
 import { DEFAULT_TOPIC, type TopicPlace } from "../entries/topics.ts";
 import type { NodeHost } from "../node/ports.ts";
 import type { Authorizer } from "../ports/authorizer.ts";
@@ -184,7 +185,7 @@ export class LogService implements Clients {
     this.limits = new MessageLimits(options, node, clock);
     this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
     this.#batchReads = new BatchReads(options, node, packing);
-    const responseOf = (found: PartitionEntries, bytesMax: number) => {
+    const responseOf = (found: PartitionEntries<FetchedBatch>, bytesMax: number) => {
       const response = this.#batchReads.batchesOf(found, bytesMax);
       return response.kind === "fault" ? response.fault : response;
     };

@@ -6,7 +6,7 @@ import { assert } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../base/ids.ts";
 import { controlDraft } from "../entries/control.ts";
-import type { Control, Draft } from "../entries/entry.ts";
+import type { Control, Draft, Entry } from "../entries/entry.ts";
 import type { PartitionInfo, TopicPlace } from "../entries/topics.ts";
 import {
   type ProducerChange,
@@ -281,14 +281,18 @@ export class NodeRequests {
   }
 
   /** Reads one partition as far as this member has it, without a check of access. */
-  read(caller: Caller, part: FetchPart, timeout = this.timeout): Promise<PartitionEntries | Fault> {
+  read(
+    caller: Caller,
+    part: Omit<FetchPart, "joins">,
+    timeout = this.timeout,
+  ): Promise<PartitionEntries | Fault> {
     return new Promise((resolve) => {
       const requestId = this.inFlight.nextId();
       const { bytesMax } = part;
       const request = { kind: "fetch-partitions", requestId, parts: [part], bytesMax } as const;
       this.#send(caller, request, after(this.#clock.now(), timeout), (answer) => {
         if (answer.kind !== "fetched-partitions") resolve(faultOf(answer));
-        else resolve((answer.parts[0] as FetchedPart).result);
+        else resolve((answer.parts[0] as FetchedPart<Entry>).result);
       });
     });
   }

@@ -43,7 +43,15 @@ async function begin() {
 }
 
 const subscriptions = (...topics: string[]) =>
-  topics.map((topic, id) => ({ id, topic, partition: 0, topicId: 0, offset: 0, endOffset: null }));
+  topics.map((topic, id) => ({
+    id,
+    topic,
+    partition: 0,
+    topicId: 0,
+    joinsBatches: false,
+    offset: 0,
+    endOffset: null,
+  }));
 
 test("a batch that is denied does not fail the others of its call", async () => {
   const { client, denied, append } = await begin();

@@ -2,6 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { LogSizes } from "../../src/base/log-sizes.ts";
+import { onlyEntries } from "../../src/entries/joining/joined-batch.ts";
 import type { StoreResult } from "../../src/ports/object-store.ts";
 import { AWAY, Cluster, range } from "./cluster.ts";
 
@@ -35,7 +36,7 @@ function replay(cluster: Cluster, shares: number[][], end: number, isKept = true
       for (const { nth, result } of answer.parts) {
         const part = parts[nth];
         if ("code" in result || part === undefined) expect.fail(JSON.stringify(result));
-        for (const { frame } of result.entries) delivered += frame.length;
+        for (const { frame } of onlyEntries(result.entries)) delivered += frame.length;
         parts[nth] = { ...part, from: part.from + result.entries.length };
       }
       reader.parts = parts.filter(({ from }) => from < end);

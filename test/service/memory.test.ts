@@ -153,7 +153,17 @@ describe("responses", () => {
       write: (results) => ({ bytes: counts.push(results.length), isFull: false }),
       ended: () => expect.unreachable(),
     });
-    const add = [{ id: 1, topic: "", partition: 0, topicId: 0, offset: 1, endOffset: null }];
+    const add = [
+      {
+        id: 1,
+        topic: "",
+        partition: 0,
+        topicId: 0,
+        joinsBatches: false,
+        offset: 1,
+        endOffset: null,
+      },
+    ];
     stream.request({ add, remove: [], creditBytes: 1e6, consistency: "local" });
     await turns();
     await statesAt(250);
@@ -247,7 +257,17 @@ describe("over HTTP/2", () => {
       const { server, begin } = await setUp({ service: { responseBytesMax: 100_000 } });
       const { memory, reads } = server.service.node;
       await server.service.produce(root(), new Uint8Array(200_000));
-      const add = [{ id: 1, topic: "", partition: 0, topicId: 0, offset: 0, endOffset: null }];
+      const add = [
+        {
+          id: 1,
+          topic: "",
+          partition: 0,
+          topicId: 0,
+          joinsBatches: false,
+          offset: 0,
+          endOffset: null,
+        },
+      ];
       const fetch = RPC.Fetch.request.encode({
         add,
         remove: [],

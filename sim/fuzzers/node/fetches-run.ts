@@ -14,6 +14,7 @@ import { Fetches } from "../../../src/node/requests/fetches.ts";
 import type { FetchSource } from "../../../src/node/requests/partition-scan.ts";
 import type { Answer, FetchedPart, FetchPart } from "../../../src/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
+import { type LongAnswer, splitAnswer } from "../../cluster/requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
@@ -79,7 +80,7 @@ export class FetchesRun {
         this.#reads.push(() => then(early ?? this.#read(from, lastIndex), this.#log.instant));
       },
     };
-    const output = { answer: (answer: Answer) => this.#answered(answer) };
+    const output = { answer: (answer: Answer) => this.#answered(splitAnswer(answer)) };
     this.#fetches = new Fetches(this.#source, output, FETCHES_MAX, { read: () => "loading" });
   }
 
@@ -257,7 +258,7 @@ export class FetchesRun {
     }
   }
 
-  #answered(answer: Answer): void {
+  #answered(answer: LongAnswer): void {
     const open = this.#open.get(answer.requestId);
     demand(open !== undefined, "a fetch is answered once", answer.requestId);
     this.#open.delete(answer.requestId);
@@ -284,7 +285,7 @@ export class FetchesRun {
     if (open.isKept && !open.isCancelled) this.#kept.set(answer.requestId, left);
   }
 
-  #check(asked: Asked, result: FetchedPart["result"]): void {
+  #check(asked: Asked, result: FetchedPart<Entry>["result"]): void {
     const { part: fetch, began } = asked;
     if ("code" in result) {
       demand(this.#isReason(result, asked), "a refusal has a true reason", fetch, began, result);

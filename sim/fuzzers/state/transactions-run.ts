@@ -13,6 +13,7 @@ import {
   LOG_START,
   type PartitionSpan,
 } from "../../../src/entries/entry.ts";
+import { onlyEntries } from "../../../src/entries/joining/joined-batch.ts";
 import { markerDraft } from "../../../src/entries/transaction-marker.ts";
 import type { TransactionChange } from "../../../src/entries/transactions.ts";
 import { Outcomes } from "../../../src/node/replica/outcomes.ts";
@@ -187,7 +188,7 @@ export class TransactionsRun {
       );
       demandSame(
         `the entries of a read from ${from}`,
-        result.entries.map(({ index }) => index),
+        onlyEntries(result.entries).map(({ index }) => index),
         visible.map(({ entry }) => entry.index),
       );
     });

@@ -50,13 +50,22 @@ export class FieldReader {
 
   /** Reads a varint, padded or not. Not ok if it is incomplete or larger than 2^53-1. */
   varint(): number {
-    // PERF: most are tags and short lengths.
+    // PERF: most are tags and short lengths. This part is small enough for V8 to inline.
     if (this.at < this.end) {
       const only = this.bytes[this.at] as number;
       if (only < 128) {
         this.at++;
         return only;
       }
+    }
+    return this.#longVarint();
+  }
+
+  #longVarint(): number {
+    const second = this.at + 1 < this.end ? (this.bytes[this.at + 1] as number) : 128;
+    if (second < 128) {
+      this.at += 2;
+      return ((this.bytes[this.at - 2] as number) & 127) | (second << 7);
     }
     let value = 0;
     let scale = 1;

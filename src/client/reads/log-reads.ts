@@ -94,7 +94,8 @@ export interface ReadPorts extends Omit<ReaderPorts, "retrying"> {
 /** Calls `add` for partitions that a read should include later, until `signal` is aborted. */
 export type Discovery = (add: (read: PartitionRead) => Promise<void>, signal: AbortSignal) => void;
 
-const BLOCK_RECORDS_MAX = 4096;
+/** PERF: a collection copies the records that are decoded and not yet taken. */
+const BLOCK_RECORDS_MAX = 512;
 /** For how many partitions at once the first offset is looked up. */
 const LOOKUPS_MAX = 64;
 const WARNING_PAUSE_MS = 60_000;

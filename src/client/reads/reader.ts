@@ -5,11 +5,11 @@ import {
   type ReadBatch,
   type RecordExtras,
   type RecordHeader,
-  timeOf,
+  visitRecords,
   withExtras,
 } from "../../entries/record-batch.ts";
-import { recordsOfBatch } from "../../proto/cairn-read.ts";
-import { Malformed } from "../../proto/fields.ts";
+import { malformedBatch } from "../../proto/cairn-read.ts";
+import type { Malformed } from "../../proto/fields.ts";
 
 /** A record in the log. Its bytes are views of a larger buffer, which they keep in memory. */
 export interface ReadRecord extends RecordExtras {
@@ -92,7 +92,10 @@ export function decompress(batch: ReadBatch): ReadBatch {
   }
 }
 
-/** Adds the records of a batch from the offset `from` up to `end`. Returns its unpacked size. */
+/**
+ * Adds the records of a batch from the offset `from` up to `end`. Returns its unpacked size. If the
+ * batch is malformed, `records` must not be used.
+ */
 export function addRecords(
   records: LogRecord[],
   batch: ReadBatch,
@@ -101,17 +104,23 @@ export function addRecords(
   partition: number | null,
 ): number | Malformed {
   const plain = batch.codec === 0 ? batch : decompress(batch);
-  const views = recordsOfBatch(plain);
-  if (views instanceof Malformed) return views;
-  for (const view of views) {
-    const { offsetDelta, value, key, headers } = view;
-    const offset = batch.offset + offsetDelta;
-    if (offset < from || (end !== null && offset >= end)) continue;
-    const record: Received = new ReceivedRecord(offset, timeOf(view, batch.timestampMs), value);
-    if (key !== null) record.key = key;
-    if (headers.length > 0) record.headers = headers;
-    if (partition !== null) record.partition = partition;
-    records.push(withExtras(record, view.isNull, view.createdMs));
-  }
+  const { offset: first, timestampMs } = batch;
+  const last = visitRecords(
+    plain.body,
+    (delta, timeDelta, key, headers, value, isNull, createdMs) => {
+      const offset = first + delta;
+      if (offset < from || (end !== null && offset >= end)) return;
+      const record: Received = new ReceivedRecord(
+        offset,
+        createdMs ?? timestampMs + timeDelta,
+        value,
+      );
+      if (key !== null) record.key = key;
+      if (headers.length > 0) record.headers = headers;
+      if (partition !== null) record.partition = partition;
+      records[records.length] = withExtras(record, isNull, createdMs);
+    },
+  );
+  if (last === null || last >= batch.count) return malformedBatch(batch);
   return plain.body.length;
 }

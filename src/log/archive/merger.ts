@@ -8,6 +8,7 @@ import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
 import { bodyOf, type Entry, type EntryHead } from "../../entries/entry.ts";
 import { firstStepOf } from "../../entries/entry-records.ts";
+import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { Sees } from "../context.ts";
 import { isFull } from "../disk-space.ts";
 import { attempt, DiskError, type Flow } from "../flow.ts";
@@ -263,7 +264,7 @@ export class Merger implements MergeView {
     let bytes = 0;
     for (let nth = 0; nth < rows.count; ) {
       const entries = yield* readRows(archive, { file, rows, nth }, limits, options.sizes);
-      for (const entry of entries)
+      for (const entry of onlyEntries(entries))
         if (isNeeded(entry, startOf, request)) bytes += entry.frame.length;
       nth += entries.length;
     }

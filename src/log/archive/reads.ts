@@ -4,11 +4,13 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, PartitionId, WallMs } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
-import type { Entry, EntryHead } from "../../entries/entry.ts";
+import type { EntryHead } from "../../entries/entry.ts";
+import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { FRAME_LIMITS } from "../format/frame.ts";
-import { findRow, type RowBatch, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
+import type { RowBatch } from "../reads/row-batch.ts";
+import { findRow, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
 import { itemsOf, type Part } from "../reads/tables.ts";
 import type { Archive } from "./archive.ts";
 import { type FileReader, type KeptEntries, readOrNone } from "./file-reader.ts";
@@ -29,15 +31,15 @@ export class ArchiveRows implements RowSource<ArchiveFile, Row> {
   }
 
   /** Ends before a frame that is not intact. If that is the first one, it is read once more. */
-  *read([batch, other]: readonly RowBatch<ArchiveFile>[]): Flow<Entry[]> {
-    assert(batch?.rows[0] !== undefined && other === undefined, "a read takes one archive file");
+  *read([batch, other]: readonly RowBatch<ArchiveFile>[]): Flow<FetchedBatch[]> {
+    assert(batch !== undefined && other === undefined, "a read takes one archive file");
     const [{ position, length }, ...rest] = batch.ranges;
     const more = rest.length > 0 ? rest : undefined;
     const bytes = yield* readOrNone(archiveFile(batch.file.id), position, length, more);
     const entries = batch.decode(bytes, FRAME_LIMITS);
     return entries.length > 0
       ? entries
-      : [yield* this.#reader.readAgain(batch.file, batch.rows[0])];
+      : [yield* this.#reader.readAgain(batch.file, batch.rowOf(0))];
   }
 }
 
@@ -47,8 +49,9 @@ export function* readRows(
   place: RowPlace<ArchiveFile>,
   { lastIndex, bytesMax }: { readonly lastIndex: LogIndex; readonly bytesMax: number },
   sizes: LogSizes | undefined,
-): Flow<readonly Entry[]> {
-  const read = new RowRead(new ArchiveRows(reader), bytesMax, sizes);
+  joins?: JoinFormat,
+): Flow<readonly FetchedBatch[]> {
+  const read = new RowRead(new ArchiveRows(reader), bytesMax, sizes, joins);
   yield* read.addRows(place, (row) => row.index <= lastIndex);
   return yield* read.entries();
 }

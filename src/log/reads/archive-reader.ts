@@ -2,6 +2,7 @@
 // either from the archive or from the log, never from both.
 
 import { DEFAULT_PARTITION, type LogIndex, type Offset } from "../../base/ids.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { ArchiveFile } from "../archive/manifest.ts";
 import { ArchiveRows, filesFrom, findTime, readRows } from "../archive/reads.ts";
 import type { Flow } from "../flow.ts";
@@ -24,7 +25,7 @@ export class ArchiveReader {
   }
 
   /** Null if the read begins in the log. */
-  *read({ from, last, bytesMax }: RecordRead): Flow<Answer | null> {
+  *read({ from, last, bytesMax, joins }: RecordRead): Flow<Answer<FetchedBatch> | null> {
     const { archive, bounds, options } = this.#log;
     const { start, end } = bounds;
     const { origin } = archive;
@@ -59,9 +60,15 @@ export class ArchiveReader {
       place = yield* findOffset(source, filesFrom(archive, since), id, since, offset);
     }
     if (place === null) return null;
-    const entries = yield* readRows(archive, place, { lastIndex: last, bytesMax }, options.sizes);
+    const entries = yield* readRows(
+      archive,
+      place,
+      { lastIndex: last, bytesMax },
+      options.sizes,
+      joins,
+    );
     // `default` is never compacted, so a record before the first one that was found is trimmed.
-    const first = entries[0]?.offset;
+    const first = entries[0]?.kind === "joined" ? undefined : entries[0]?.offset;
     if (from.kind === "offset" && first !== undefined && first > from.offset)
       return outOfRange(from.offset, { ...start, endOffset: first }, end);
     return { kind: "entries", entries };

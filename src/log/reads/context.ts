@@ -3,6 +3,7 @@
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { Entry, LogPoint } from "../../entries/entry.ts";
+import type { JoinFormat } from "../../entries/joining/joined-batch.ts";
 import type { Archive } from "../archive/archive.ts";
 import type { LogContext } from "../context.ts";
 import { FRAME_LIMITS, type FrameLimits } from "../format/frame.ts";
@@ -20,6 +21,7 @@ export interface Read<Kind extends ReadFrom["kind"] = ReadFrom["kind"]> {
   readonly last: LogIndex;
   /** Limit in frame bytes; but at least one entry is returned. */
   readonly bytesMax: number;
+  readonly joins?: JoinFormat | undefined;
 }
 
 export interface Failed {
@@ -27,8 +29,8 @@ export interface Failed {
   readonly fault: Fault;
 }
 
-export type Answer =
-  | { readonly kind: "entries"; readonly entries: readonly Entry[]; readonly through?: LogIndex }
+export type Answer<Batch = Entry> =
+  | { readonly kind: "entries"; readonly entries: readonly Batch[]; readonly through?: LogIndex }
   | Failed;
 
 export const NOTHING: Answer = { kind: "entries", entries: [] };

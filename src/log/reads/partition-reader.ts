@@ -2,7 +2,8 @@
 // (rows.ts). Later ones are in memory, and may not be in any table yet.
 
 import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import { type Entry, isEmptied } from "../../entries/entry.ts";
+import { isEmptied } from "../../entries/entry.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { Flow } from "../flow.ts";
 import type { Segment } from "../segment.ts";
 import { Cache } from "./caches.ts";
@@ -67,23 +68,23 @@ export class LogPartitionReader {
   }
 
   /** Null if the read must begin again. */
-  *read(request: PartitionRead): Flow<Answer | null> {
+  *read(request: PartitionRead): Flow<Answer<FetchedBatch> | null> {
     const { bounds, options } = this.#log;
-    const { from, last, bytesMax } = request;
+    const { from, last, bytesMax, joins } = request;
     const first = yield* this.#firstIndex(request);
     if (first === "missing") return MISSING;
     if (first === null || first > last) return NOTHING;
     const offset = from.kind === "partition" ? from.offset : null;
     const written = Math.min(last, bounds.durableIndex) as LogIndex;
     const wanted: Wanted = { id: from.partition, offset, first, written, last };
-    const read = new RowRead(this.#topics, bytesMax, options.sizes);
+    const read = new RowRead(this.#topics, bytesMax, options.sizes, joins);
     const added = yield* this.#addWritten(read, wanted);
     if (added === "some" && read.isEmpty) return MISSING;
     if (this.#hasPassedOver(wanted)) {
       if (read.isEmpty) return null;
     } else if (added === "all") this.#addUnwritten(read, wanted);
     const entries = yield* read.entries();
-    this.#hint(entries.at(-1));
+    this.#hint(entries.at(-1), read.lastIndex);
     const begin = entries[0]?.partition?.offset;
     const hasGap = begin === undefined || begin > (offset ?? begin);
     // Without the start of the log, the node does not know whether there were records in the gap.
@@ -154,12 +155,12 @@ export class LogPartitionReader {
     }
   }
 
-  #hint(last: Entry | undefined): void {
+  #hint(last: FetchedBatch | undefined, lastIndex: LogIndex): void {
     if (last?.partition === undefined) return;
     const { id, offset, count } = last.partition;
     this.#hints.set(id, {
       offset: (offset + count) as Offset,
-      index: (last.index + 1) as LogIndex,
+      index: (lastIndex + 1) as LogIndex,
     });
   }
 }

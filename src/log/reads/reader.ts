@@ -10,6 +10,7 @@
 
 import type { Fault } from "../../base/faults.ts";
 import { DEFAULT_PARTITION, type LogIndex } from "../../base/ids.ts";
+import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
 import { readKept } from "../archive/reads.ts";
 import { isLive } from "../archive/runs.ts";
 import type { Sees } from "../context.ts";
@@ -46,6 +47,7 @@ export interface ReadRequest {
   readonly from: ReadFrom;
   readonly lastIndex: LogIndex;
   readonly bytesMax: number;
+  readonly joins?: JoinFormat | undefined;
 }
 
 interface ReaderParts extends ReadContext, Sees<"signals"> {
@@ -149,12 +151,13 @@ export class LogReader {
    * Clients give up on `damaged`, so they do not get it while another voter may have the entry.
    * The node's own reads do, because it logs the cause.
    */
-  #answer({ readId, from }: ReadRequest, answer: Answer): void {
+  #answer({ readId, from }: ReadRequest, answer: Answer<FetchedBatch>): void {
     const { options, reports } = this.#parts;
     const isDamaged = answer.kind === "failed" && answer.fault.code === "damaged";
     const isForClient = from.kind !== "index" && from.kind !== "kept";
     const asksAnother = isDamaged && isForClient && options.mayRepairOnline?.() === true;
-    reports.reads.push({ readId, ...(asksAnother ? MISSING : answer) });
+    if (!hasOnlyEntries(answer)) reports.joinedReads.push({ readId, ...answer });
+    else reports.reads.push({ readId, ...(asksAnother ? MISSING : answer) });
   }
 
   #start(request: ReadRequest): void {
@@ -174,17 +177,22 @@ export class LogReader {
   }
 
   /** Null if the read must begin again. */
-  *#attempt({ from: asked, lastIndex, bytesMax }: ReadRequest): Flow<Answer | null> {
+  *#attempt({
+    from: asked,
+    lastIndex,
+    bytesMax,
+    joins,
+  }: ReadRequest): Flow<Answer<FetchedBatch> | null> {
     const { archive, bounds } = this.#parts;
     const from = byIndexOfDefault(asked);
     const last = Math.min(lastIndex, bounds.end.index) as LogIndex;
     if (from.kind === "kept") return yield* this.#readKept({ from, last, bytesMax });
     if (from.kind !== "index" && archive.origin.index < bounds.start.index) {
-      const archived = yield* this.#archived.read({ from, last, bytesMax });
+      const archived = yield* this.#archived.read({ from, last, bytesMax, joins });
       if (archived !== null) return archived;
     }
     return yield* "partition" in from
-      ? this.#partitions.read({ from, last, bytesMax })
+      ? this.#partitions.read({ from, last, bytesMax, joins })
       : this.#ranges.read({ from, last, bytesMax });
   }
 
@@ -288,6 +296,10 @@ export class LogReader {
       return corruptEntries.isBeingSearched(segment) ? MISSING.fault : thrown.fault;
     }
   }
+}
+
+function hasOnlyEntries(answer: Answer<FetchedBatch>): answer is Answer {
+  return answer.kind === "failed" || answer.entries.every(({ kind }) => kind !== "joined");
 }
 
 /** Segments find the records of `default` through their index, not through a topic table. */

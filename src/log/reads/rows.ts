@@ -2,14 +2,13 @@
 // are either segments (topic-lookup.ts) or archive files (archive/reads.ts). Only the bytes of the
 // partition's entries come back from the disk, and tiny gaps between them.
 
-import { type FileRange, READ_GAP_BYTES } from "../../base/disk.ts";
-import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
-import type { LogIndex, Offset, PartitionId, Position } from "../../base/ids.ts";
+import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import type { Entry } from "../../entries/entry.ts";
-import { ifReadable, isEntryAt } from "../archive/file-reader.ts";
+import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
+import { ifReadable } from "../archive/file-reader.ts";
 import type { Flow } from "../flow.ts";
-import { decodeFrame, type FrameLimits } from "../format/frame.ts";
+import { RowBatch } from "./row-batch.ts";
 import { type Part, type Row, scan, search, type Table } from "./tables.ts";
 
 /** Padding and a marker do not end a range. Longer gaps would stay in memory with the entries. */
@@ -28,7 +27,7 @@ export interface RowSource<File, Item extends Row = Row> {
   /** The entry with this index, if it is in memory. */
   cached?(index: LogIndex): Entry | null;
   /** The entries of the batches in order: at least the first one, and none after a missing one. */
-  read(batches: readonly RowBatch<File>[]): Flow<Entry[]>;
+  read(batches: readonly RowBatch<File>[]): Flow<FetchedBatch[]>;
 }
 
 /** The nth row of a partition in a file. */
@@ -102,15 +101,20 @@ function* filesBefore<File>(
 export class RowRead<File> {
   readonly #source: RowSource<File>;
   readonly #gapBytes: number;
+  readonly #joins: JoinFormat | undefined;
   readonly #batches: RowBatch<File>[] = [];
   /** These entries come after the entries of the batches. */
   readonly #cached: Entry[] = [];
+  /** The last of the batches. */
+  #batch: RowBatch<File> | null = null;
   #count = 0;
+  #lastIndex = 0 as LogIndex;
   #frameBytesLeft: number;
   #diskBytesLeft: number;
 
   /** `bytesMax` limits the frame bytes of the answer, but the first entry always fits. */
-  constructor(source: RowSource<File>, bytesMax: number, sizes: LogSizes = {}) {
+  constructor(source: RowSource<File>, bytesMax: number, sizes: LogSizes = {}, joins?: JoinFormat) {
+    this.#joins = joins;
     this.#source = source;
     this.#gapBytes = sizes.gapBytes ?? GAP_BYTES;
     this.#frameBytesLeft = Math.min(bytesMax, FRAME_BYTES_MAX);
@@ -119,6 +123,11 @@ export class RowRead<File> {
 
   get isEmpty(): boolean {
     return this.#count === 0;
+  }
+
+  /** The index of the entry that was added last. */
+  get lastIndex(): LogIndex {
+    return this.#lastIndex;
   }
 
   /** Adds a file's rows from `place` on. Returns the first that is not wanted or does not fit. */
@@ -134,6 +143,7 @@ export class RowRead<File> {
   addCached(entry: Entry): boolean {
     if (!this.isEmpty && entry.frame.length > this.#frameBytesLeft) return false;
     this.#cached.push(entry);
+    this.#lastIndex = entry.index;
     this.#count++;
     this.#frameBytesLeft -= entry.frame.length;
     return true;
@@ -142,82 +152,26 @@ export class RowRead<File> {
   #addOnDisk(file: File, row: Row): boolean {
     // The row's entry was evicted while the read waited for a table. The next read will get it.
     if (this.#cached.length > 0) return false;
-    const last = this.#batches.at(-1);
-    const batch = last?.file === file ? last : new RowBatch(file, this.#gapBytes);
+    const last = this.#batch;
+    const batch = last?.file === file ? last : new RowBatch(file, this.#gapBytes, this.#joins);
     const diskBytes = batch.costOf(row);
     const fits = row.length <= this.#frameBytesLeft && diskBytes <= this.#diskBytesLeft;
     if (!this.isEmpty && !fits) return false;
     if (batch !== last) this.#batches.push(batch);
+    this.#batch = batch;
     batch.add(row);
+    this.#lastIndex = row.index;
     this.#count++;
     this.#frameBytesLeft -= row.length;
     this.#diskBytesLeft -= diskBytes;
     return true;
   }
 
-  *entries(): Flow<readonly Entry[]> {
+  *entries(): Flow<readonly FetchedBatch[]> {
     if (this.#batches.length === 0) return this.#cached;
     const read = yield* this.#source.read(this.#batches);
-    const isWhole = read.length + this.#cached.length === this.#count;
+    const isWhole = this.#batches.every(({ intactCount, count }) => intactCount === count);
     if (isWhole) for (const entry of this.#cached) read.push(entry);
     return read;
-  }
-}
-
-/** Rows of one file that are read with one operation. */
-export class RowBatch<File> {
-  readonly file: File;
-  readonly rows: Row[] = [];
-  /** Where each row's frame is in the bytes that the operation returns. */
-  readonly places: number[] = [];
-  readonly #gapBytes: number;
-  readonly #ranges: { readonly position: Position; length: number }[] = [];
-  #bytes = 0;
-  /** The position after the last range. */
-  #end = Number.NEGATIVE_INFINITY;
-
-  constructor(file: File, gapBytes: number) {
-    this.file = file;
-    this.#gapBytes = gapBytes;
-  }
-
-  get ranges(): readonly [FileRange, ...FileRange[]] {
-    return this.#ranges as [FileRange, ...FileRange[]];
-  }
-
-  /** How many more bytes the disk reads with this row. */
-  costOf({ position, length }: Row): number {
-    const gap = position - this.#end;
-    return gap <= READ_GAP_BYTES ? gap + length : length;
-  }
-
-  add(row: Row): void {
-    const { position, length } = row;
-    const cost = this.#isNear(row) ? position + length - this.#end : length;
-    const last = this.#ranges.at(-1);
-    if (last !== undefined && this.#isNear(row)) last.length += cost;
-    else this.#ranges.push({ position, length });
-    this.#end = position + length;
-    this.#bytes += cost;
-    this.rows.push(row);
-    this.places.push(this.#bytes - length);
-  }
-
-  #isNear({ position }: Row): boolean {
-    return position - this.#end <= this.#gapBytes;
-  }
-
-  /** The entries in the bytes that were read, up to the first that is corrupt or another entry. */
-  decode(bytes: FrozenBytes, limits: FrameLimits): Entry[] {
-    const view = viewOf(bytes);
-    const entries: Entry[] = [];
-    for (const { index, endOffset, length } of this.rows) {
-      const decoded = decodeFrame(bytes, this.places[entries.length] as number, limits, view);
-      if (decoded.kind !== "entry" || !isEntryAt(decoded.entry, index, length)) break;
-      const { offset, count } = decoded.entry.partition ?? decoded.entry;
-      if (offset + count !== endOffset) break;
-      entries.push(decoded.entry);
-    }
-    return entries;
   }
 }

@@ -11,6 +11,7 @@ import {
   type Position,
 } from "../../base/ids.ts";
 import type { Entry } from "../../entries/entry.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import { attempt, type Flow, type Operation, perform } from "../flow.ts";
 import { decodeFrame, type FrameLimits } from "../format/frame.ts";
 import {
@@ -28,7 +29,8 @@ import {
 import type { Segment } from "../segment.ts";
 import { BlockCache, type BlockFile } from "./caches.ts";
 import { frameLimitsOf, type ReadContext } from "./context.ts";
-import type { RowBatch, RowSource } from "./rows.ts";
+import type { RowBatch } from "./row-batch.ts";
+import type { RowSource } from "./rows.ts";
 import { IndexMismatch, type SealedIndexes } from "./sealed-index.ts";
 import {
   type BlockSource,
@@ -97,21 +99,21 @@ export class TopicLookup implements RowSource<Segment> {
   }
 
   /** Reads all batches at once. */
-  *read(batches: readonly RowBatch<Segment>[]): Flow<Entry[]> {
+  *read(batches: readonly RowBatch<Segment>[]): Flow<FetchedBatch[]> {
     for (const { file } of batches) yield* this.#indexes.checkStore(file);
     const results = yield* perform(
       ...batches.map(({ file, ranges: [first, ...more] }): Operation => {
         return { kind: "read-at", file: file.store, ...first, ...(more.length > 0 && { more }) };
       }),
     );
-    let all: Entry[] = [];
+    let all: FetchedBatch[] = [];
     for (const [nth, batch] of batches.entries()) {
       const result = results[nth];
       assert(result?.kind === "read", "a read is answered with bytes", result?.kind ?? null);
       const entries = batch.decode(result.bytes, this.#limits);
-      const wrong = batch.rows[entries.length];
-      if (wrong !== undefined) {
-        const found = decodeFrame(result.bytes, batch.places[entries.length] ?? 0, this.#limits);
+      if (batch.intactCount < batch.count) {
+        const wrong = batch.rowOf(batch.intactCount);
+        const found = decodeFrame(result.bytes, batch.placeOf(batch.intactCount), this.#limits);
         const what = found.kind === "malformed" ? found.what : `entry ${wrong.index} is not here`;
         throw new IndexMismatch(batch.file, wrong.position, what);
       }

@@ -8,6 +8,7 @@ import { type Micros, millis, type Offset, type PartitionId, type WallMs } from 
 import type { Prng } from "../../base/prng.ts";
 import { byProducerAndOffset } from "../../entries/abort-list.ts";
 import { controlDraft } from "../../entries/control.ts";
+import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { OffloadChange, StoredObject } from "../../entries/offload.ts";
 import { BLOCK_BYTES } from "../../offload/object-cache.ts";
 import {
@@ -139,7 +140,7 @@ export class Steps {
       if (typeof read === "string") continue;
       if (!("code" in read))
         return {
-          entries: read.entries,
+          entries: onlyEntries(read.entries),
           aborted: read.aborted?.toSorted(byProducerAndOffset) ?? [],
         };
       if (replica.state.topics.isKept({ id, offset: from, count: 1 }))

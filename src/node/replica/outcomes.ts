@@ -12,10 +12,12 @@ import {
   listOffsetOf,
 } from "../../entries/abort-list.ts";
 import { bodyOf, type EntryHead, listsOf, type PartitionSpan } from "../../entries/entry.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { TopicState } from "../../state/topic-state.ts";
-import type { ReadPlace, Replica } from "../replica.ts";
+import type { JoiningPlace, ReadPlace, Replica } from "../replica.ts";
+import type { Then } from "./pending.ts";
 
 /** Small lists are read several at a time. */
 const READ_BYTES = 16 * 1024;
@@ -44,11 +46,14 @@ export class Outcomes {
   }
 
   /** While `then` runs, `abortedRangeOf` can be asked about each entry that it gets. */
-  read(now: Instant, place: ReadPlace, then: (read: LogRead, now: Instant) => void): void {
-    this.#source.read(now, place, (read, later) => {
+  read(now: Instant, place: JoiningPlace, then: Then<LogRead<FetchedBatch>>): void;
+  read(now: Instant, place: ReadPlace, then: Then<LogRead>): void;
+  read(now: Instant, place: ReadPlace, answer: Then<never>): void {
+    const then = answer as Then<LogRead<FetchedBatch>>;
+    this.#source.read(now, place, (read: LogRead<FetchedBatch>, later) => {
       const entries = read.kind === "entries" ? read.entries : [];
       const first = entries.find((entry) => this.#listedSpanOf(entry) !== null);
-      if (first?.partition === undefined) return then(read, later);
+      if (first?.partition === undefined || first.kind === "joined") return then(read, later);
       if (!this.#lacksList(first)) return then(this.#decidedPart(read, LIST_MISSING), later);
       this.#readLists(later, first.partition, first.index, (fault, last) => {
         then(this.#decidedPart(read, fault), last);
@@ -67,7 +72,7 @@ export class Outcomes {
   }
 
   /** The records of a batch whose outcome is in a list; null for other entries. */
-  #listedSpanOf(head: EntryHead): PartitionSpan | null {
+  #listedSpanOf(head: EntryHead | FetchedBatch): PartitionSpan | null {
     const { transaction, partition } = head;
     if (transaction !== "records" || partition === undefined) return null;
     const { topics } = this.#source.state;
@@ -81,7 +86,7 @@ export class Outcomes {
       ?.find(({ offset, count }) => offset <= wanted && wanted < offset + count);
   }
 
-  readonly #lacksList = (head: EntryHead): boolean => {
+  readonly #lacksList = (head: FetchedBatch): boolean => {
     const span = this.#listedSpanOf(head);
     return span !== null && this.#listOf(span) === undefined;
   };
@@ -120,7 +125,7 @@ export class Outcomes {
   }
 
   /** The entries before the first one whose list is not cached; `fault` if that leaves none. */
-  #decidedPart(read: LogRead, fault: Fault): LogRead {
+  #decidedPart(read: LogRead<FetchedBatch>, fault: Fault): LogRead<FetchedBatch> {
     if (read.kind === "failed") return read;
     const end = read.entries.findIndex(this.#lacksList);
     if (end === 0) return { kind: "failed", readId: read.readId, fault };

@@ -21,6 +21,7 @@ import {
   partitionOf,
 } from "../../entries/entry.ts";
 import { unpackedLengthOf } from "../../entries/entry-records.ts";
+import { frameBytesOf } from "../../entries/joining/joined-batch.ts";
 import type { Demand, ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { FoundPartition } from "../../state/topic-state.ts";
@@ -286,10 +287,14 @@ export class Fetches {
     if (fetch.phase === "answered") return;
     const entries = typeof result === "object" && "entries" in result ? result.entries : [];
     for (const entry of entries) {
-      const isUnpacked = fetch.request.convertsKafka === true && entry.codec === KAFKA_CODEC;
-      const bytes = FRAME_HEADER_BYTES + (isUnpacked ? unpackedLengthOf(entry) : entry.bodyLength);
+      const isUnpacked =
+        fetch.request.convertsKafka === true &&
+        entry.kind !== "joined" &&
+        entry.codec === KAFKA_CODEC;
+      const bytes = isUnpacked ? FRAME_HEADER_BYTES + unpackedLengthOf(entry) : frameBytesOf(entry);
       fetch.bytes += bytes;
-      fetch.records += (entry.partition ?? entry).count;
+      fetch.records +=
+        entry.kind === "joined" ? entry.partition.count : (entry.partition ?? entry).count;
       this.#gatheredBytes += bytes;
     }
     // Hidden entries were read, too.

@@ -19,6 +19,12 @@ import {
   pointAfter,
   spanOf,
 } from "../../entries/entry.ts";
+import { joinEntries } from "../../entries/joining/join.ts";
+import {
+  type FetchedBatch,
+  fetchedSpanOf,
+  type JoinFormat,
+} from "../../entries/joining/joined-batch.ts";
 import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
 import { abortedRangeIn } from "../../offload/object-format.ts";
@@ -42,7 +48,7 @@ export interface FetchSource extends Pick<Replica, "read" | "isBehind"> {
  * "wait": there is nothing until the partition changes, or until an object is loaded for it.
  * "read": `read` must be called.
  */
-export type ScanResult = PartitionEntries | Fault | "wait" | "read";
+export type ScanResult = PartitionEntries<FetchedBatch> | Fault | "wait" | "read";
 
 /** Whether the scan has an offloaded block, in the cache or on its way, or has put off loading one. */
 export type BlockState = "none" | "held" | "deferred";
@@ -182,10 +188,13 @@ export class PartitionScan {
     bytesMax: number,
     then: (result: ScanResult, now: Instant) => void,
   ): void {
+    // In a compacted topic, conversion turns empty values into null. A search needs each entry's time.
+    const joins =
+      found.isGapless && this.part.notBefore === undefined ? this.part.joins : undefined;
     const block = this.#block;
     if (block !== null) {
       this.#block = null;
-      then(this.#readBlock(block, found, bytesMax), now);
+      then(joined(this.#readBlock(block, found, bytesMax), joins), now);
       return;
     }
     const { id: partition, keptFrom: since } = found;
@@ -196,13 +205,13 @@ export class PartitionScan {
         : { kind: "partition", partition, offset: this.#from as Offset, since };
     const lastIndex = this.#source.state.committed.index;
     const reader = this.part.isolation === "uncommitted" ? this.#source : this.#outcomes;
-    reader.read(now, { from, lastIndex, bytesMax }, (read, later) => {
-      then(this.#resultOf(read, found.endOffset), later);
+    reader.read(now, { from, lastIndex, bytesMax, joins }, (read, later) => {
+      then(joined(this.#resultOf(read, found.endOffset), joins), later);
     });
   }
 
   /** `readTo` is where the committed records ended when the read began. */
-  #resultOf(read: LogRead, readTo: Offset): ScanResult {
+  #resultOf(read: LogRead<FetchedBatch>, readTo: Offset): ScanResult {
     const found = this.find();
     if ("code" in found) return found;
     // The records may have been offloaded during the read, and their aborted ranges forgotten.
@@ -221,7 +230,7 @@ export class PartitionScan {
       if (hasGap && from < readTo && this.#mayLackSince(this.part.notBefore, found))
         return { code: "not-serving", state: "mending" };
       if (first !== undefined) return this.#isolated(entries, from, found);
-      this.#from = this.#searchedTo(read.entries, readTo);
+      this.#from = this.#searchedTo(read.entries as readonly Entry[], readTo);
       return "read";
     }
     if (first === undefined && (from !== this.#from || readTo < endOffset)) return "read";
@@ -232,21 +241,22 @@ export class PartitionScan {
 
   /** What the reader may see of `read`, which has at least one entry. */
   #isolated(
-    read: readonly Entry[],
+    read: readonly FetchedBatch[],
     from: Offset,
     found: FoundPartition,
-    rangeOf?: (entry: Entry) => AbortedRange | null,
+    rangeOf = (entry: Entry): AbortedRange | null => this.#outcomes.abortedRangeOf(entry),
   ): ScanResult {
     const { startOffset, endOffset } = found;
     const { isolation } = this.part;
     const limit = this.#limitOf(found);
     const isPlain = limit === endOffset && read.every((each) => each.transaction === undefined);
     if (isPlain || isolation === "uncommitted") return { entries: read, startOffset, endOffset };
-    const abortedRangeOf = rangeOf ?? ((entry: Entry) => this.#outcomes.abortedRangeOf(entry));
+    const abortedRangeOf = (batch: FetchedBatch) =>
+      batch.kind === "joined" ? null : rangeOf(batch);
     const stable = read.filter((entry) => Math.max(from, recordsOf(entry).offset) < limit);
     const last = stable.at(-1);
     if (last === undefined) {
-      const next = Math.max(from, recordsOf(read[0] as Entry).offset) as Offset;
+      const next = Math.max(from, recordsOf(read[0] as FetchedBatch).offset) as Offset;
       return this.#held(next, found);
     }
     if (isolation === "stable")
@@ -278,13 +288,17 @@ export class PartitionScan {
   }
 
   /** The entries with records that were asked for. */
-  #select(entries: readonly Entry[], from: Offset, found: FoundPartition): readonly Entry[] {
+  #select<Batch extends FetchedBatch>(
+    entries: readonly Batch[],
+    from: Offset,
+    found: FoundPartition,
+  ): readonly Batch[] {
     const { notBefore = 0 } = this.part;
     let isLate = false;
     const wanted = entries.filter((entry) => {
       // Everything after the first match is returned, even if log time was set back in between.
       isLate ||= entry.timestamp >= notBefore;
-      const span = spanOf(entry);
+      const span = fetchedSpanOf(entry);
       return isLate && span?.id === found.id && span.offset + span.count > from;
     });
     return found.isGapless && this.#source.isBehind ? beforeGap(wanted) : wanted;
@@ -325,12 +339,19 @@ export class PartitionScan {
   }
 }
 
-function recordsOf(entry: Entry): PartitionSpan {
-  return spanOf(entry) as PartitionSpan;
+/** Joins the entries that came from memory or from an object. The log joins those from its files. */
+function joined(result: ScanResult, format: JoinFormat | undefined): ScanResult {
+  if (format === undefined || typeof result === "string" || "code" in result) return result;
+  const entries = joinEntries(result.entries, format);
+  return entries === result.entries ? result : { ...result, entries };
+}
+
+function recordsOf(batch: FetchedBatch): PartitionSpan {
+  return fetchedSpanOf(batch) as PartitionSpan;
 }
 
 /** The entries of a partition up to the first gap between them. */
-function beforeGap(entries: readonly Entry[]): readonly Entry[] {
+function beforeGap<Batch extends FetchedBatch>(entries: readonly Batch[]): readonly Batch[] {
   const gap = entries.map(recordsOf).findIndex(({ offset }, at, spans) => {
     const before = spans[at - 1];
     return before !== undefined && offset !== before.offset + before.count;
@@ -348,12 +369,13 @@ function outOfRange(offset: number, { startOffset, endOffset }: FoundPartition):
  * the producer's next committed batch.
  */
 export function withAborts(
-  stable: readonly Entry[],
+  stable: readonly FetchedBatch[],
   abortedRangeOf: (entry: Entry) => AbortedRange | null,
-): { entries: readonly Entry[]; aborted: AbortedRange[] } {
+): { entries: readonly FetchedBatch[]; aborted: AbortedRange[] } {
   const aborted = new Set<AbortedRange>();
   const skipped = new Set<number>();
   const end = stable.findIndex((entry) => {
+    if (entry.kind === "joined") return false;
     const range = abortedRangeOf(entry);
     if (range !== null) {
       aborted.add(range);

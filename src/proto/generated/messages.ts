@@ -1162,6 +1162,11 @@ export interface Subscription {
    * nor `next_offset`.
    */
   readonly endOffset: number | null;
+  /**
+   * The member may send the records of several small appends as one batch, which is much faster. Each record
+   * keeps its offset and time; the batch has the time of the first append. Members before 0.5 ignore this.
+   */
+  readonly joinsBatches: boolean;
 }
 export const Subscription = wire.message<Subscription>("Subscription", {
   id: wire.uint(1),
@@ -1170,6 +1175,7 @@ export const Subscription = wire.message<Subscription>("Subscription", {
   topicId: wire.uint(4),
   offset: wire.uint(5),
   endOffset: wire.optional(wire.uint(6)),
+  joinsBatches: wire.bool(7),
 });
 
 /** Ends a subscription. */

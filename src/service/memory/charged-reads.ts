@@ -5,8 +5,9 @@
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type RequestId } from "../../base/ids.ts";
-import { type Entry, FRAME_HEADER_BYTES, KAFKA_CODEC } from "../../entries/entry.ts";
+import { KAFKA_CODEC } from "../../entries/entry.ts";
 import { unpackedLengthOf } from "../../entries/entry-records.ts";
+import { type FetchedBatch, frameBytesOf } from "../../entries/joining/joined-batch.ts";
 import type { Answer, ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import { BUSY_RETRY_MS, type InFlight, type Respond } from "../in-flight.ts";
 import { Share } from "./budget.ts";
@@ -218,7 +219,8 @@ export function sizeOf(
     if ("code" in result || result.entries.length === 0) continue;
     const before = stored;
     for (const entry of result.entries) {
-      stored += FRAME_HEADER_BYTES + entry.bodyLength;
+      stored += frameBytesOf(entry);
+      if (entry.kind === "joined") continue;
       if (entry.codec === 0 || format === (entry.codec === KAFKA_CODEC ? "kafka" : "batches"))
         continue;
       const more = Math.max(0, unpackedLengthOf(entry) - entry.bodyLength);
@@ -232,8 +234,10 @@ export function sizeOf(
 }
 
 /** Entries from the disk are views of one buffer, which also has the entries between them. */
-function spanOf(entries: readonly Entry[]): number {
-  const [first, last] = [(entries[0] as Entry).frame, (entries.at(-1) as Entry).frame];
+function spanOf(batches: readonly FetchedBatch[]): number {
+  const first = batches.find((batch) => batch.kind !== "joined")?.frame;
+  const last = batches.findLast((batch) => batch.kind !== "joined")?.frame;
+  if (first === undefined || last === undefined) return 0;
   const span = last.byteOffset + last.length - first.byteOffset;
   return span > SHORT_BYTES && first.buffer === last.buffer ? span : 0;
 }

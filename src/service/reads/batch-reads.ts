@@ -4,6 +4,7 @@
 import type { Fault } from "../../base/faults.ts";
 import { millis, type Offset, type WallMs } from "../../base/ids.ts";
 import type { Entry } from "../../entries/entry.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import type { RecordBounds, TopicPlace } from "../../entries/topics.ts";
 import type { PartitionEntries } from "../../ports/client-requests.ts";
 import type { Packing } from "../../ports/packing.ts";
@@ -135,7 +136,7 @@ export class BatchReads {
   }
 
   batchesOf(
-    { entries, endOffset, startOffset, nextOffset }: PartitionEntries,
+    { entries, endOffset, startOffset, nextOffset }: PartitionEntries<FetchedBatch>,
     bytesMax: number,
   ): Batches | Faulted {
     const batches = batchesOf(entries, this.#packing, bytesMax);

@@ -4,6 +4,7 @@
 import type { Fault } from "../../base/faults.ts";
 import { NEVER, type Offset, type RequestId } from "../../base/ids.ts";
 import { partitionOf } from "../../entries/entry.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type {
   Answer,
@@ -39,7 +40,7 @@ export interface FetchStreams {
   readonly access: Access;
   /** The most bytes of one response, if the stream has several partitions. */
   readonly bytesMax: number;
-  responseOf(found: PartitionEntries, bytesMax: number): ReadResponse | Fault;
+  responseOf(found: PartitionEntries<FetchedBatch>, bytesMax: number): ReadResponse | Fault;
   readonly open: Set<FetchStream>;
   subscriptions: number;
 }
@@ -157,11 +158,12 @@ export class FetchStream {
   }
 
   #activate(subscribed: Subscribed): void {
-    const { topic: name, partition, topicId: id, offset } = subscribed.asked;
+    const { topic: name, partition, topicId: id, offset, joinsBatches } = subscribed.asked;
     const topic = { name: name || DEFAULT_TOPIC, partition, ...(id !== 0 && { id }) };
     const bytesMax = ONE_PARTITION_FACTOR * this.#shared.bytesMax;
     subscribed.nth = this.#active.push(subscribed) - 1;
-    this.#parts.push({ topic, from: offset as Offset, bytesMax, wait: subscribed.waits });
+    const part = { topic, from: offset as Offset, bytesMax, wait: subscribed.waits };
+    this.#parts.push(joinsBatches ? { joins: "cairn", ...part } : part);
   }
 
   #remove(id: number): void {

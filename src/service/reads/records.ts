@@ -3,6 +3,7 @@
 import type { Fault } from "../../base/faults.ts";
 import { type Entry, KAFKA_CODEC, spanOf } from "../../entries/entry.ts";
 import { cairnBatchOf, recordsIn, unpackedLengthOf } from "../../entries/entry-records.ts";
+import type { FetchedBatch } from "../../entries/joining/joined-batch.ts";
 import {
   type ReadBatch,
   type RecordExtras,
@@ -88,13 +89,18 @@ export function* recordsInParts(
  * once conversion has added `growthMax` bytes.
  */
 export function batchesOf(
-  entries: readonly Entry[],
+  entries: readonly FetchedBatch[],
   packing: Packing,
   growthMax: number,
 ): ReadBatch[] | Fault {
   const batches: ReadBatch[] = [];
   let growth = 0;
   for (const entry of entries) {
+    if (entry.kind === "joined") {
+      const { offset, count } = entry.partition;
+      batches.push({ offset, count, timestampMs: entry.timestamp, codec: 0, body: entry.body });
+      continue;
+    }
     const unpacked = entry.codec === KAFKA_CODEC ? unpackedLengthOf(entry) - entry.bodyLength : 0;
     if (growth + unpacked > growthMax && batches.length > 0) break;
     const batch = cairnBatchOf(entry, packing);

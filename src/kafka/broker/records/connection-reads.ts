@@ -9,6 +9,7 @@
 
 import { after, type Instant, millis, type RequestId } from "../../../base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../../../entries/entry.ts";
+import type { FetchedBatch } from "../../../entries/joining/joined-batch.ts";
 import type { Answer, FetchPart, PartitionEntries } from "../../../ports/client-requests.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Caller } from "../../../service/caller.ts";
@@ -41,7 +42,7 @@ export interface Plan {
 
 export interface ReadEarly {
   readonly part: FetchPart;
-  readonly result: PartitionEntries;
+  readonly result: PartitionEntries<FetchedBatch>;
 }
 
 export class ConnectionReads {
@@ -147,8 +148,11 @@ export class ConnectionReads {
 }
 
 function memoryOf(early: readonly ReadEarly[]): number {
-  const entries = early.reduce((sum, { result }) => sum + result.entries.length, 0);
-  return sizeOf(early, "kafka", 0).memoryBytes + entries * ENTRY_OBJECT_BYTES;
+  let bytes = sizeOf(early, "kafka", 0).memoryBytes;
+  for (const { result } of early)
+    for (const batch of result.entries)
+      bytes += batch.kind === "joined" ? batch.body.length : ENTRY_OBJECT_BYTES;
+  return bytes;
 }
 
 /** The next Fetch finds out about faults itself. It also reads a batch that exceeds the plan's room. */

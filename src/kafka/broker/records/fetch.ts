@@ -10,6 +10,7 @@ import {
   recordsIn,
   unpackedLengthOf,
 } from "../../../entries/entry-records.ts";
+import type { FetchedBatch, JoinedBatch } from "../../../entries/joining/joined-batch.ts";
 import { encodeKafkaBody, KAFKA_PREFIX_BYTES, kafkaPrefix } from "../../../entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../entries/topics.ts";
 import type { AbortedRange } from "../../../entries/transactions.ts";
@@ -300,7 +301,7 @@ class LongPoll {
     if (this.#bytes === 0) this.#call.responses.release();
   }
 
-  #take(reading: Reading, result: PartitionEntries | Fault): void {
+  #take(reading: Reading, result: PartitionEntries<FetchedBatch> | Fault): void {
     if (
       "code" in result &&
       (result.code !== "offset-out-of-range" || result.offset < result.startOffset)
@@ -322,7 +323,11 @@ class LongPoll {
     } else {
       for (const range of result.aborted ?? [])
         reading.aborted?.set(`${range.producerId} ${range.firstOffset}`, range);
-      result.entries.every((entry) => this.#add(reading, entry, !found.isGapless));
+      result.entries.every((batch) =>
+        batch.kind === "joined"
+          ? this.#addJoined(reading, batch)
+          : this.#add(reading, batch, !found.isGapless),
+      );
       this.#copyShort(reading);
       reading.next = result.nextOffset ?? reading.next;
     }
@@ -367,6 +372,20 @@ class LongPoll {
     return true;
   }
 
+  #addJoined(reading: Reading, { body, partition, term, entryCount }: JoinedBatch): boolean {
+    const bytes = KAFKA_PREFIX_BYTES + body.length;
+    const left = Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes);
+    if (this.#bytes > 0 && bytes > left) return false;
+    this.#copyShort(reading);
+    reading.records.push(kafkaPrefix(body, partition.offset, term), body);
+    this.#batches += entryCount;
+    this.#bytes += bytes;
+    reading.bytesLeft -= bytes;
+    reading.next = partition.offset + partition.count;
+    reading.nextEpoch = term;
+    return true;
+  }
+
   #copyShort({ records }: Reading): void {
     if (this.#short.length === 0) return;
     records.push(concatKafkaBatches(this.#short));
@@ -401,6 +420,7 @@ function partOf(reading: Reading, bytesMax: number, wait: boolean): FetchPart {
     bytesMax: Math.max(1, bytesMax),
     wait,
     isolation: isolationOf(reading),
+    joins: "kafka",
   };
 }
 

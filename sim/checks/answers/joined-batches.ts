@@ -1,0 +1,94 @@
+// Checks that a joined batch gives its reader the same records as its entries would have, one by one.
+// All other checkers see those entries (sim/cluster/requests.ts), and compare them with the log.
+
+import { equalBytes } from "../../../src/base/encoding/bytes.ts";
+import { type Entry, spanOf } from "../../../src/entries/entry.ts";
+import { cairnBatchOf, kafkaBatchOf } from "../../../src/entries/entry-records.ts";
+import type { JoinedBatch, JoinFormat } from "../../../src/entries/joining/joined-batch.ts";
+import { type Codecs, readKafkaHead, readKafkaRecords } from "../../../src/entries/kafka-batch.ts";
+import { decodeBatch, timeOf } from "../../../src/entries/record-batch.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
+import type { Answer } from "../../cluster/requests.ts";
+import type { Computer } from "../../observe/observer.ts";
+import { Checker } from "../checker.ts";
+
+/** Everything that a client sees of a record, beginning with its offset and its time. */
+type Seen = readonly (number | string | boolean | Uint8Array | null | undefined)[];
+
+export class JoinedBatches extends Checker {
+  answered(node: Computer, answer: Answer): void {
+    if (!("joined" in answer)) return;
+    for (const { result } of answer.joined.parts) {
+      for (const batch of "code" in result ? [] : result.entries) {
+        if (batch.kind !== "joined") continue;
+        const { id, offset } = batch.partition;
+        const says = `${node.name} joins ${batch.entryCount} entries of partition ${id} from offset ${offset}`;
+        const difference = findDifference(batch);
+        if (difference !== null) this.fail("records-unaltered", node, says, difference);
+      }
+    }
+  }
+}
+
+/** Returns how a client could tell the batch from its entries, except by its producer. */
+export function findDifference(batch: JoinedBatch): string | null {
+  const { format, body, partition, timestamp, term } = batch;
+  const entries = batch.entries();
+  const misfit = entries.find((entry) => entry.term !== term || entry.transaction !== undefined);
+  if (misfit !== undefined) return `entry ${misfit.index} has another term, or a transaction`;
+  const due = entries.flatMap((entry) => seenOfEntry(entry, format, SIM_PACKING));
+  const { offset, count } = partition;
+  const got = format === "kafka" ? seenOfKafka(body, offset) : seenOfCairn(body, offset, timestamp);
+  if (got.length !== due.length || count !== due.length)
+    return `the batch spans ${count} offsets and has ${got.length} records, but they have ${due.length}`;
+  const wrong = due.find((record, nth) => !isSame(record, got[nth] as Seen));
+  if (wrong !== undefined) return `the record at offset ${wrong[0]} differs`;
+  if (format === "cairn") return null;
+  const { lastOffsetDelta, maxTimestamp } = readKafkaHead(body);
+  const latest = got.reduce((time, record) => Math.max(time, record[1] as number), 0);
+  const isRight = lastOffsetDelta === count - 1 && maxTimestamp === latest;
+  return isRight ? null : "the batch's head does not describe its records";
+}
+
+function seenOfEntry(entry: Entry, format: JoinFormat, codecs: Codecs): Seen[] {
+  const { offset } = spanOf(entry) ?? entry;
+  if (format === "kafka") {
+    const batch = kafkaBatchOf(entry, codecs);
+    return batch === null ? [] : seenOfKafka(batch[1], offset);
+  }
+  const batch = cairnBatchOf(entry, codecs);
+  return batch === null ? [] : seenOfCairn(batch.body, offset, batch.timestampMs);
+}
+
+function seenOfKafka(body: Uint8Array, offset: number): Seen[] {
+  return (readKafkaRecords(body, 0, SIM_PACKING, body.length) ?? []).map((record) => [
+    offset + record.offsetDelta,
+    record.timestampDelta,
+    record.key,
+    record.value,
+    ...record.headers.flatMap(({ name, value }) => [name, value]),
+  ]);
+}
+
+function seenOfCairn(body: Uint8Array, offset: number, batchMs: number): Seen[] {
+  return (decodeBatch(body) ?? []).map((record) => [
+    offset + record.offsetDelta,
+    timeOf(record, batchMs),
+    record.createdMs,
+    record.key,
+    record.value,
+    record.isNull,
+    ...record.headers.flatMap(({ name, value, isNull }) => [name, value, isNull]),
+  ]);
+}
+
+function isSame(a: Seen, b: Seen): boolean {
+  return (
+    a.length === b.length &&
+    a.every((one, nth) => {
+      const other = b[nth];
+      const areBytes = one instanceof Uint8Array && other instanceof Uint8Array;
+      return areBytes ? equalBytes(one, other) : one === other;
+    })
+  );
+}

@@ -1,0 +1,63 @@
+// A joined batch has the records of several small entries, in the format that a reader wants. It costs
+// the server and the client far less than a batch for each entry. It exists only in a reader's answer:
+// it is no Entry, so it cannot reach Raft, a backup, an object or compaction.
+
+import { assert } from "../../base/assert.ts";
+import type { Term, WallMs } from "../../base/ids.ts";
+import { type Entry, FRAME_HEADER_BYTES, type PartitionSpan, spanOf } from "../entry.ts";
+
+/** The format of kafka-batch.ts, or that of record-batch.ts. */
+export type JoinFormat = "kafka" | "cairn";
+
+/** Longer frames are sent as they are, because copying them would cost more than it saves. */
+export const JOINED_FRAME_BYTES_MAX = 2048;
+/** Fewer entries cost less one by one. */
+export const JOINED_ENTRIES_MIN = 4;
+
+/**
+ * The entries have one partition, one term, consecutive offsets, and log times that do not fall. None
+ * is transactional, compacted or compressed. So a batch has one leader epoch, and never crosses the
+ * stable offset, which is always at a transactional entry.
+ */
+export interface JoinedBatch {
+  readonly kind: "joined";
+  readonly format: JoinFormat;
+  readonly partition: PartitionSpan;
+  readonly term: Term;
+  /** The log time of the first entry. */
+  readonly timestamp: WallMs;
+  /** It names no producer. */
+  readonly body: Uint8Array;
+  readonly entryCount: number;
+  /** The size of the entries. Limits and pools count this, so joining never enlarges a read. */
+  readonly frameBytes: number;
+  /** Decodes the entries that were joined, which is slow. The simulator's checkers need them. */
+  entries(): readonly Entry[];
+  readonly transaction?: never;
+}
+
+/** What a reader that asks for joins gets. */
+export type FetchedBatch = Entry | JoinedBatch;
+
+/** Returns null for an entry without records. */
+export function fetchedSpanOf(batch: FetchedBatch): PartitionSpan | null {
+  return batch.kind === "joined" ? batch.partition : spanOf(batch);
+}
+
+export function frameBytesOf(batch: FetchedBatch): number {
+  return batch.kind === "joined" ? batch.frameBytes : FRAME_HEADER_BYTES + batch.bodyLength;
+}
+
+/** Replaces each joined batch with its entries. */
+export function splitJoined(batches: readonly FetchedBatch[]): Entry[] {
+  return batches.flatMap((batch) => (batch.kind === "joined" ? batch.entries() : batch));
+}
+
+/** Narrows the result of a read that has not asked for joins. */
+export function onlyEntries(batches: readonly FetchedBatch[]): readonly Entry[] {
+  assert(
+    batches.every((batch) => batch.kind !== "joined"),
+    "only a read that asks for joins gets them",
+  );
+  return batches;
+}
