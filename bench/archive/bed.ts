@@ -7,6 +7,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { CairnClient } from "../../src/client/client.ts";
 import { type Bed, onBed } from "../cluster-bed.ts";
+import { type Row, row } from "../row.ts";
 
 export const MIB = 1024 * 1024;
 const SETTLE_MS_MAX = 20 * 60_000;
@@ -98,6 +99,17 @@ export async function msOf(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - begun;
 }
 
-export function p99Of(ms: readonly number[]): number {
+/** Compares the p99 of appends during some work with the usual one. Few samples make a p99 a matter of chance. */
+export function p99Row(
+  what: string,
+  ms: readonly number[],
+  usual: string,
+  usualMs: readonly number[],
+): Row {
+  const counted = (name: string, { length }: readonly number[]) => `${name}, ${length} samples`;
+  return row("topics", counted(what, ms), p99Of(ms), "ms", counted(usual, usualMs), p99Of(usualMs));
+}
+
+function p99Of(ms: readonly number[]): number {
   return ms.toSorted((a, b) => a - b)[Math.floor(ms.length * 0.99)] ?? Number.NaN;
 }

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { residentMiB } from "../cluster-bed.ts";
 import { type Row, row } from "../row.ts";
-import { type ArchiveSizes, fill, MIB, msOf, onCluster, p99Of, settled } from "./bed.ts";
+import { type ArchiveSizes, fill, MIB, msOf, onCluster, p99Row, settled } from "./bed.ts";
 
 const BATCH_RECORDS = 5000;
 const COMPACTION_MS_MAX = 30 * 60_000;
@@ -52,7 +52,7 @@ export function measureManyKeys(sizes: ArchiveSizes): Promise<Row[]> {
     return [
       row("topics", `${what}: until all are done`, tookMs / 1000, "s"),
       row("topics", `${what}: peak memory`, peak, "MiB", "before", before),
-      row("topics", `${what}: append p99`, p99Of(busy), "ms", "before", p99Of(idle)),
+      p99Row(`${what}: append p99`, busy, "before", idle),
     ];
   });
 }

@@ -8,7 +8,7 @@ import { type Bed, residentMiB } from "../cluster-bed.ts";
 import { checked } from "../cluster-run.ts";
 import { pacedLoop } from "../load.ts";
 import { type Row, row } from "../row.ts";
-import { type ArchiveSizes, filesIn, fill, MIB, mibOf, msOf, onCluster, p99Of } from "./bed.ts";
+import { type ArchiveSizes, filesIn, fill, MIB, mibOf, msOf, onCluster, p99Row } from "./bed.ts";
 import { followerOf, replace } from "./copies.ts";
 import { plot } from "./plot.ts";
 import { type SlowStore, withSlowStore } from "./slow-store.ts";
@@ -85,7 +85,7 @@ async function measureWrites(run: Run): Promise<Row[]> {
   const uploading = samples.filter(
     (_, nth) => samples[nth - 2]?.requests !== samples[nth + 2]?.requests,
   );
-  const p99 = (some: readonly Sample[]) => p99Of(some.flatMap(({ ms }) => ms));
+  const timesOf = (some: readonly Sample[]) => some.flatMap(({ ms }) => ms);
   const { puts, gets, others, kib } = store.counts();
   return [
     figure("size of the bucket", kib / 1024, "MiB"),
@@ -98,7 +98,12 @@ async function measureWrites(run: Run): Promise<Row[]> {
         );
       return figure(`peak of ${what}, last third`, peak(2), "MiB", "middle third", peak(1));
     }),
-    figure("append p99 during uploads", p99(uploading), "ms", "without offloading", p99(plain)),
+    p99Row(
+      "offloading: append p99 during uploads",
+      timesOf(uploading),
+      "without offloading",
+      timesOf(plain),
+    ),
     figure("a new member with ten times the data", lateMs, "ms", "with a tenth", earlyMs),
     ...Object.entries({ PUT: puts, GET: gets, other: others }).map(([what, count]) =>
       figure(`${what} requests for a GiB written`, count / (kib / MIB), "requests"),

@@ -8,7 +8,7 @@ import { type Bed, residentMiB } from "../cluster-bed.ts";
 import { checked } from "../cluster-run.ts";
 import { pacedLoop } from "../load.ts";
 import { type Row, row } from "../row.ts";
-import { type ArchiveSizes, filesIn, mibOf, msOf, onCluster, p99Of } from "./bed.ts";
+import { type ArchiveSizes, filesIn, mibOf, msOf, onCluster, p99Row } from "./bed.ts";
 import { plot } from "./plot.ts";
 
 const SAMPLE_MS = 250;
@@ -49,8 +49,8 @@ export function measureSteadyLoad(sizes: ArchiveSizes): Promise<Row[]> {
 function rowsOf(samples: readonly Sample[], appended: number): Row[] {
   const third = (nth: number) =>
     samples.slice((nth * samples.length) / 3, ((nth + 1) * samples.length) / 3);
-  const p99 = (isMerging: boolean) =>
-    p99Of(samples.filter(({ merged }) => merged > 0 === isMerging).flatMap(({ ms }) => ms));
+  const timesOf = (isMerging: boolean) =>
+    samples.filter(({ merged }) => merged > 0 === isMerging).flatMap(({ ms }) => ms);
   const written = samples.reduce((sum, one) => sum + one.written, 0);
   const merged = samples.reduce((sum, one) => sum + one.merged, 0);
   return [
@@ -72,14 +72,7 @@ function rowsOf(samples: readonly Sample[], appended: number): Row[] {
       "B",
     ),
     row("topics", "steady load: of that, by merges", merged / appended, "B"),
-    row(
-      "topics",
-      "steady load: append p99 while merging",
-      p99(true),
-      "ms",
-      "otherwise",
-      p99(false),
-    ),
+    p99Row("steady load: append p99 while merging", timesOf(true), "otherwise", timesOf(false)),
   ];
 }
 

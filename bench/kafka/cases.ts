@@ -13,8 +13,8 @@ export interface Case {
   readonly topic: string;
   /** The words after the duration. */
   readonly more: string;
-  /** Cairn is read by its own client, and only Kafka by the Java client. */
-  readonly usesLibrary?: boolean;
+  /** Absent: the Java client. "library": Cairn's own client, and the Java client for Kafka. */
+  readonly reader?: "library" | "librdkafka";
   /** Each gets a row. */
   readonly figures: readonly (Figure | "cpu")[];
   /** CPU time is shown for each megabyte if this is a number of bytes, else for each of these. */

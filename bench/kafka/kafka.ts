@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Row, readable, type Size } from "../row.ts";
 import { cairnBrokers, forAll, loneCairn } from "./brokers.ts";
 import { type Case, FIGURES, type Figure, NARROW, WIDE } from "./cases.ts";
-import { CairnAccess, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
+import { CairnAccess, repeatFor, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
 import { Report } from "./report.ts";
 import { JavaClient, System, securedKafka } from "./systems.ts";
 
@@ -138,7 +138,7 @@ class Trial {
 
   async #replayUnmerged(): Promise<void> {
     const { singles, ms } = this.#options;
-    const [java, library] = replays("from segments");
+    const cases = replays("from segments");
     // Cairn comes last, because it begins to archive two minutes after its first topic.
     for (const system of this.#systems.toReversed()) {
       const topics = singleTopicsOf(system);
@@ -147,11 +147,11 @@ class Trial {
       progress(`appending ${records} single records to ${system.name}`);
       await system.ask(`singles ${topics.join()} ${records} ${SINGLE_BYTES}`);
       progress("warm-up, replay");
-      for (const each of [java, library])
+      for (const each of cases)
         await this.#turn(system, each, (system.name === "Kafka" ? 20 : 6) * ms);
     }
-    this.#topics.add(java.topic);
-    for (const each of [java, library]) await this.#measure(each);
+    this.#topics.add(SINGLE_TOPICS[0] as string);
+    for (const each of cases) await this.#measure(each);
     for (const [name, cairn] of this.#cairns) {
       if (cairn.files(".archive").length > 0)
         progress(`${name} has archived some segments before their replays ended`);
@@ -229,11 +229,12 @@ class Trial {
   }
 
   async #turn(system: System, each: Case, ms: number): Promise<Turn> {
-    const { command, topic, more, usesLibrary } = each;
-    const library = usesLibrary === true ? this.#cairns.get(system.name) : undefined;
+    const { command, topic, more, reader } = each;
+    const other = reader === "library" ? this.#cairns.get(system.name) : reader && system.kcat;
     const [began, before] = [performance.now(), system.cpuMs()];
-    const answer = await (library?.consume(topic, ms) ??
-      system.ask(`${command} ${topic} ${ms} ${more}`));
+    const answer = await (other
+      ? repeatFor(ms, () => other.read(topic))
+      : system.ask(`${command} ${topic} ${ms} ${more}`));
     const seconds = (performance.now() - began) / 1000;
     const cpuMs = system.cpuMs().map((total, at) => total - (before[at] ?? 0));
     // Otherwise the kernel would write Kafka's records to the disk during Cairn's fsyncs.

@@ -14,7 +14,7 @@ export const SINGLE_BYTES = 200;
 export const SINGLE_TOPICS: readonly string[] = [..."abcdef"].map((name) => `single-${name}-1`);
 const WAIT_MS_MAX = 600_000;
 
-export function replays(source: string): readonly [java: Case, library: Case] {
+export function replays(source: string): readonly Case[] {
   const java: Case = {
     name: "replay",
     what: `replay of single appends ${source}`,
@@ -24,7 +24,11 @@ export function replays(source: string): readonly [java: Case, library: Case] {
     figures: ["rate"],
     per: SINGLE_BYTES,
   };
-  return [java, { ...java, what: `${java.what}, Cairn's client`, usesLibrary: true }];
+  return [
+    java,
+    { ...java, what: `${java.what}, librdkafka`, reader: "librdkafka" },
+    { ...java, what: `${java.what}, Cairn's client`, reader: "library" },
+  ];
 }
 
 /** What the Java client cannot do with a cluster of Cairn. */
@@ -40,14 +44,11 @@ export class CairnAccess {
     });
   }
 
-  /** As `consume` of Load.java. Returns the count and the rate. */
-  async consume(topic: string, ms: number): Promise<number[]> {
-    const began = performance.now();
+  /** Reads a topic once, and returns the number of records. */
+  async read(topic: string): Promise<number> {
     let count = 0;
-    do {
-      for await (const _ of this.#client.topic(topic).read()) count++;
-    } while (performance.now() - began < ms);
-    return [count, (1000 * count) / (performance.now() - began)];
+    for await (const _ of this.#client.topic(topic).read()) count++;
+    return count;
   }
 
   /** The paths of all members' files with this ending. */
@@ -75,4 +76,13 @@ export class CairnAccess {
 async function until(what: string, isDone: () => boolean): Promise<void> {
   for (const end = performance.now() + WAIT_MS_MAX; !isDone(); await sleep(500))
     if (performance.now() > end) throw new Error(`the records were not ${what}`);
+}
+
+/** Repeats a read for `ms`, as `consume` of Load.java does. Returns the count and the rate. */
+export async function repeatFor(ms: number, read: () => Promise<number>): Promise<number[]> {
+  const began = performance.now();
+  let count = 0;
+  do count += await read();
+  while (performance.now() - began < ms);
+  return [count, (1000 * count) / (performance.now() - began)];
 }

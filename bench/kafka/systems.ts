@@ -19,6 +19,7 @@ import {
   REPOSITORY,
   writeProperties,
 } from "./brokers.ts";
+import { Kcat } from "./kcat.ts";
 
 /** Those of kafka-server-start.sh. */
 const KAFKA_JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
@@ -48,6 +49,7 @@ export class JavaClient {
 export class System {
   readonly name: "Cairn" | "Kafka" | "Baseline";
   readonly brokers: Brokers;
+  readonly kcat: Kcat;
   readonly #client: JavaClient;
   readonly #settings: string;
 
@@ -56,6 +58,7 @@ export class System {
     this.name = name;
     this.brokers = brokers;
     this.#client = client;
+    this.kcat = new Kcat(brokers.addresses, folder);
     const isAlone = brokers.addresses.length === 1;
     this.#settings = writeProperties(path.join(folder, `${brokers.addresses[0]}.properties`), {
       ...tlsOf(folder, clientBase("root")),

@@ -56,6 +56,7 @@ const COSTLY_SIZES: ReadonlySet<string> = new Set([
   "blocksMax",
   "compactReadBytes",
   "entryOverheadBytes",
+  "stepWork",
   "tableBlockSlots",
 ]);
 
@@ -83,6 +84,7 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     largeGroupBytes: [500],
     slackMin: [1, 16],
     entryOverheadBytes: [100, 1200],
+    stepWork: [15, 100],
     surplusSealsMax: [0],
     applyBytesMax: [1, 1500],
     digestReadBytes: [1500],

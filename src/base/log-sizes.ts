@@ -32,6 +32,8 @@ export const LOG_SIZE_NAMES = [
   // resident-tail.ts
   "slackMin",
   "entryOverheadBytes",
+  // pace.ts
+  "stepWork",
   // catalogue.ts
   "surplusSealsMax",
   // src/node/replica/applier.ts and digests.ts

@@ -61,19 +61,30 @@ export function unpackedLengthOf(entry: Entry): number {
   return Math.max(bodyLength, dataViewOf(body).getUint32(bodyLength - 4, true));
 }
 
+const RECORD_BYTES_MIN = 4;
+
+/** Bounds the records in an entry. Its count stays the same when compaction removes some. */
+export function recordsAtMost(entry: Entry, unpackedLength: number): number {
+  return Math.min((entry.partition ?? entry).count, unpackedLength / RECORD_BYTES_MIN);
+}
+
 /** Decompression may add this many bytes to the entries of one step. */
 const STEP_GROWTH_MAX = 4 * 1024 * 1024;
+const STEP_RECORDS_MAX = 2048;
 
-/** The first of `entries` that one step may decompress, and at least one. */
+/** The first of `entries` whose records one step may decompress and decode, and at least one. */
 export function firstStepOf(
   entries: readonly Entry[],
-  isUnpacked: (entry: Entry) => boolean = () => true,
+  isDecoded: (entry: Entry) => boolean = () => true,
 ): readonly Entry[] {
   let growth = 0;
+  let records = 0;
   const end = entries.findIndex((entry, nth) => {
-    if (entry.codec !== 0 && isUnpacked(entry))
-      growth += unpackedLengthOf(entry) - entry.bodyLength;
-    return nth > 0 && growth > STEP_GROWTH_MAX;
+    if (!isDecoded(entry)) return false;
+    const bytes = unpackedLengthOf(entry);
+    growth += bytes - entry.bodyLength;
+    records += recordsAtMost(entry, bytes);
+    return nth > 0 && (growth > STEP_GROWTH_MAX || records > STEP_RECORDS_MAX);
   });
   return end === -1 ? entries : entries.slice(0, end);
 }

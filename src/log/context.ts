@@ -5,6 +5,7 @@ import type { CheckpointList } from "./checkpoints.ts";
 import type { DiskSpace } from "./disk-space.ts";
 import type { DiskError, FlowRunner, Mutex } from "./flow.ts";
 import type { HardStateFile } from "./format/hard-state.ts";
+import type { BackgroundPace } from "./pace.ts";
 import type { LogOptions, OpenRefusal } from "./protocol.ts";
 import type { ResidentTail } from "./reads/resident-tail.ts";
 import type { CorruptEntries } from "./repair/corrupt-entries.ts";
@@ -38,6 +39,7 @@ export interface Signals {
 
 export interface LogContext extends FlowContext {
   readonly lifecycle: Lifecycle;
+  readonly pace: BackgroundPace;
   readonly signals: Signals;
   readonly bounds: Bounds;
   readonly segments: Segments;

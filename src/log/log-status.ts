@@ -1,5 +1,6 @@
 // Describes a log: its status for operators, and its memory for assertions and the fuzzer.
 
+import { NEVER } from "../base/ids.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import { LOG_START } from "../entries/entry.ts";
 import { archiveFile } from "./format/file-names.ts";
@@ -53,7 +54,8 @@ export function memoryOf(parts: LogParts): LogMemory {
     work: {
       writing: !writer.idle || writer.backlogBytes !== 0,
       reading: !parts.reader.idle,
-      merging: parts.merger.isRunning,
+      // A merge that rests goes on at the log's deadline.
+      merging: parts.merger.isRunning && parts.pace.deadline === NEVER,
       maintenance: parts.maintenance.isWorking,
       installation: bounds.isInstalling,
       lock: parts.mutex.isTaken,

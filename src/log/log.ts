@@ -12,8 +12,10 @@
 import { assert } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
 import {
+  earlier,
   type Instant,
   type LogIndex,
+  type Micros,
   NEVER,
   NO_INDEX,
   type OpId,
@@ -35,6 +37,7 @@ import { attempt, type DiskError, type Flow, FlowRunner } from "./flow.ts";
 import { RESERVE_FILE } from "./format/file-names.ts";
 import { memoryOf, statusOf } from "./log-status.ts";
 import type { LogMemory } from "./memory.ts";
+import { BackgroundPace } from "./pace.ts";
 import { buildParts, type LogParts } from "./parts.ts";
 import type {
   LogEvent,
@@ -69,6 +72,7 @@ const OPENING: Fault = { code: "not-serving", state: "opening" };
 export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
   readonly #options: LogOptions;
   readonly #runner = new FlowRunner();
+  readonly #pace: BackgroundPace;
   readonly #reports = new Reports();
   #state: LogStatus["state"] = "new";
   /** Null until the directory is open. */
@@ -81,11 +85,12 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
     assert(options.indexEntriesMax >= 1, "an index has room for one entry at least");
     assert(options.preallocateBytes >= 0 && options.cacheBytesMax >= 0, "sizes are not negative");
     this.#options = options;
+    this.#pace = new BackgroundPace(this.#runner, options.stepWork);
   }
 
-  /** The log needs time only while the disk is full. */
+  /** The log needs time only while the disk is full, or while background work rests. */
   get deadline(): Instant {
-    return this.#parts?.room.retryAt ?? NEVER;
+    return earlier(this.#pace.deadline, this.#parts?.room.retryAt ?? NEVER);
   }
 
   /** Since when no disk operation has completed although some are pending; NEVER if none is. */
@@ -107,12 +112,14 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
       case "write":
         assert(this.#parts !== null, "a log is written to only once it is open", this.#state);
         this.#parts.tail.write(event.write);
+        this.#pace.appended(event.write.entries);
         break;
       case "disk-done":
         this.#runner.done(event.opId, event.result);
         break;
       case "deadline":
         this.#parts?.room.alarm(now);
+        this.#pace.alarm(now);
         break;
       case "open":
         assert(this.#state === "new", "a log is opened once", this.#state);
@@ -125,6 +132,7 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
         if (this.#closing === "no") this.#closing = "wanted";
         this.#commitIndexAtClose = event.commitIndex ?? NO_INDEX;
         if (this.isOpen) this.#state = "closing";
+        this.#pace.stop();
         break;
       default:
         this.#request(event);
@@ -201,7 +209,10 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
   #opened(directory: OpenDirectory): void {
     const [options, runner, reports] = [this.#options, this.#runner, this.#reports];
     const failed = (error: DiskError) => this.#poison(error);
-    const parts = buildParts({ options, runner, reports, failed, lifecycle: this }, directory);
+    const parts = buildParts(
+      { options, runner, reports, failed, lifecycle: this, pace: this.#pace },
+      directory,
+    );
     this.#parts = parts;
     this.#state = this.#closing === "no" ? "open" : "closing";
     if (this.isOpen) parts.room.maybeMakeReserve();
@@ -252,6 +263,10 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
 
   status(): LogStatus {
     return statusOf(this.#state, this.#parts);
+  }
+
+  periodOf(work: number): Micros {
+    return this.#pace.periodOf(work);
   }
 
   get origin(): LogPoint {

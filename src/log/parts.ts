@@ -43,7 +43,7 @@ export interface LogParts extends LogContext {
   readonly reception: Reception;
 }
 
-export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): LogParts {
+export function buildParts(log: Sees<"lifecycle" | "pace">, directory: OpenDirectory): LogParts {
   const context: LogContext = {
     ...contextOf(log, directory),
     signals: {
@@ -80,7 +80,10 @@ export function buildParts(log: Sees<"lifecycle">, directory: OpenDirectory): Lo
   return { ...context, ...writing, ...receiving, reader, archive, merger, scrub, damage };
 }
 
-function contextOf(log: Sees<"lifecycle">, directory: OpenDirectory): Omit<LogContext, "signals"> {
+function contextOf(
+  log: Sees<"lifecycle" | "pace">,
+  directory: OpenDirectory,
+): Omit<LogContext, "signals"> {
   const { identity, hardState, termRuns, start, end, missing } = directory;
   const options = { ...log.options, identity };
   const segments = new Segments(directory.segments);

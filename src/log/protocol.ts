@@ -89,6 +89,8 @@ export interface LogOptions {
   readonly keptFromIn?: (state: FrozenBytes) => LogIndex | null;
   /** Returns where each partition begins, from a checkpoint's state. Absent: all records are kept. */
   readonly startsIn?: (state: FrozenBytes) => StartOf;
+  /** Background work rests until the log's deadline after this much (pace.ts). Absent: it never rests. */
+  readonly stepWork?: number;
   /**
    * Whether peers can repair an incomplete log; called on opening with the part that can be read.
    * If the end is lost, the log is cut there, and its hard state records the loss until peers have
@@ -340,6 +342,8 @@ export type FramesTarget =
 
 /** Says which records are replaced by later ones. It does not change while it is in use. */
 export interface Compaction {
+  /** Whether `remainsOf` decodes the records of this partition, which counts as work (pace.ts). */
+  has?(id: PartitionId): boolean;
   /**
    * Whether records of a partition between two offsets are replaced. May return true although none
    * is.

@@ -2,7 +2,7 @@
 // is open, it answers like an empty one. README.md defines the terms.
 
 import type { Fault } from "../base/faults.ts";
-import type { LogIndex, WallMs } from "../base/ids.ts";
+import type { LogIndex, Micros, WallMs } from "../base/ids.ts";
 import type { Entry, LogPoint, SegmentDigest } from "../entries/entry.ts";
 import type { Absence, ArchiveSummary, IndexRange } from "./archive/summary.ts";
 import type { LogRoom, LogStatus, SpaceFigures, WantedEntries } from "./protocol.ts";
@@ -12,6 +12,8 @@ import type { Trimmed } from "./retention/trimmed.ts";
 import type { Segment } from "./segment.ts";
 
 export interface LogView {
+  /** When the next step of background work is due, counted from the start of this one (pace.ts). */
+  periodOf(work: number): Micros;
   status(): LogStatus;
 
   // ---- entries ----

@@ -20,6 +20,9 @@ import {
   type PartitionRow,
 } from "./object-format.ts";
 
+/** A block is encoded and decoded in one step. */
+const BLOCK_ENTRIES_MAX = 4096;
+
 export interface BuiltObject {
   readonly parts: readonly Uint8Array[];
   /** The store adds the name and the key. */
@@ -65,7 +68,9 @@ export class ObjectBuilder {
       assert(offset === this.#reach.endOffset, "a block has consecutive offsets", id, offset);
     else assert(!this.#blocks.has(id), "the blocks of a partition are together", id);
     const { length } = entry.frame;
-    if (last?.id !== id || this.#blockBytes + length > this.#blockBytesMax) this.#closeBlock();
+    const isFull =
+      this.#blockBytes + length > this.#blockBytesMax || this.#entries.length >= BLOCK_ENTRIES_MAX;
+    if (last?.id !== id || isFull) this.#closeBlock();
     this.#entries.push(entry);
     if (aborted !== null)
       this.#aborted.set(`${aborted.producerId}:${aborted.firstOffset}`, aborted);

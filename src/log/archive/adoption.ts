@@ -28,7 +28,7 @@ import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } 
 import type { TableBuilder } from "./table.ts";
 
 export interface AdoptionParts
-  extends Sees<"bounds" | "segments" | "resident" | "corruptEntries" | "space"> {
+  extends Sees<"bounds" | "segments" | "resident" | "corruptEntries" | "space" | "pace"> {
   readonly archive: Archive;
   readonly damage: Pick<DamageHandler, "inSealed">;
   readonly maintenance: Pick<Maintenance, "adopted">;
@@ -79,10 +79,14 @@ export function* adoptFirst(
     runBytes,
     ...scanned.table.facts,
   };
+  const { table, hasLive } = scanned;
+  const encoded = hasLive
+    ? yield* table.encode(file, archive.reader.blockSlots, parts.pace)
+    : EMPTY_BYTES;
   const isAdopted = yield* withRoom(() =>
     archive.locked(function* () {
       if (!mayAdopt()) return false;
-      yield* commit(parts, file, scanned, starts);
+      yield* commit(parts, file, encoded, scanned, starts);
       return true;
     }),
   );
@@ -93,6 +97,7 @@ export function* adoptFirst(
 function* commit(
   parts: AdoptionParts,
   file: ArchiveFile,
+  encodedTable: Uint8Array,
   scanned: Scanned,
   starts: Starts,
 ): Flow<void> {
@@ -108,7 +113,7 @@ function* commit(
   yield* archive.commit({ end: file.last, summary, files }, [], function* () {
     if (hasLive) {
       yield* rename(segment, file);
-      archive.reader.unsaved.set(file.id, table.encode(file, archive.reader.blockSlots));
+      archive.reader.unsaved.set(file.id, encodedTable);
     }
     segments.shift();
     // A reader could get a deleted key from the cache after its tombstone is gone.
@@ -134,7 +139,7 @@ function* rename({ store, seal }: Segment, { id }: ArchiveFile): Flow<void> {
 
 /** Null if the store does not have the entries that were sealed. */
 function* scan(
-  { options, archive }: AdoptionParts,
+  { options, archive, pace }: AdoptionParts,
   segment: Segment,
   { startOf }: Starts,
 ): Flow<Scanned | null> {
@@ -152,7 +157,12 @@ function* scan(
   };
   const chunkBytes = options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
   const read = (position: number) => readStore(segment, position as Position, chunkBytes);
-  const table = yield* scanFrames(read, { bytes: segment.end, runBytes: archive.runBytes }, visit);
+  const table = yield* scanFrames(
+    read,
+    { bytes: segment.end, runBytes: archive.runBytes },
+    visit,
+    pace,
+  );
   return table === null || digest !== segment.digest
     ? null
     : { table, hasLive, marks: [...marks.values()] };

@@ -14,6 +14,7 @@ import type { Sees } from "../context.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
+import type { Pace } from "../pace.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader } from "./file-reader.ts";
 import { assertChange, type Removal } from "./invariants.ts";
@@ -173,8 +174,14 @@ export class Archive {
     }));
   }
 
-  *newWriter(reserve?: DiskSpace): Flow<FileWriter> {
-    return new FileWriter(yield* this.takeId(), this.runBytes, this.reader.blockSlots, reserve);
+  *newWriter(pace: Pace, reserve?: DiskSpace): Flow<FileWriter> {
+    return new FileWriter(
+      yield* this.takeId(),
+      this.runBytes,
+      this.reader.blockSlots,
+      pace,
+      reserve,
+    );
   }
 
   locked<Result>(work: () => Flow<Result>): Flow<Result> {

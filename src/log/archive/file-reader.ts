@@ -10,6 +10,7 @@ import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/en
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
+import { type Pace, UNPACED, workOfFrame } from "../pace.ts";
 import type { LogOptions } from "../protocol.ts";
 import { BlockCache, type BlockFile, Cache } from "../reads/caches.ts";
 import {
@@ -227,7 +228,7 @@ export class FileReader {
       if (table === null) continue;
       const { digest, rows, runs } = table.facts;
       if (digest !== file.digest || rows !== file.rows || runs !== file.runs) continue;
-      const bytes = table.encode(file, this.blockSlots);
+      const bytes = yield* table.encode(file, this.blockSlots, UNPACED);
       if (this.#isListed(file.id)) this.unsaved.set(file.id, bytes);
       return bytes;
     }
@@ -241,9 +242,10 @@ export class FileReader {
     file: ArchiveFile,
     run: Run,
     isWanted: (head: EntryHead) => boolean,
-    bytesMax = Infinity,
+    bytesMax: number,
+    pace: Pace = UNPACED,
   ): Flow<KeptEntries> {
-    const read = yield* this.#framesOf(file, run);
+    const read = yield* this.#framesOf(file, run, pace);
     const view = viewOf(read.bytes);
     const entries: Entry[] = [];
     let bytes = 0;
@@ -266,17 +268,19 @@ export class FileReader {
             });
       // Only the body says which topic a control entry changes.
       if (entry.control === undefined || isWanted(entry)) entries.push(entry);
+      if (pace.spend(workOfFrame(head))) yield* pace.rest();
     }
     return { entries, through: run.lastIndex };
   }
 
   /** Records all corrupt frames of a run; true if there are none. */
-  *verifyRun(file: ArchiveFile, run: Run): Flow<boolean> {
+  *verifyRun(file: ArchiveFile, run: Run, pace: Pace): Flow<boolean> {
     this.#begun = null;
-    const { bytes, frames } = yield* this.#framesOf(file, run);
+    const { bytes, frames } = yield* this.#framesOf(file, run, pace);
     const view = viewOf(bytes);
     let isIntact = true;
     for (const { head, at } of frames) {
+      if (pace.spend(workOfFrame(head))) yield* pace.rest();
       if (isBodyWhole(bytes, at, head, view)) continue;
       const place = {
         index: head.index,
@@ -288,12 +292,12 @@ export class FileReader {
     return isIntact;
   }
 
-  *#framesOf(file: ArchiveFile, run: Run): Flow<ReadRun> {
+  *#framesOf(file: ArchiveFile, run: Run, pace: Pace): Flow<ReadRun> {
     const [{ id }, { position }] = [file, run];
     if (this.#begun?.id === id && this.#begun.position === position) return this.#begun;
     for (let looks = 0; looks < 2; looks++) {
       const bytes = yield* readOrNone(archiveFile(id), position, run.length);
-      const frames = framesIn(bytes, run);
+      const frames = yield* framesIn(bytes, run, pace);
       if (frames !== null) return { id, position, bytes, frames };
     }
     throw this.noteDamage(file, position, null);

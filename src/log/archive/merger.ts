@@ -7,14 +7,14 @@ import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { type LogIndex, NO_INDEX, type PartitionId } from "../../base/ids.ts";
 import { bodyOf, type Entry, type EntryHead } from "../../entries/entry.ts";
-import { firstStepOf } from "../../entries/entry-records.ts";
 import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { Sees } from "../context.ts";
 import { isFull } from "../disk-space.ts";
-import { attempt, DiskError, type Flow } from "../flow.ts";
+import { DiskError, type Flow } from "../flow.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
+import { workOfFrame, workOfRecords } from "../pace.ts";
 import type { LogEvent } from "../protocol.ts";
 import { readCheckpoint } from "../recovery/checkpoint-files.ts";
 import type { Segment } from "../segment.ts";
@@ -258,14 +258,16 @@ export class Merger implements MergeView {
     startOf: StartOf,
     request?: Request,
   ): Flow<number> {
-    const { archive, options } = this.#parts;
+    const { archive, options, pace } = this.#parts;
     const limits = { lastIndex: file.last.index, bytesMax: archive.runBytes };
     const rows = archive.reader.rows(file, extent);
     let bytes = 0;
     for (let nth = 0; nth < rows.count; ) {
       const entries = yield* readRows(archive, { file, rows, nth }, limits, options.sizes);
-      for (const entry of onlyEntries(entries))
+      for (const entry of onlyEntries(entries)) {
         if (isNeeded(entry, startOf, request)) bytes += entry.frame.length;
+        if (pace.spend(workOfFrame(entry))) yield* pace.rest();
+      }
       nth += entries.length;
     }
     return bytes;
@@ -286,6 +288,8 @@ export class Merger implements MergeView {
           file,
           run,
           (head) => head.index > through && isWanted(head),
+          Infinity,
+          this.#parts.pace,
         );
         through = read.through;
         yield* take(read.entries);
@@ -345,7 +349,7 @@ export class Merger implements MergeView {
     };
     assert(archive.preparing.isTaken, "a merge holds the lock `preparing`");
     if (!isValid()) return false;
-    const writer = yield* archive.newWriter();
+    const writer = yield* archive.newWriter(this.#parts.pace);
     let isUsed = false;
     try {
       const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request);
@@ -380,14 +384,15 @@ export class Merger implements MergeView {
     const marks = new Map<PartitionId, CompactionMark>();
     const removed = new Map<PartitionId, number>();
     const isWanted = (head: EntryHead) => isNeeded(head, startOf, request);
+    const { pace } = this.#parts;
     function* write(entries: readonly Entry[]): Flow<void> {
-      for (let rest = entries; rest.length > 0; ) {
-        const step = request.compaction === undefined ? rest : firstStepOf(rest);
-        yield* writer.add(step.flatMap((entry) => compacted(entry, request, marks, removed) ?? []));
-        rest = rest.slice(step.length);
-        // A flow gives up its turn only by waiting for the disk.
-        if (rest.length > 0) yield* attempt({ kind: "space" });
+      const kept: Entry[] = [];
+      for (const entry of entries) {
+        const remains = compacted(entry, request, marks, removed);
+        if (remains !== null) kept.push(remains);
+        if (isFiltered(entry, request) && pace.spend(workOfRecords(entry))) yield* pace.rest();
       }
+      yield* writer.add(kept);
     }
     for (const file of files) yield* this.#readAll(file, isWanted, write);
     return { marks: [...marks.values()], removed };
@@ -406,6 +411,11 @@ const OBSOLETE_MS = 7 * 24 * 3_600_000;
 function isNeeded(head: EntryHead, startOf: StartOf, request?: Request): boolean {
   const isOld = request !== undefined && request.time - head.timestamp >= OBSOLETE_MS;
   return isLive(head, startOf) && !(isOld && startOf.isObsolete?.(head) === true);
+}
+
+/** Whether compaction looks at the records of the entry. */
+function isFiltered({ partition }: Entry, { compaction }: Request): boolean {
+  return partition !== undefined && compaction?.has?.(partition.id) === true;
 }
 
 /** What compaction leaves of an entry; null if nothing. */

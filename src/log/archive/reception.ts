@@ -11,6 +11,7 @@ import type { Sees } from "../context.ts";
 import { isFull } from "../disk-space.ts";
 import { type Flow, Mutex, perform } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
+import { UNPACED } from "../pace.ts";
 import type { FramesTarget, LogEvent } from "../protocol.ts";
 import { isFrameOf } from "../repair/corrupt-entries.ts";
 import type { Refill } from "../repair/refill.ts";
@@ -230,7 +231,7 @@ export class Reception {
       this.#setTransfer(null);
       return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
     }
-    transfer.writer ??= yield* archive.newWriter(transfer.at === null ? undefined : space);
+    transfer.writer ??= yield* archive.newWriter(UNPACED, transfer.at === null ? undefined : space);
     yield* transfer.writer.add(entries.filter((entry) => isLive(entry, undefined)));
     transfer.through = through;
     return yield* this.#advance(transfer);

@@ -26,6 +26,7 @@ import {
   withFrame,
 } from "../format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../format/segment-header.ts";
+import { type Pace, UNPACED, workOfFrame } from "../pace.ts";
 import { type ArchiveFile, overwrite } from "./manifest.ts";
 import type { StartOf } from "./summary.ts";
 import { digestWith, listedAs, type Run, TableBuilder } from "./table.ts";
@@ -33,6 +34,8 @@ import { digestWith, listedAs, type Run, TableBuilder } from "./table.ts";
 export const RUN_BYTES = 1024 * 1024;
 /** A writer syncs after this many runs, because one long fsync would delay those of appends. */
 const RUNS_UNSYNCED_MAX = 4;
+/** The work of decoding a header, and also of adding it to a table (pace.ts). */
+const HEADER_WORK = 1;
 
 /** Whether the archive keeps an entry. Without `startOf`, no partition counts as trimmed. */
 export function isLive(head: EntryHead, startOf: StartOf | undefined): boolean {
@@ -53,7 +56,11 @@ export interface FoundFrame {
 }
 
 /** The frames of a run in log order; null if the headers are not those that the table describes. */
-export function framesIn(bytes: FrozenBytes, run: Run): readonly FoundFrame[] | null {
+export function* framesIn(
+  bytes: FrozenBytes,
+  run: Run,
+  pace: Pace,
+): Flow<readonly FoundFrame[] | null> {
   if (bytes.length < run.length) return null;
   const view = viewOf(bytes);
   const frames: FoundFrame[] = [];
@@ -66,6 +73,7 @@ export function framesIn(bytes: FrozenBytes, run: Run): readonly FoundFrame[] | 
       digest = digestWith(digest, bytes, at);
     }
     at += paddedLength(decoded.length);
+    if (pace.spend(HEADER_WORK)) yield* pace.rest();
   }
   if (frames.length !== run.frames || digest !== run.digest) return null;
   return frames.sort((a, b) => a.head.index - b.head.index);
@@ -76,6 +84,7 @@ export function* scanFrames(
   read: (position: number) => Flow<FrozenBytes>,
   { bytes: end, runBytes }: Pick<ArchiveFile, "bytes" | "runBytes">,
   visit?: (head: EntryHead) => void,
+  pace: Pace = UNPACED,
 ): Flow<TableBuilder | null> {
   const table = new TableBuilder();
   const isAdopted = runBytes > 0;
@@ -98,6 +107,7 @@ export function* scanFrames(
       if (isAdopted && table.isRunOver(position + at, runBytes)) table.endRun();
       table.add(decoded.head, position + at, bytes, at);
       at += paddedLength(decoded.length);
+      if (pace.spend(2 * HEADER_WORK)) yield* pace.rest();
     }
     if (at === 0) return null;
     position += at;
@@ -113,6 +123,7 @@ export class FileWriter {
   readonly #runBytes: number;
   readonly #blockSlots: number;
   readonly #reserve: DiskSpace | undefined;
+  readonly #pace: Pace;
   #waiting: Entry[] = [];
   #waitingBytes = 0;
   #writtenBytes = 0;
@@ -121,7 +132,8 @@ export class FileWriter {
   #finished: readonly ArchiveFile[] | null = null;
 
   /** With `reserve`, the file may use the reserve of a full disk. */
-  constructor(id: number, runBytes: number, blockSlots: number, reserve?: DiskSpace) {
+  constructor(id: number, runBytes: number, blockSlots: number, pace: Pace, reserve?: DiskSpace) {
+    this.#pace = pace;
     this.#blockSlots = blockSlots;
     this.#reserve = reserve;
     this.id = id;
@@ -162,6 +174,7 @@ export class FileWriter {
       bytes.set(entry.frame, at);
       this.table.add(entry, position + at, bytes, at);
       at += paddedLength(entry.frame.length);
+      if (this.#pace.spend(workOfFrame(entry))) yield* this.#pace.rest();
     }
     this.table.endRun();
     this.#waiting = [];
@@ -190,10 +203,9 @@ export class FileWriter {
       ...this.table.facts,
     };
     yield* perform({ kind: "sync", file: archiveFile(id) });
+    const table = yield* this.table.encode(file, this.#blockSlots, this.#pace);
     // Creating the table syncs the directory.
-    yield* this.#withRoom(() =>
-      overwrite(tableFile(id), [this.table.encode(file, this.#blockSlots)]),
-    );
+    yield* this.#withRoom(() => overwrite(tableFile(id), [table]));
     return file;
   }
 

@@ -5,6 +5,7 @@ import { NO_INDEX } from "../../base/ids.ts";
 import { attempt, type Flow, listFiles } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { paddedLength } from "../format/frame.ts";
+import type { Pace } from "../pace.ts";
 import type { Archive } from "./archive.ts";
 import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
 import type { ArchiveFile } from "./manifest.ts";
@@ -21,11 +22,13 @@ interface Work {
 
 export class ArchiveScrub {
   readonly #archive: Archive;
+  readonly #pace: Pace;
   /** This pass has read the files up to here. */
   #doneTo = NO_INDEX;
   #work: Work | null = null;
 
-  constructor(archive: Archive) {
+  constructor(archive: Archive, pace: Pace) {
+    this.#pace = pace;
     this.#archive = archive;
   }
 
@@ -59,7 +62,7 @@ export class ArchiveScrub {
       if (work.isIntact) reader.forgetDamage((damage) => work.suspected.includes(damage));
       return null;
     }
-    if (!(yield* reader.verifyRun(file, run))) work.isIntact = false;
+    if (!(yield* reader.verifyRun(file, run, this.#pace))) work.isIntact = false;
     work.through = run.lastIndex;
     return run.length;
   }

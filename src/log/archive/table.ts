@@ -18,7 +18,9 @@ import {
   storedSpanOf,
 } from "../../entries/entry.ts";
 import type { StartOf } from "../../entries/start-of.ts";
+import type { Flow } from "../flow.ts";
 import { FRAME_ALIGNMENT } from "../format/frame.ts";
+import { type Pace, workOfBytes } from "../pace.ts";
 import type {
   Extent as PartitionExtent,
   Row as PartitionRow,
@@ -120,6 +122,9 @@ export function digestWith(digest: number, bytes: Uint8Array, at: number): numbe
   return (digest + readU32(bytes, at + 8)) >>> 0;
 }
 
+/** The work of encoding a slot (pace.ts). */
+const SLOT_WORK = 0.125;
+
 export class TableBuilder {
   readonly #partitions = new Map<PartitionId, { offset: number; bytes: number; rows: number[] }>();
   readonly #runs: number[] = [];
@@ -185,31 +190,40 @@ export class TableBuilder {
     this.#run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
   }
 
-  encode(file: ArchiveFile, blockSlots: number): Uint8Array {
+  *encode(file: ArchiveFile, blockSlots: number, pace: Pace): Flow<Uint8Array> {
     const blockBytes = blockBytesOf(blockSlots);
     const bytes = new Uint8Array(tableBytesOf(file, blockSlots));
     const view = viewOf(bytes);
     let slot = 0;
-    const put = (numbers: readonly number[]) => {
+    function* put(numbers: readonly number[]): Flow<void> {
       for (let from = 0; from < numbers.length; from += FIELDS, slot++) {
         const at =
           Math.floor(slot / blockSlots) * blockBytes + CRC_BYTES + (slot % blockSlots) * SLOT_BYTES;
         for (let n = 0; n < 4; n++) putU64(view, at + 8 * n, numbers[from + n] as number);
         view.setUint32(at + 32, numbers[from + 4] as number);
         view.setUint32(at + 36, numbers[from + 5] as number);
+        if (pace.spend(SLOT_WORK)) yield* pace.rest();
       }
-    };
+    }
     const partitions = [...this.#partitions].sort(([a], [b]) => a - b);
     let firstRow = 0;
     for (const [id, { offset, bytes: frameBytes, rows }] of partitions) {
-      put([offset, rows.at(-FIELDS) as number, frameBytes, id, firstRow, rows.length / FIELDS]);
+      yield* put([
+        offset,
+        rows.at(-FIELDS) as number,
+        frameBytes,
+        id,
+        firstRow,
+        rows.length / FIELDS,
+      ]);
       firstRow += rows.length / FIELDS;
     }
-    for (const [, { rows }] of partitions) put(rows);
-    put(this.#runs);
+    for (const [, { rows }] of partitions) yield* put(rows);
+    yield* put(this.#runs);
     for (let number = 0; number * blockBytes < bytes.length; number++) {
       const block = bytes.subarray(number * blockBytes, (number + 1) * blockBytes);
       writeU32(block, 0, blockCrc(block, file, number));
+      if (pace.spend(workOfBytes(block.length))) yield* pace.rest();
     }
     return bytes;
   }

@@ -9,6 +9,7 @@ import type { Sees } from "../context.ts";
 import { DiskError, type Flow, perform, readAt, sizesOf } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { paddedLength } from "../format/frame.ts";
+import { workOfFrame } from "../pace.ts";
 import type { ScrubStatus } from "../protocol.ts";
 import { StoreScan } from "../recovery/store-scan.ts";
 import type { Segment } from "../segment.ts";
@@ -17,8 +18,10 @@ import type { DamageHandler } from "./damage.ts";
 
 /** Files whose sizes are requested at once. */
 const SIZES_AT_ONCE = 64;
+/** A chunk is verified in one step. Even the smallest frames make this one a short step. */
+const CHUNK_BYTES = 128 * 1024;
 
-interface ScrubParts extends Sees<"segments" | "corruptEntries"> {
+interface ScrubParts extends Sees<"segments" | "corruptEntries" | "pace"> {
   readonly archive: Archive;
   readonly damage: Pick<DamageHandler, "inSealed" | "differs">;
 }
@@ -47,7 +50,7 @@ export class Scrub {
 
   constructor(parts: ScrubParts) {
     this.#parts = parts;
-    this.#archived = new ArchiveScrub(parts.archive);
+    this.#archived = new ArchiveScrub(parts.archive, parts.pace);
   }
 
   get passes(): number {
@@ -173,6 +176,7 @@ export class Scrub {
       this.#bytes += bytes.length;
       if (this.#parts.segments.has(work.segment)) work.scan.take(bytes);
       else this.#work = null;
+      if (this.#parts.pace.spend(0)) yield* this.#parts.pace.rest();
     }
     this.#isRunning = false;
   }
@@ -197,11 +201,12 @@ export class Scrub {
       digest: NO_DIGEST,
       scan: new StoreScan({
         header,
-        chunkBytes: this.#parts.options.sizes?.scanChunkBytes,
+        chunkBytes: this.#parts.options.sizes?.scanChunkBytes ?? CHUNK_BYTES,
         truncateFrom: (segment.lastIndex + 1) as LogIndex,
         mayBeCorrupt: ({ index }) => this.#parts.corruptEntries.at(index) !== null,
         visit: (entry) => {
           work.digest = digestAfter(work.digest, entry);
+          this.#parts.pace.spend(workOfFrame(entry));
         },
       }),
     };

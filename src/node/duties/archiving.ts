@@ -41,8 +41,6 @@ const DEAD_ROUNDS = 1440;
 const FOLLOWER_ROUNDS = 15;
 /** The warning that nothing is compacted is repeated after this many rounds. */
 const WARNING_ROUNDS = 60;
-/** Reading keys rests after each step for as long as that has taken, but at least this long. */
-const REST_MIN: Micros = millis(1);
 
 type Ways = Pick<Links, "routeTo" | "send">;
 
@@ -314,9 +312,13 @@ export class Archiving implements Duty {
   /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
   #readKeys(now: Instant): void {
     this.#next = NEVER;
-    this.#compacting.read(now, this.#context.replica.log.start.index, (then) => {
+    const { log } = this.#context.replica;
+    this.#compacting.read(now, log.start.index, (then, work) => {
       this.#readAt = then;
-      this.#next = after(then, Math.min(this.#round, Math.max(REST_MIN, then - now)) as Micros);
+      this.#next = after(
+        then,
+        Math.min(this.#round, Math.max(log.periodOf(work), then - now)) as Micros,
+      );
     });
   }
 

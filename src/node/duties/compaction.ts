@@ -26,6 +26,7 @@ import { controlDraft } from "../../entries/control.ts";
 import type { Entry, EntryHead } from "../../entries/entry.ts";
 import { firstStepOf } from "../../entries/entry-records.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
+import { workOfRecords } from "../../log/pace.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Raft } from "../../raft/raft.ts";
@@ -323,14 +324,14 @@ export class Compacting {
 
   /**
    * Reads a little more of the partitions, up to the entry `upTo`, which a checkpoint covers; calls
-   * `then` afterwards.
+   * `then` afterwards, with the work that it has done.
    */
-  read(now: Instant, upTo: LogIndex, then: (now: Instant) => void): void {
+  read(now: Instant, upTo: LogIndex, then: (now: Instant, work: number) => void): void {
     if (this.#job?.upTo === NO_INDEX) this.#job = { ...this.#job, upTo };
     const job = this.#job;
     const next = job?.waiting[0];
     if (job === null || next === undefined) {
-      then(now);
+      then(now, 0);
       return;
     }
     const { keptFrom: since, startOffset } = this.#replica.state.topics.committedRecords(next.id);
@@ -341,7 +342,11 @@ export class Compacting {
     const place = { from, lastIndex: job.upTo, bytesMax };
     this.#outcomes.read(now, place, (read, at) => {
       if (this.#job === job) this.#hasRead(job, next, read);
-      then(at);
+      const step = read.kind === "entries" ? firstStepOf(read.entries) : [];
+      then(
+        at,
+        step.reduce((work, entry) => work + workOfRecords(entry), 0),
+      );
     });
   }
 

@@ -164,6 +164,10 @@ export class LatestRecords implements Compaction {
     this.#blocks++;
   }
 
+  has(id: PartitionId): boolean {
+    return this.#partitions.has(id);
+  }
+
   mayShorten(id: PartitionId, offset: Offset, endOffset: Offset): boolean {
     const latest = this.#partitions.get(id);
     if (latest === undefined) return false;

@@ -8,8 +8,10 @@ import { type Micros, millis, type Offset, type PartitionId, type WallMs } from 
 import type { Prng } from "../../base/prng.ts";
 import { byProducerAndOffset } from "../../entries/abort-list.ts";
 import { controlDraft } from "../../entries/control.ts";
+import type { Entry } from "../../entries/entry.ts";
 import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { OffloadChange, StoredObject } from "../../entries/offload.ts";
+import { workOfFrame } from "../../log/pace.ts";
 import { BLOCK_BYTES } from "../../offload/object-cache.ts";
 import {
   type Block,
@@ -136,11 +138,12 @@ export class Steps {
       const read = yield* resultOf<ScanResult>((now, then) => {
         scan.read(now, found, READ_BYTES, then);
       });
-      yield* pause(TURN_PAUSE);
+      const entries = typeof read === "string" || "code" in read ? [] : onlyEntries(read.entries);
+      yield* this.#rest(entries);
       if (typeof read === "string") continue;
       if (!("code" in read))
         return {
-          entries: onlyEntries(read.entries),
+          entries,
           aborted: read.aborted?.toSorted(byProducerAndOffset) ?? [],
         };
       if (replica.state.topics.isKept({ id, offset: from, count: 1 }))
@@ -166,9 +169,15 @@ export class Steps {
         if (typeof records === "string")
           throw problemOf(corruptObject(object.name, block.position, records));
         yield* visit?.(block, records, bytes) ?? [];
-        yield* pause(TURN_PAUSE);
+        yield* this.#rest(records.entries);
       }
     }
+  }
+
+  /** Gives appends their turn after a step that has handled these entries. */
+  #rest(entries: readonly Entry[]): Task<void> {
+    const work = entries.reduce((sum, entry) => sum + workOfFrame(entry), 0);
+    return pause(this.context.replica.log.periodOf(work));
   }
 
   *#read(object: StoredObject, range: ByteRange): Task<FrozenBytes> {

@@ -6,7 +6,7 @@ import type { PartitionId, WallMs } from "../../base/ids.ts";
 import { type Instant, type LogIndex, NEVER, type Offset } from "../../base/ids.ts";
 import { controlDraft, trimOf } from "../../entries/control.ts";
 import type { Draft, PartitionSpan } from "../../entries/entry.ts";
-import { GZIP_CODEC } from "../../entries/entry.ts";
+import { KAFKA_CODEC } from "../../entries/entry.ts";
 import { firstStepOf, maxTimestampOf } from "../../entries/entry-records.ts";
 import type { StoredObject } from "../../entries/offload.ts";
 import { isUploadPaused } from "../../entries/offload-settings.ts";
@@ -193,7 +193,7 @@ export class ObjectUploads {
         const read = yield* this.#steps.readLocal(id, next);
         if (read === null) break;
         if (read.entries.length === 0) throw gapIn(topic, id, next);
-        for (const entry of firstStepOf(read.entries, ({ codec }) => codec === GZIP_CODEC)) {
+        for (const entry of firstStepOf(read.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
           const { offset, count } = entry.partition as PartitionSpan;
           if (offset > next || entry.isCompacted === true) throw gapIn(topic, id, next);
           until ??= entry.timestamp + spanMs;

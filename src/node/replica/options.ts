@@ -1,6 +1,7 @@
 // Derives the options of the log from those of the node.
 
 import type { Micros } from "../../base/ids.ts";
+import { STEP_WORK } from "../../log/pace.ts";
 import type { LogOptions } from "../../log/protocol.ts";
 import { DISK_TIMEOUT_FACTOR } from "../../raft/disk-health.ts";
 import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
@@ -42,6 +43,7 @@ export function logOptionsOf(
     workBytes: options.workBytes,
     incomingBytesMax: incomingBytesMax(options.snapshotPartBytes),
     sizes: options.logSizes,
+    stepWork: options.logSizes?.stepWork ?? STEP_WORK,
     mayRepair: (left) => mayRepair(options.producersMax, left),
     startOffsetIn,
     keptFromIn,

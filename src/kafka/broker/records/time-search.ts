@@ -4,8 +4,8 @@
 
 import type { Fault } from "../../../base/faults.ts";
 import type { Offset } from "../../../base/ids.ts";
-import { type Entry, spanOf } from "../../../entries/entry.ts";
-import { maxTimestampOf, recordsIn, unpackedLengthOf } from "../../../entries/entry-records.ts";
+import { type Entry, KAFKA_CODEC, spanOf } from "../../../entries/entry.ts";
+import { firstStepOf, maxTimestampOf, recordsIn } from "../../../entries/entry-records.ts";
 import { timeOf } from "../../../entries/record-batch.ts";
 import type { PartitionInfo, TopicPlace } from "../../../entries/topics.ts";
 import type { Call } from "../handler.ts";
@@ -23,9 +23,7 @@ export type SearchContext = Pick<Call, "service" | "caller" | "packing" | "times
 type Visit = (entry: Entry, time: number) => boolean;
 
 const NONE: TimedOffset = { offset: -1, timestamp: -1, leaderEpoch: -1 };
-const READ_BYTES = 512 * 1024;
-/** After this many uncompressed bytes the node gets a turn. */
-const TURN_BYTES = 8 * READ_BYTES;
+const READ_BYTES = 256 * 1024;
 /** An entry takes about as long to find and check as this many bytes. */
 const ENTRY_BYTES = 1024;
 
@@ -136,14 +134,13 @@ export class TimeSearch {
       return next;
     }
     let next = from;
-    let unpackedBytes = 0;
-    for (const entry of answer.entries) {
+    // The head of a Kafka batch has its time.
+    for (const entry of firstStepOf(answer.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
       const { offset, count } = spanOf(entry) ?? entry;
       const time = maxTimestampOf(entry, packing);
       next = offset + count;
       this.#times.add(next, time, ENTRY_BYTES + entry.bodyLength);
-      unpackedBytes += unpackedLengthOf(entry);
-      if (visit(entry, time) || unpackedBytes > TURN_BYTES) break;
+      if (visit(entry, time)) break;
     }
     return next;
   }
