@@ -1,6 +1,7 @@
 // `npm run bench -- NAME`: runs one benchmark and prints its table, or one JSON object per line.
 
 import { Command, CommanderError, InvalidArgumentError } from "commander";
+import type { FootprintFlags } from "./footprint/footprint.ts";
 import type { KafkaFlags } from "./kafka/kafka.ts";
 import { type Row, type Size, table } from "./row.ts";
 import type { TopicsFlags } from "./topics.ts";
@@ -33,10 +34,15 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, 20 minutes and 30 GB",
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, kcat, 20 minutes and 30 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
+  },
+  footprint: {
+    what: "the memory of one and of three nodes with 256 MB under a small team's load; needs kcat",
+    load: async () => (await import("./footprint/footprint.ts")).runFootprintBench,
+    parts: async () => Object.keys((await import("./footprint/footprint.ts")).FOOTPRINT_PARTS),
   },
   profile: {
     what: "CPU time per record in the leader, a follower and the client; needs Linux's perf",
@@ -100,7 +106,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
 
 const EXIT_USAGE = 64;
 
-interface Options extends TopicsFlags, KafkaFlags {
+interface Options extends TopicsFlags, KafkaFlags, FootprintFlags {
   readonly json: boolean;
   readonly quick: boolean;
   readonly long: boolean;
@@ -124,7 +130,14 @@ async function main(): Promise<void> {
     .option("--quick", "shorter runs, for a first look", false)
     .option("--long", "runs of an hour and more, where there are any", false)
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
-    .option("--against <directory>", "cluster, kafka and start: compare with the build there")
+    .option(
+      "--against <directory>",
+      "cluster, footprint, kafka and start: compare with the build there",
+    )
+    .option(
+      "--cgroup <directory>",
+      "footprint only: limit each node in a new cgroup below this one",
+    )
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")
     .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
@@ -181,8 +194,8 @@ async function wrongUsage(
   { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && !["cluster", "kafka", "start"].includes(name))
-    return "--against goes with cluster, kafka and start";
+  if (against !== undefined && !["cluster", "footprint", "kafka", "start"].includes(name))
+    return "--against goes with cluster, footprint, kafka and start";
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

@@ -52,11 +52,11 @@ export function writeProperties(file: string, properties: Properties): string {
   return file;
 }
 
-async function freeAddresses(count: number): Promise<string[]> {
+export async function freeAddresses(count: number): Promise<string[]> {
   return (await findFreePorts(count)).map((port) => `${LOCAL_HOST}:${port}`);
 }
 
-function commandOf(build: string): string {
+export function commandOf(build: string): string {
   const { bin } = JSON.parse(readFileSync(path.join(build, "package.json"), "utf8"));
   return path.resolve(build, bin.cairn);
 }

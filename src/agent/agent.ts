@@ -3,7 +3,6 @@
 
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
 import { DataDirectoryInUse, lockDataDirectory } from "../adapters/disk/data-lock.ts";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { readReplicas } from "../adapters/kubernetes-api.ts";
@@ -36,7 +35,8 @@ import { settingWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
-import { IdleMemory } from "./idle-memory.ts";
+import { sizeHeap } from "./heap-size.ts";
+import { IdleMemory, ownMemory } from "./idle-memory.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
@@ -58,24 +58,14 @@ export interface AgentReady {
   readonly index: string;
 }
 
-/**
- * How much the heap may grow before V8 collects garbage in all of it. Received bytes count, too, so
- * by default V8 does this after every 25 MB of records. A higher value saves no collection
- * under large appends, and only takes memory.
- */
-const HEAP_GROWING_PERCENT = 200;
-
 /** Runs until a signal, the exit of its parent process, or the end of the node. */
 export async function runAgent(
   flags: Readonly<Record<string, unknown>>,
   version: string,
 ): Promise<void> {
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
-  // Cached entries live long, so V8 would create all entries in its old generation. Those of reads
-  // would then stay, with their buffers, until a full collection.
-  setFlagsFromString("--no-allocation-site-pretenuring");
   maybeUseNativeCrc32c();
   const config = loadAgentConfig(flags, process.env);
+  sizeHeap(config.memory.totalBytes);
   // Before anything is created. It is checked again once no other process can fill the directory.
   checkFirstStart(config);
   const security = await AgentSecurity.open(config);
@@ -180,7 +170,7 @@ class Agent {
     });
     this.#telemetry = telemetry;
     watch.poll(telemetry);
-    const idle = new IdleMemory(config.electionTimeoutMs);
+    const idle = new IdleMemory(config.electionTimeoutMs, ownMemory(), config.memory.totalBytes);
     this.#watching = new SharedInterval(WATCH_EVERY_MS, () => {
       watch.poll(telemetry);
       if (this.#checkup === null) return;

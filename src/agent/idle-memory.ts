@@ -10,8 +10,9 @@ const QUIET_POLLS = 4;
 /** A quiet poll has at most so many new entries, and the thread was busy for at most this share. */
 const QUIET_ENTRIES_MAX = 5;
 const QUIET_BUSY_MAX = 0.2;
-/** Less is not worth a pause. */
+/** Less is not worth a pause, unless it is this share of a small memory. */
 const GROWTH_BYTES_MIN = 48 * MIB;
+const GROWTH_SHARE_MIN = 1 / 16;
 /** A collection stops the node for up to 2 ms for each MiB. It must end well before an election. */
 const HEAP_BYTES_PER_TIMEOUT_MS = MIB / 5;
 
@@ -26,12 +27,18 @@ export interface ProcessMemory {
 export class IdleMemory {
   readonly #process: ProcessMemory;
   readonly #heapBytesMax: number;
+  readonly #growthBytesMin: number;
   #commitIndex = 0;
   #quietPolls = 0;
   /** The least resident memory since the last collection. */
   #lowestBytes: number;
 
-  constructor(electionTimeoutMs: number, process: ProcessMemory = ownMemory()) {
+  constructor(
+    electionTimeoutMs: number,
+    process: ProcessMemory = ownMemory(),
+    memoryBytes: number = Infinity,
+  ) {
+    this.#growthBytesMin = Math.min(GROWTH_BYTES_MIN, GROWTH_SHARE_MIN * memoryBytes);
     this.#process = process;
     this.#heapBytesMax = electionTimeoutMs * HEAP_BYTES_PER_TIMEOUT_MS;
     this.#lowestBytes = process.usage().rss;
@@ -48,7 +55,7 @@ export class IdleMemory {
     if (Number.isNaN(rss)) return;
     this.#lowestBytes = Math.min(this.#lowestBytes, rss);
     if (this.#quietPolls < QUIET_POLLS || heapUsed > this.#heapBytesMax) return;
-    if (rss - this.#lowestBytes < GROWTH_BYTES_MIN) return;
+    if (rss - this.#lowestBytes < this.#growthBytesMin) return;
     this.#quietPolls = 0;
     this.#lowestBytes = rss;
     this.#process.collect();

@@ -112,7 +112,10 @@ export class ReadThread {
     this.#startedMs = performance.now();
     try {
       // The thread must not load what the process was started with, such as a tracing SDK.
-      return this.#watch(new Worker(PROGRAM, { eval: true, execArgv: [], env: {} }));
+      const resourceLimits = { maxYoungGenerationSizeMb: 1 };
+      return this.#watch(
+        new Worker(PROGRAM, { eval: true, execArgv: [], env: {}, resourceLimits }),
+      );
     } catch {
       return null;
     }

@@ -10,6 +10,12 @@ const MIB = 1024 * 1024;
 /** An idle node with its threads and the buffers of its peers. */
 const BASE_BYTES = 128 * MIB;
 export const MEMORY_BYTES_MIN: number = BASE_BYTES;
+const SMALL_BELOW_BYTES = 500_000_000;
+
+/** Whether a node saves memory at some cost in speed (../heap-size.ts). */
+export function isSmall(memoryBytes: number): boolean {
+  return memoryBytes < SMALL_BELOW_BYTES;
+}
 
 /** A limit that is not given gets this part of the memory, but at most its default. */
 const SHARES = {
@@ -21,10 +27,15 @@ const SHARES = {
 } as const satisfies Partial<Record<LimitName, number>>;
 const POOLS = Object.keys(SHARES) as (keyof typeof SHARES)[];
 
+/** A freed buffer stays in memory until the next garbage collection. */
+const GARBAGE_FACTOR = 1.4;
+/** The pools of this multiple of some room fit into that room, with their garbage. */
+const FITTING_FACTOR = 4 / 3;
+
 export interface MemoryShares {
   /** What the process may use. */
   readonly totalBytes: number;
-  /** The part of that which is divided. It is less if the heap is small. */
+  /** The part of that which is divided. It is less if the memory or the heap is small. */
   readonly sharedBytes: number;
   readonly entryCacheBytes: number;
   readonly objectCacheBytes: number;
@@ -67,7 +78,10 @@ function cgroupLimits(): number[] {
 
 export function shareMemory(givenBytes: number | null, host: HostMemory): MemoryShares {
   // Node.js gives its heap half of a container. A smaller heap stands for a smaller container.
-  const sharedBytes = givenBytes ?? Math.min(host.bytes, 2 * host.heapBytes);
+  const bytes = givenBytes ?? Math.min(host.bytes, 2 * host.heapBytes);
+  // The program needs its base in any case, so a small node divides less.
+  const fittingBytes = FITTING_FACTOR * ((givenBytes ?? host.bytes) - BASE_BYTES);
+  const sharedBytes = Math.floor(Math.min(bytes, Math.max(BASE_BYTES, fittingBytes)));
   const part = (share: number, mibMax: number): number =>
     Math.min(Math.floor(share * sharedBytes), mibMax * MIB);
   return {
@@ -109,8 +123,7 @@ export function memoryShortfall(
     return `memory-bytes is ${mib(totalBytes)}, but the process may use only ${mib(host.bytes)}`;
   const caches = entryCacheBytes + objectCacheBytes + readAheadBytes + compactionBytes;
   const pools = POOLS.reduce((sum, name) => sum + limits[name], caches);
-  // A freed buffer stays in memory until the next garbage collection.
-  const neededBytes = BASE_BYTES + 1.4 * pools;
+  const neededBytes = BASE_BYTES + GARBAGE_FACTOR * pools;
   if (neededBytes <= totalBytes) return null;
   const raised = POOLS.filter((name) => limits[name] > SHARES[name] * totalBytes);
   const cause = raised.length === 0 ? "" : ` with its ${raised.join(", ")}`;

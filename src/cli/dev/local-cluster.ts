@@ -230,7 +230,7 @@ function withoutCairnNames(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 /** Creates missing certificates, and renews those that have expired or soon will. */
-async function createMissingCertificates(folder: string): Promise<void> {
+export async function createMissingCertificates(folder: string): Promise<void> {
   const isThere = (base: string) => existsSync(certificateFiles(folder, base).key);
   const isGood = (base: string) => isThere(base) && isValid(certificateFiles(folder, base).cert);
   const authority = isThere(AUTHORITY_BASE)

@@ -1,0 +1,113 @@
+// Agents with little memory and mutual TLS. Each either is told its memory, or runs in a cgroup of
+// its own and has to find the limit itself.
+
+import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { createInterface } from "node:readline";
+import { promisify } from "node:util";
+import { certificateFolder, createMissingCertificates } from "../../src/cli/dev/local-cluster.ts";
+import { commandOf, freeAddresses } from "../kafka/brokers.ts";
+
+export const MEMORY_BYTES = 256_000_000;
+/** The events with which an agent says that it lacks memory. */
+const WARNINGS = /limits-exceed-memory|memory-low|overloaded/;
+
+export class SmallAgents {
+  readonly folder: string;
+  addresses: string[] = [];
+  brokers: string[] = [];
+  readonly warnings: string[] = [];
+  readonly #command: string;
+  readonly #children: ChildProcess[] = [];
+  readonly #cgroups: string[] = [];
+
+  constructor(folder: string, build: string) {
+    this.folder = folder;
+    this.#command = commandOf(build);
+  }
+
+  /** `cgroup` is a directory with the memory controller, in which this process may create cgroups. */
+  async start(count: number, cgroup: string | undefined): Promise<void> {
+    const certificates = certificateFolder(this.folder);
+    await createMissingCertificates(certificates);
+    this.addresses = await freeAddresses(2 * count);
+    this.brokers = this.addresses.splice(count);
+    const peers = this.addresses.map((address, nth) => `n${nth + 1}=${address}`).join();
+    const ready = this.brokers.map((broker, nth) => {
+      const name = `n${nth + 1}`;
+      const words = [
+        ...[this.#command, "agent", "--node-name", name, "--peers", peers, "--kafka-addr", broker],
+        ...["--data-dir", path.join(this.folder, name), "--certs-dir", certificates],
+      ];
+      if (cgroup === undefined)
+        return this.#spawn(process.execPath, [...words, `--memory-bytes=${MEMORY_BYTES}`]);
+      const own = this.#limit(path.join(cgroup, `cairn-bench-${process.pid}-${name}`));
+      return this.#spawn("sh", [
+        "-c",
+        'echo $$ > "$0/cgroup.procs" && exec "$@"',
+        own,
+        process.execPath,
+        ...words,
+      ]);
+    });
+    await Promise.all(ready);
+  }
+
+  #limit(cgroup: string): string {
+    mkdirSync(cgroup);
+    this.#cgroups.push(cgroup);
+    const files = ["memory.max", "memory.limit_in_bytes"].map((name) => path.join(cgroup, name));
+    const file = files.find((each) => existsSync(each));
+    if (file === undefined) throw new Error(`${cgroup} has no memory controller`);
+    writeFileSync(file, `${MEMORY_BYTES}`);
+    return cgroup;
+  }
+
+  #spawn(program: string, words: readonly string[]): Promise<unknown> {
+    const child = spawn(program, words, { stdio: ["ignore", "pipe", "inherit", "ipc"] });
+    this.#children.push(child);
+    createInterface(child.stdout as NodeJS.ReadableStream).on("line", (line) => {
+      if (WARNINGS.test(line)) this.warnings.push(line);
+    });
+    return Promise.race([once(child, "message"), once(child, "exit")]);
+  }
+
+  /** The memory of the largest agent. Throws if one has ended. */
+  mebibytes(field: "RssAnon" | "VmRSS" | "VmHWM"): number {
+    const sizes = this.#children.map(({ pid, exitCode, signalCode }) => {
+      if ((exitCode ?? signalCode) !== null)
+        throw new Error(`an agent has ended with ${exitCode ?? signalCode}`);
+      return Number(
+        new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1],
+      );
+    });
+    return Math.max(...sizes) / 1024;
+  }
+
+  /** Runs a command of `cairn` against the agents. */
+  async run(...words: string[]): Promise<void> {
+    const file = (name: string) => path.join(certificateFolder(this.folder), name);
+    const tls = [
+      "--tls-ca-file",
+      file("ca.pem"),
+      "--tls-cert-file",
+      file("root-client.pem"),
+      "--tls-key-file",
+      file("root-client-key.pem"),
+    ];
+    await promisify(execFile)(process.execPath, [
+      this.#command,
+      ...words,
+      "--addr",
+      this.addresses.join(),
+      ...tls,
+    ]);
+  }
+
+  async end(): Promise<void> {
+    for (const child of this.#children) if (child.kill("SIGKILL")) await once(child, "exit");
+    for (const cgroup of this.#cgroups.splice(0)) rmdirSync(cgroup);
+  }
+}
