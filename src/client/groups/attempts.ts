@@ -12,6 +12,7 @@ import type { DeadLetters, Original } from "./dead-letters.ts";
 import { errorText, isMissingRight } from "./error-texts.ts";
 import type { Decoders } from "./group-consumer.ts";
 import { type Failure, HandlerCall } from "./handler-call.ts";
+import { withLost } from "./lost-signal.ts";
 import type { MemberClock } from "./member-ports.ts";
 import type { PartitionRunner } from "./partition-runner.ts";
 import type { RetryTopics } from "./retry-topics.ts";
@@ -126,15 +127,13 @@ export class Attempts {
     };
     const counts = this.#retryCounts.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
     const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(runner, offset));
-    const delivery = {
+    const facts = {
       topic: original.topic,
       partition: original.partition,
       offset: original.record.offset,
       attempt: original.attempts + counts.failures + 1,
-      get lost() {
-        return call.lost;
-      },
     };
+    const delivery = withLost(facts, () => call.lost);
     return { runner, offset, original, counts, call, delivery };
   }
 

@@ -7,6 +7,7 @@ import { limited } from "../options.ts";
 import type { ReadRecord } from "../reads/reader.ts";
 import { GroupMember } from "./group-member.ts";
 import { type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
+import { withLost } from "./lost-signal.ts";
 import type { GroupCalls, MemberClock } from "./member-ports.ts";
 
 export interface ConsumeOptions {
@@ -127,21 +128,21 @@ export async function* consumeGroup<Raw extends ReadRecord, Item extends { offse
       if (records.length === 0) throw errors[0];
       const next = (records.at(-1)?.offset ?? 0) + 1;
       let isWatched = false;
-      yield {
+      const taken = {
         topic: place.topic,
         partition: place.partition,
         records,
-        async commit(given) {
+        async commit(given: number) {
           const offset = count("commit: next", given);
           if (offset > next)
             throw wrong("commit: next", `at most ${next}, the end of the batch`, given);
           await batch.commit(offset);
         },
-        get lost() {
-          isWatched = true;
-          return lost;
-        },
       };
+      yield withLost(taken, () => {
+        isWatched = true;
+        return lost;
+      });
       // A program that watches `lost` may have stopped in the middle of the batch.
       if (!(isWatched && lost.aborted)) batch.advance(next);
       batch.release();
