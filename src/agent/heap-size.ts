@@ -25,7 +25,7 @@ export function sizeHeap(memoryBytes: number): void {
 function keepYoungGenerationSmall(): void {
   const stopGrowth = (): void => setFlagsFromString("--semi-space-growth-factor=1");
   stopGrowth();
-  // V8 resets the flag whenever it creates a heap for a thread.
+  // V8 resets the flag whenever it creates a heap for a thread. The generation may double meanwhile.
   process.on("worker", (worker) => worker.once("online", stopGrowth));
   // Loading the program has already made it grow.
   ownMemory().collect();

@@ -117,7 +117,9 @@ describe("memory", () => {
   test.each([
     [1024, null, {}, null],
     [512, null, {}, null],
-    [256, null, {}, expect.stringMatching(/but has 256 MiB$/)],
+    [300, null, {}, null],
+    [244, null, {}, null],
+    [200, null, {}, expect.stringMatching(/but has 200 MiB$/)],
     [1024, 2048 * MIB, {}, expect.stringContaining("may use only 1024 MiB")],
     [1024, null, { "append-bytes": 900 * MIB }, expect.stringContaining("with its append-bytes")],
   ])("of %i MiB, set to %s, with %j, is judged at the start", (mib, set, given, doubt) => {

@@ -3,7 +3,6 @@
 import { expect, test, vi } from "vitest";
 import { type Instant, millis } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { ENTRY_OBJECT_BYTES } from "../../src/entries/entry.ts";
 import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
 import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
@@ -234,7 +233,7 @@ test.each([1, 2, 3])("seed %i: a consumer that seeks and pauses misses nothing",
   expect(positions).toEqual(ends);
 });
 
-test("many short batches are read ahead, and are charged for their objects", async () => {
+test("many short batches are read ahead, and are charged for their frames and the joined batch", async () => {
   const room = readRoom();
   const { connect, append } = await setUp(room);
   await append("a0", 600);
@@ -242,7 +241,8 @@ test("many short batches are read ahead, and are charged for their objects", asy
   // This limit holds 300 frames, whose batches fill less than half of it.
   for (let nth = 0; nth < 2; nth++) await fetch({ a0: 0 }, {}, 300 * 143);
   await connect().fetch({ b0: 0 });
-  expect(readRoom().aheadBytes - room.aheadBytes).toBe(300 * (143 + ENTRY_OBJECT_BYTES));
+  // Joined, the records take 7 or 8 bytes each after one head.
+  expect(readRoom().aheadBytes - room.aheadBytes).toBe(300 * 143 + 40 + 64 * 7 + 236 * 8);
   reads.close();
   expect(room.aheadBytes).toBe(readRoom().aheadBytes);
 });
