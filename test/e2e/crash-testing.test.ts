@@ -92,6 +92,13 @@ test.concurrent("a second instance takes over from a frozen one, whose commit th
   expect(code).toBe(0);
 });
 
+test.concurrent("a slow check does not hide that there is too little work", async () => {
+  const service = `touch $CAIRN_RUN_DIR/begun; ${SHOP} seed`;
+  const commands = { setup: "true", service, check: "sleep 1; [ -e $CAIRN_RUN_DIR/begun ]" };
+  const report = await reportOf(commands, "--fault", "crash@before-append:orders", "--tries", "1");
+  expect(report).toMatchObject({ code: 0, warnings: [expect.stringContaining("too little work")] });
+});
+
 test.concurrent("a crash loop fails, although the check passes", async () => {
   const report = await reportOf({ service: `${SHOP} brittle` }, "--fault", "crash@mark:charged#3");
   expect(report).toMatchObject({ code: 1, verdict: "failed" });

@@ -22,6 +22,7 @@ function worker(visits: number, firstCommitMs = 20): Habits {
     points,
     start,
     workMs: 500,
+    isWorkTimed: true,
     runMs: 1000,
     isJob: false,
     groups: 1,

@@ -15,6 +15,8 @@ export interface Habits {
   readonly start: VisitedPoint;
   /** The time from there until the check passes. */
   readonly workMs: number;
+  /** False if the first check has passed already. The work may then be much shorter than `workMs`. */
+  readonly isWorkTimed: boolean;
   /** The duration of the whole run. */
   readonly runMs: number;
   /** Whether the program exits by itself when it is done. */
@@ -58,7 +60,10 @@ export class Visits {
   }
 
   /** Needs at least one visit. The check began to pass at about `doneAt`. */
-  habits(doneAt: number, shape: Pick<Habits, "isJob" | "groups" | "hasOffsets">): Habits {
+  habits(
+    doneAt: number,
+    shape: Pick<Habits, "isJob" | "groups" | "hasOffsets" | "isWorkTimed">,
+  ): Habits {
     const { points } = this;
     const start = points.find(({ at }) => at === "after-fetch") ?? (points[0] as VisitedPoint);
     // Offsets show that a fetch or a commit is still to come, however long it takes.

@@ -10,6 +10,10 @@ import type { Stage } from "./stage.ts";
 import type { Instance, Supervisor } from "./supervisor.ts";
 import { seconds, until } from "./waiting.ts";
 
+export interface WorkEnd extends Pick<Habits, "isWorkTimed"> {
+  readonly doneAt: number;
+}
+
 /** Waits until the program has connected and reached a point, or has failed after connecting. */
 export async function awaitWork(
   stage: Stage,
@@ -42,15 +46,15 @@ export async function awaitWork(
 }
 
 /** Estimates when the work is done, by repeating the check. The cluster cannot see that moment. */
-export async function timeWork(stage: Stage, instance: Instance): Promise<number> {
+export async function timeWork(stage: Stage, instance: Instance): Promise<WorkEnd> {
   const { options, story } = stage;
   const begunAt = performance.now();
   for (let failedAt = begunAt; ; ) {
     const hasPassed = (await stage.check()) === null;
     const now = performance.now();
-    if (hasPassed) return (failedAt + now) / 2;
+    if (hasPassed) return { doneAt: (failedAt + now) / 2, isWorkTimed: failedAt > begunAt };
     const isOverdue = now - begunAt > limitMsOf(options) || story.silenceMs > options.patienceMs;
-    if (isOverdue || instance.state === "ended") return now;
+    if (isOverdue || instance.state === "ended") return { doneAt: now, isWorkTimed: true };
     failedAt = now;
     await stage.sleep((now - begunAt) / 20);
   }
@@ -61,7 +65,7 @@ export async function learnHabits(
   stage: Stage,
   supervisor: Supervisor,
   { program }: Judgement,
-  doneAt: number,
+  { doneAt, isWorkTimed }: WorkEnd,
 ): Promise<Habits> {
   const { visits, live, instances } = supervisor;
   checkMarks(visits.points);
@@ -79,6 +83,7 @@ export async function learnHabits(
   const habits = visits.habits(doneAt, {
     isJob: live.length === 0,
     groups: joined.size,
+    isWorkTimed,
     hasOffsets,
   });
   for (const instance of live) await supervisor.end(instance);

@@ -83,10 +83,13 @@ function goalOf(fault: Fault): string {
   return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
 }
 
-export function warningsAboutWork({ workMs, points }: Habits): string[] {
+export function warningsAboutWork({ workMs, isWorkTimed, points }: Habits): string[] {
   const hasMarks = points.some(({ at, visits }) => at === "mark" && visits >= MARK_VISITS_MIN);
-  if (workMs >= WORK_MS_MIN || hasMarks) return [];
-  return [`${workMs} ms is too little work to aim at. Give the program more input, or add marks.`];
+  if (hasMarks || (isWorkTimed && workMs >= WORK_MS_MIN)) return [];
+  const time = isWorkTimed ? `${workMs} ms` : "less time than one check";
+  return [
+    `There is too little work to aim at: it takes ${time}. Give the program more input, or add marks.`,
+  ];
 }
 
 function warningsAboutRuns(results: readonly RunResult[]): string[] {

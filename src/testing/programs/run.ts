@@ -95,7 +95,7 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
   const first = await supervisor.start(1);
   const isRecording = stage.habits === null;
   if (isRecording) await awaitWork(stage, supervisor, first);
-  const doneAt = isRecording ? await timeWork(stage, first) : 0;
+  const workEnd = isRecording ? await timeWork(stage, first) : null;
   const judgement = await judge(stage, supervisor);
   const { program, complaint } = judgement;
   story.add(`${ENDINGS[program]}the check ${complaint === null ? "passes" : "fails"}`);
@@ -117,7 +117,9 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
     output: lastOutputOf(instances, story.begunAt),
     hints: hintsFor(judgement, supervisor),
     habits:
-      isRecording && !hasFailed ? await learnHabits(stage, supervisor, judgement, doneAt) : null,
+      workEnd !== null && !hasFailed
+        ? await learnHabits(stage, supervisor, judgement, workEnd)
+        : null,
   };
 }
 
