@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { simulateApp } from "../../sim/sim.ts";
 import type { CairnClient, Delivery, Transaction } from "../../src/client/client.ts";
 import { cases } from "../effort.ts";
-import { calm, deadLetters, fill, numbers, until } from "./worker-tools.ts";
+import { calm, deadLetters, fill, numbers, until, warnings } from "./worker-tools.ts";
 
 test(
   "a stop finishes the record, commits it, and begins no other",
@@ -394,18 +394,22 @@ test.each(["killed", "stopped just after its topic appears"])(
 );
 
 test(
-  "a worker without a partition gets ready, even at the end of a topic whose owner never commits",
+  "a worker without a partition gets ready, but at the end of a topic only once its owner commits",
   calm(async (client, stop) => {
-    const { signal } = stop;
+    const [{ signal }, warned] = [stop, warnings("message")];
     await client.createTopic("jobs");
+    const workers = [];
     for (const from of ["earliest", "earliest", "latest"] as const) {
-      const worker = client
-        .group("g")
-        .work("jobs", () => undefined, { from, sessionTimeoutMs: 3000, signal });
-      for (let n = 0; n < 200 && !worker.isReady; n++) await sleep(50);
-      expect(worker.isReady).toBe(true);
+      const options = { from, sessionTimeoutMs: 3000, signal };
+      workers.push(client.group("g").work("jobs", () => undefined, options));
+      await sleep(10_000);
     }
-    expect(await client.group("g").committed("jobs")).toEqual([]);
+    expect(workers.map(({ isReady }) => isReady)).toEqual([true, true, false]);
+    expect(warned).toEqual([expect.stringContaining("is not ready: other members own jobs")]);
+    await client.topic("jobs").append([{ value: "first" }]);
+    await sleep(5000);
+    expect(workers.map(({ isReady }) => isReady)).toEqual([true, true, true]);
+    expect(await client.group("g").committed("jobs")).toEqual([1]);
     stop.abort();
   }),
 );

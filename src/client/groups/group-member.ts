@@ -96,7 +96,7 @@ const OUTDATED: ReadonlySet<string> = new Set([
 ]);
 const OUTDATED_PAUSE_MS = 50;
 const STARTS_PAUSE_MS = 10;
-const STARTS_PAUSE_MS_MAX = 500;
+const STARTS_PAUSE_MS_MAX = 2000;
 /** How long the last commit and leaving the group may take. */
 const FAREWELL_MS = 5_000;
 /** How long partitions that are being worked on may fill the read-ahead while others wait. */
@@ -457,8 +457,8 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   /**
-   * Waits until the group has stored where it begins; false if the membership ends first. Other
-   * members get only `othersMs` for that, because those that do not begin at the end may never commit.
+   * Waits until the group has stored where it begins; false if the membership ends first. Members that
+   * do not begin at the end may never commit. So after `othersMs` it warns, or gives up if it is leaving.
    */
   async #awaitStarts(othersMs: number): Promise<boolean> {
     const { signal } = this.#over;
@@ -468,8 +468,14 @@ export class GroupMember<Item extends ReadRecord> {
       this.#hurry();
       try {
         const missing = await this.#calls.missingStarts?.(this.id, this.#terms.topics, signal);
-        if (!missing || (missing === "others" && this.#clock.now() >= deadline)) return true;
-        await this.#clock.pause(pauseMs);
+        if (!missing) return true;
+        if (missing !== "own" && this.#clock.now() >= deadline) {
+          if (this.#isLeaving) return false;
+          const why = `other members own ${missing.topic} and have committed nothing there, so a restart with from: "latest" would skip records`;
+          const remedy = 'stop those members, or use from: "earliest"';
+          this.#calls.emitWarning("CAIRN_GROUP_STALLED", `is not ready: ${why}; ${remedy}`);
+        }
+        await untilAborted([signal], (wake) => this.#clock.alarm(pauseMs, wake));
         pauseMs = Math.min(2 * pauseMs, STARTS_PAUSE_MS_MAX);
       } catch (error) {
         if (!isAborted(signal)) await this.#session.mayRetry("read its offsets", error);

@@ -82,12 +82,12 @@ export interface GroupCalls<Item extends ReadRecord = ReadRecord> {
   ): Promise<ReadonlyMap<number, number>>;
   /** Whether the group begins at the end of a topic in which it has no offsets. */
   readonly beginsAtEnd?: boolean;
-  /** Returns who has yet to commit a start in the member's topics: itself, another member, or nobody. */
+  /** Returns "own" if the member has yet to commit a start, or else a topic in which nobody has committed. */
   missingStarts?(
     member: GroupMemberId,
     topics: readonly string[],
     signal: AbortSignal,
-  ): Promise<"own" | "others" | null>;
+  ): Promise<"own" | { readonly topic: string } | null>;
   /** Opens the reader of all partitions. It calls `onReady` when `poll` may have something. */
   open(onReady: () => void): GroupReader<Item>;
   /** Tells the operator of something that does not end the loop. */

@@ -258,16 +258,17 @@ export class RemoteGroup implements GroupCalls<LogRecord> {
     { member }: GroupMemberId,
     topics: readonly string[],
     signal: AbortSignal,
-  ): Promise<"own" | "others" | null> {
+  ): Promise<"own" | { readonly topic: string } | null> {
     const group = await findGroup(this.#client, this.#group, signal);
     const own = group?.members.find(({ id }) => id === member);
     const places = group?.offsets.map(({ partition }) => partition) ?? [];
     const stored = new Set(places.map((place) => place?.id));
     if (own?.partitions.some(({ id }) => !stored.has(id))) return "own";
     const begun = new Set(places.map((place) => place?.topic));
-    const lacking = topics.filter((name) => !begun.has(name));
+    const lacking = topics.filter((name) => !begun.has(name) && !this.retryTopics?.includes(name));
     const existing = lacking.length > 0 ? await this.#client.topics.list({ signal }) : [];
-    return existing.some(({ name }) => lacking.includes(name)) ? "others" : null;
+    const found = existing.find(({ name }) => lacking.includes(name));
+    return found === undefined ? null : { topic: found.name };
   }
 
   emitWarning(code: string, what: string): void {
