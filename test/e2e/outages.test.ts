@@ -5,14 +5,17 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync 
 import path from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { fetchTool, run } from "../deploy/tools.ts";
 import { cairn, mainFile, Running, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
 const folder = useFolder();
 const canMount = spawnSync("unshare", ["-rm", "mount", "-t", "tmpfs", "none", folder]).status === 0;
-/** OpenSSL does not ask `Date` for the time. Empty unless faketime is installed. */
-const libfaketime =
-  `${spawnSync("faketime", ["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).stdout ?? ""}`.trim();
+/** OpenSSL does not ask `Date` for the time. */
+const faketime = fetchTool("apart", "libfaketime", "faketime");
+const libfaketime = faketime
+  ? run(faketime, ["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).trim()
+  : "";
 beforeAll(async () => {
   await cairn("certs cluster n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1".split(" "), { cwd: folder });
 });
