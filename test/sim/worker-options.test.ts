@@ -225,3 +225,34 @@ test("a running worker corrects a count of letters that another tool has changed
     await working;
     expect(await client.group("dead.waiting").committed("dead")).toEqual([0]);
   }));
+
+test("deleting a group trims its finished retries, but no topic that only has such a name", () =>
+  run(async ({ connect }) => {
+    const client = connect();
+    const [group, real, alike] = [client.group("g"), "g.retry-1h.jobs", "g.retry-1m.orders"];
+    warnings();
+    await fill(client, 1, 1);
+    const options = { ...LATER, instance: undefined, retryDelaysMs: [3_600_000] };
+    await group.work("jobs", fail, { ...options, signal: AbortSignal.timeout(3000) });
+    await client.createTopic(alike);
+    await client.topic(alike).append([{ value: "mine" }]);
+    const isEmpty = async (name: string) =>
+      (await client.topic(name).read({ limit: 1 }).next()).done;
+    for (const name of [real, alike]) await group.reset(name, "end");
+    expect(await isEmpty(real)).toBe(false);
+    await group.delete();
+    expect([await isEmpty(real), await isEmpty(alike)]).toEqual([true, false]);
+  }));
+
+test("deleting letters that cannot be counted still warns", () =>
+  run(async ({ connect }) => {
+    const [client, warned] = [connect(), warnings("message")];
+    await fill(client, 1, 1);
+    await client.group("g").work("jobs", fail, { ...LATER, signal: AbortSignal.timeout(5000) });
+    // The progress is refused, because this topic is not compacted.
+    await client.createTopic("dead.replayed");
+    await client.deleteTopic("dead");
+    expect(warned).toEqual([
+      expect.stringContaining("an unknown number of waiting records in dead"),
+    ]);
+  }));

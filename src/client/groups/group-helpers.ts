@@ -6,10 +6,10 @@ import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../../base/dea
 import type { Group } from "../../proto/generated/messages.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
 import { RPC } from "../../proto/rpcs.ts";
-import { isAborted, within } from "../abort-signals.ts";
+import { within } from "../abort-signals.ts";
 import { type Call, callOf } from "../calls.ts";
 import { CairnError, remedyOf } from "../errors.ts";
-import type { Removal } from "../topics.ts";
+import type { Removal, TopicRecord } from "../topics.ts";
 import { updateCount } from "./letter-count.ts";
 import { originOf } from "./letter-headers.ts";
 import { LetterProgress, type Place } from "./letter-progress.ts";
@@ -20,7 +20,7 @@ import {
   offsetsIn,
   setOffsetsCall,
 } from "./remote-group.ts";
-import { ownerOf, trimFinished } from "./retry-topics.ts";
+import { isRetry, ownerOf, trimFinished } from "./retry-topics.ts";
 
 type Until = { readonly signal?: AbortSignal };
 /** Returns the offset before which a change affects a partition. */
@@ -40,6 +40,7 @@ const PLAN_MS = 5000;
 /** Counting retries reads them, and ends at either limit. */
 const COUNTED_RECORDS_MAX = 10_000;
 const COUNTED_BYTES_MAX = 16 * 1024 * 1024;
+const DENIED_MAX = 10_000;
 
 const byOwner = new WeakMap<object, GroupHelpers>();
 
@@ -50,6 +51,8 @@ export function helpersOf(owner: object): GroupHelpers {
 
 export class GroupHelpers {
   readonly client: GroupClient;
+  /** The topics whose count this client may not see. Trims do not ask again, because denials raise an alert. */
+  readonly #denied = new Set<string>();
   /** Reports an effect of a change that was made. */
   warn = (effect: string): void =>
     process.emitWarning(`cairnlog: ${effect}`, { code: "CAIRN_WAITING_WORK" });
@@ -84,6 +87,7 @@ export class GroupHelpers {
     if (group?.members.length === 0) {
       effects.push(...(await this.#effectsOfDeleting(group, until)));
       for (const topic of retryTopicsOf(group)) {
+        if (!(await orElse(this.#beginsWith(topic, isRetry, until), false))) continue;
         const described = await orElse(this.client.topics.describe(topic, until), null);
         if (described === null) continue;
         await trimFinished(this.client, described, group.offsets, signal).catch((error) => {
@@ -194,12 +198,12 @@ export class GroupHelpers {
 
   async #examine({ topic, trim }: Removal, until: Until): Promise<RemovalPlan> {
     const endOf: EndOf = trim ? (each) => (each === trim.partition ? trim.before : 0) : WHOLE;
-    const lossOf = (counted: string | null) => {
-      const what = isAborted(until.signal) ? "an unknown number of waiting records" : counted;
+    const lossOf = async (counting: Promise<string | null>): Promise<string[]> => {
+      const what = await orElse(counting, "an unknown number of waiting records");
       return what === null ? [] : [`this deletes ${what} in ${topic}`];
     };
     if (parseRetryTopic(topic) !== null)
-      return { effects: lossOf(await orElse(this.#countRetries(topic, endOf, until), null)) };
+      return { effects: await lossOf(this.#countRetries(topic, endOf, until)) };
     if (topic.endsWith(PROGRESS_SUFFIX)) {
       const letters = topic.slice(0, -PROGRESS_SUFFIX.length);
       if (!(await orElse(this.#hasLetters(letters, until), false))) return NO_EFFECTS;
@@ -208,11 +212,21 @@ export class GroupHelpers {
       const remedy = "compaction keeps it small; to replay everything again, delete it";
       throw new CairnError("change-refused", `a trim of ${topic} would make ${harm}; ${remedy}`);
     }
-    const counter = await orElse(findGroup(this.client, waitingGroupOf(topic), until.signal), null);
-    if (!counter) return NO_EFFECTS;
-    const effects = lossOf(await orElse(this.#countLetters(topic, endOf, until), null));
+    if (trim !== undefined && this.#denied.has(topic)) return NO_EFFECTS;
+    if (!(await orElse(this.#hasCounter(topic, until), false))) return NO_EFFECTS;
+    const effects = await lossOf(this.#countLetters(topic, endOf, until));
     const isRecounted = trim && (await orElse(this.#hasLetters(topic, until), false));
     return isRecounted ? { effects, recounted: topic } : { effects };
+  }
+
+  async #hasCounter(topic: string, { signal }: Until): Promise<boolean> {
+    try {
+      return (await findGroup(this.client, waitingGroupOf(topic), signal)) !== undefined;
+    } catch (error) {
+      const isDenied = (error as CairnError).code === "permission-denied";
+      if (isDenied && this.#denied.size < DENIED_MAX) this.#denied.add(topic);
+      throw error;
+    }
   }
 
   async #topicNames(): Promise<string[]> {
@@ -260,11 +274,18 @@ export class GroupHelpers {
     return count === 0 ? null : `${count} waiting dead letter${count === 1 ? "" : "s"}`;
   }
 
+  #hasLetters(name: string, until: Until): Promise<boolean> {
+    return this.#beginsWith(name, (record) => originOf(record) !== null, until);
+  }
+
   /** Looks at a topic's first record, because a program's own topics and groups may have such names. */
-  async #hasLetters(name: string, until: Until): Promise<boolean> {
+  async #beginsWith(
+    name: string,
+    matches: (record: TopicRecord) => boolean,
+    until: Until,
+  ): Promise<boolean> {
     const options = { limit: 1, ifTrimmed: "earliest", ifHeld: "end", ...until } as const;
-    for await (const record of this.client.topics.get(name).read(options))
-      return originOf(record) !== null;
+    for await (const record of this.client.topics.get(name).read(options)) return matches(record);
     return false;
   }
 

@@ -323,6 +323,11 @@ export async function trimFinished(
   await Promise.all(trims);
 }
 
+/** Whether a worker or a replay has written this record as a retry. */
+export function isRetry(record: LogRecord): boolean {
+  return factsOf(record) !== null;
+}
+
 /** Returns why a retry's last attempt failed; null for any other record. */
 export function errorOfRetry(copy: LogRecord): string | null {
   const error = factsOf(copy)?.error;
