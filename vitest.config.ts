@@ -4,6 +4,7 @@ import path from "node:path";
 import { defineConfig, type Plugin } from "vitest/config";
 
 import { cases } from "./test/effort.ts";
+import { fixedTestFiles } from "./test/random-tests.ts";
 import { summary } from "./test/summary.ts";
 
 const root = import.meta.dirname;
@@ -20,6 +21,8 @@ const FOLDERS = {
 
 /** The suites whose tests may take longer than usual. */
 const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connections: 900_000 };
+
+const NOT_REPEATED = process.env["CAIRN_RANDOM_ONLY"] === "1" ? fixedTestFiles() : [];
 
 const filesIn = (folders: string[]) => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
@@ -44,7 +47,7 @@ function suite(name: string, include: string[], exclude: string[] = []) {
     test: {
       name,
       include,
-      exclude,
+      exclude: name === "deep" ? exclude : [...exclude, ...NOT_REPEATED],
       // Files share a process, with its loaded and optimized code, unless they run other programs.
       isolate: ["e2e", "connections", "interop"].includes(name),
       server: { deps: { external: [/\/dist\//] } },

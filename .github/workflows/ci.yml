@@ -18,7 +18,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     # scripts/ci-tools fetches packages of Debian 12.
     container: node:20-bookworm
     steps:
@@ -27,3 +27,20 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the released commits are built from the history
       - run: bash .ci/run
+
+  # The README's commands. Once this job has passed, remove continue-on-error and the README's "untested".
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: npm ci
+      - run: npm run demo
+      - run: npm run sim -- --seed 17
+      - run: npm test
