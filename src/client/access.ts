@@ -16,7 +16,7 @@ import { text } from "./arguments.ts";
 import { type Call, callOf } from "./calls.ts";
 import { CairnError } from "./errors.ts";
 
-/** Removals apply first. */
+/** The changes of one `changeAccess` call. Removals apply first. */
 export interface AccessChanges {
   /** "enable" begins to use the log. "resume" accepts the users and rules after a restore. */
   readonly act?: "enable" | "resume";
@@ -24,20 +24,30 @@ export interface AccessChanges {
   readonly removeUsers?: readonly string[];
   /** Adds these users, or replaces their passwords. */
   readonly setUsers?: readonly { readonly name: string; readonly password: string }[];
+  /** The rules to remove. Default: none. */
   readonly removeRules?: readonly AccessRule[];
+  /** The rules to add. Default: none. */
   readonly addRules?: readonly AccessRule[];
 }
 
+/** The result of `listAccess`. */
 export interface AccessList {
-  /** After a restore they are suspended, and only denials count. */
+  /**
+   * Whether the users and rules in the log apply. After a restore they are suspended, and only
+   * denials count.
+   */
   readonly mode: "off" | "on" | "suspended";
+  /** The names of the users in the log. */
   readonly users: readonly string[];
   /** The users in the file of the member that answered. */
   readonly fileUsers: readonly string[];
+  /** The rules in the log. */
   readonly rules: readonly AccessRule[];
 }
 
+/** The request that `explainAccess` asks about. */
 export interface AccessQuestion {
+  /** The name of a user, or the name in a certificate. */
   readonly subject: string;
   /** Such as "read". */
   readonly operation: string;

@@ -51,11 +51,13 @@ import { type GossipEvent, type GossipQuery, runQuery, watchEvents } from "./gos
 import { leavable } from "./leavable.ts";
 import { warnOfUnknown } from "./options.ts";
 
+/** A member of the cluster, as `servers` returns it. */
 export interface ServerInfo {
   /** The member's name. */
   readonly id: string;
   /** host:port. */
   readonly address: string;
+  /** Whether the server that answered takes it for the leader. */
   readonly isLeader: boolean;
 }
 
@@ -95,6 +97,10 @@ export class AdminClient {
   /**
    * Changes settings of the cluster, all or none. A value is a number or a text such as "7d"; null
    * returns a setting to its default. Requires the action `admin`.
+   *
+   * ```ts
+   * await client.changeSettings({ "topic-retention-ms": "30d" });
+   * ```
    */
   async changeSettings(
     changes: Readonly<Partial<Record<ClusterSettingName, number | string | null>>>,

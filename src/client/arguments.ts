@@ -23,10 +23,17 @@ import { withTraceHeaders } from "./record-traces.ts";
 
 /** A record to append; text is sent as UTF-8. */
 export interface RecordInput extends RecordExtras {
-  /** Null is short for an empty value with `isNull: true`. */
+  /** The content. Null is short for an empty value with `isNull: true`. */
   readonly value: Uint8Array | string | null;
+  /**
+   * Selects the partition, so records with the same key stay in order. A compacted topic requires
+   * it. Default: none.
+   */
   readonly key?: Uint8Array | string | undefined;
-  /** A list can have a name twice. In an object, undefined values are left out. */
+  /**
+   * Names with values, as an object or a list. A list can have a name twice. In an object,
+   * undefined values are left out. Default: none.
+   */
   readonly headers?:
     | readonly {
         readonly name: string;
@@ -38,8 +45,11 @@ export interface RecordInput extends RecordExtras {
 
 /** A `RecordInput` without nulls, whose headers are a list. */
 export interface RecordToAppend extends RecordExtras {
+  /** The content. */
   readonly value: Uint8Array | string;
+  /** Selects the partition. Default: none. */
   readonly key?: Uint8Array | string;
+  /** Names with values. Default: none. */
   readonly headers?: readonly { readonly name: string; readonly value: Uint8Array | string }[];
 }
 

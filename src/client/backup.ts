@@ -9,11 +9,13 @@ import { CairnError } from "./errors.ts";
 
 /** What an earlier backup has; 0 for none. */
 export interface KnownBackup {
-  /** Its base and its last entry. A server with an archive ignores them. */
+  /** The index of the entry before its first. A server with an archive ignores it. */
   readonly baseIndex: number;
+  /** The index of its last entry. A server with an archive ignores it. */
   readonly lastIndex: number;
-  /** Where its archived frames end, and their size. */
+  /** Where its archived frames end. */
   readonly framesIndex?: number;
+  /** The size of its archived frames. */
   readonly framesBytes?: number;
 }
 

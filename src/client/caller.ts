@@ -18,6 +18,7 @@ import {
 } from "./errors.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 
+/** The options that every call takes. */
 export interface CallOptions {
   /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;

@@ -67,6 +67,7 @@ const READ = { isRead: true, isRepeatable: true } as const;
 
 // ---- cairn.v1.Log ----
 
+/** Where the records of an append are stored. */
 export interface AppendResult {
   /** The offset of the first record; the others have the next offsets. */
   readonly offset: number;
@@ -78,9 +79,12 @@ export interface AppendResult {
 
 /** The position of a batch among all records of its producer. */
 export interface ProducerPosition {
-  /** 1 to 2^53-1, different from those of all other producers of the cluster. */
+  /** 1 to 2^48-1, different from those of all other producers of the cluster. */
   readonly id: number;
-  /** Once an epoch has appended, lower ones are refused. Its sequences begin at 0. */
+  /**
+   * Once an epoch has appended, lower ones are refused. Its sequences begin at 0. Keep it below
+   * 0xff000000: producers with higher epochs expire when they are idle.
+   */
   readonly epoch: number;
   /** How many records this producer has appended in this epoch before the first of these. */
   readonly sequence: number;
@@ -133,22 +137,29 @@ export function checkTailCall(
   return callOf(RPC.CheckTail, request, rest);
 }
 
+/** The options of `commitCursor`. */
 export interface CommitCursorOptions {
   /** The cursor expires this long after the commit, by the log's time. Default: never. */
   readonly ttlMs?: number;
-  /** Commit only if the cursor is at this offset now; null: only if there is no such cursor. */
+  /**
+   * Commit only if the cursor is at this offset now; null: only if there is no such cursor.
+   * Otherwise the call rejects with "cursor-mismatch". Default: no condition.
+   */
   readonly expected?: number | null;
   /** The offset is of another log, so it may be beyond the end of this one. Default false. */
   readonly anyOffset?: boolean;
+  /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;
 }
 
+/** The options of `fetchCursor` and `listCursors`. */
 export interface ReadCursorOptions {
   /**
    * Default "linearizable": the result includes every commit that was acknowledged before the call.
    * "local" asks any server, which may be a little behind.
    */
   readonly consistency?: "local" | "leader" | "linearizable";
+  /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;
 }
 

@@ -82,8 +82,17 @@ export type * from "./public-types.ts";
 export { CairnError, fromProfile };
 
 /**
- * Creates a client of a cluster. It connects with the first operation. Close it when you are
- * done.
+ * Creates a client of a cluster. It connects with the first operation. Close it when you are done.
+ * Throws "malformed" for an invalid option or profile. Leave out `time`, which is for the
+ * simulator.
+ *
+ * ```ts
+ * import { connect } from "cairnlog/client";
+ *
+ * const client = connect({ profile: true, timeoutMs: 10_000 });
+ * console.log(await client.servers());
+ * client.close();
+ * ```
  */
 export function connect(
   options: ConnectOptions | ProfileConnectOptions,
@@ -95,8 +104,10 @@ export function connect(
 }
 
 /**
- * A client of one cluster. Every method retries until `timeoutMs` has passed, and rejects with a
- * `CairnError`.
+ * A client of one cluster. Get it with `connect`. A method retries what is safe to retry until
+ * `timeoutMs` has passed, and then rejects with a `CairnError`. The client's own `append`,
+ * `appendAs`, `read`, `checkTail`, `fence`, `trim` and cursors use the topic `default`; for any
+ * other, call `topic(name)`.
  */
 export class CairnClient extends AdminClient {
   readonly #caller: Caller;
@@ -181,7 +192,7 @@ export class CairnClient extends AdminClient {
    * Appends records at consecutive offsets, all or none, after everything that this client appended
    * before. Resolves once a majority of the servers has them on disk; do not change their bytes
    * before. If it rejects, `isOutcomeUnknown` of the error says whether the records may be in the
-   * log.
+   * log. It uses the topic `default`.
    */
   async append(
     records: readonly RecordInput[],
@@ -203,7 +214,7 @@ export class CairnClient extends AdminClient {
    * Appends records as a producer whose position the program stores itself, for example to continue
    * after a restart. Records that are appended twice at the same position are in the log once.
    * Rejects with "sequence-gap" if earlier records are missing; its fact `expected` is the next
-   * sequence.
+   * sequence. It uses the topic `default`.
    */
   async appendAs(
     producer: ProducerPosition,
@@ -219,7 +230,7 @@ export class CairnClient extends AdminClient {
   /**
    * Reads records in order, each offset once, from a follower if there is one. It includes all
    * records that were acknowledged before the call; with `follow` it continues with new ones. To
-   * stop, leave the loop or abort the signal.
+   * stop, leave the loop or abort the signal. It uses the topic `default`.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void, undefined> {
     return flattened(
@@ -250,7 +261,16 @@ export class CairnClient extends AdminClient {
 
   /**
    * Runs `work` once, and commits what it appends through `tx`, all or nothing. If this rejects,
-   * nothing is committed, unless `isOutcomeUnknown` of the error is true.
+   * nothing is committed, unless `isOutcomeUnknown` of the error is true. Rejects with the error of
+   * `work` if that throws, with "producer-fenced" or "transaction-state" after a timeout, and with
+   * "partition-not-owned" or "unknown-member" if another process has taken over what it `consumes`.
+   *
+   * ```ts
+   * await client.transaction(async (tx) => {
+   *   await tx.topic("payments").append([{ key: "ann", value: "-5 EUR" }]);
+   *   await tx.topic("payments").append([{ key: "bob", value: "5 EUR" }]);
+   * });
+   * ```
    */
   transaction<Result>(
     work: (tx: Transaction) => Result | Promise<Result>,
@@ -276,7 +296,9 @@ export class CairnClient extends AdminClient {
 
   /**
    * Appends the dead letters of a topic to the topics that they came from, each once, however often
-   * it is called or interrupted. It leaves letters that arrive meanwhile for the next call.
+   * it is called or interrupted. It leaves letters that arrive meanwhile for the next call. On a
+   * cluster with access control, it rejects with "change-refused" at a letter whose topic is not
+   * allowed: see `allowTopics`.
    */
   async replayDeadLetters(topic: TopicName, options: ReplayOptions = {}): Promise<ReplayResult> {
     return new Replay(this.#groups, "replayDeadLetters", topic, options).run();
@@ -298,7 +320,13 @@ export class CairnClient extends AdminClient {
     return new Replay(this.#groups, "discardDeadLetter", topic, options).settle(options);
   }
 
-  /** The consumer groups that this client may use, sorted by name. */
+  /**
+   * The consumer groups that this client may use, sorted by name.
+   *
+   * ```ts
+   * for (const { name, members } of await client.listGroups()) console.log(name, members.length);
+   * ```
+   */
   async listGroups(options: CallOptions = {}): Promise<readonly GroupDescription[]> {
     const { signal } = callOptions("listGroups", options);
     return describeGroups({ call: (call) => this.#caller.call(call) }, "", signal);
@@ -306,7 +334,7 @@ export class CairnClient extends AdminClient {
 
   /**
    * The end of the log: the offset that the next record will have. All records that were
-   * acknowledged before the call are before it.
+   * acknowledged before the call are before it. It uses the topic `default`.
    */
   async checkTail(options: CallOptions = {}): Promise<number> {
     const { signal } = callOptions("checkTail", options);
@@ -358,7 +386,10 @@ export class CairnClient extends AdminClient {
     return (await this.#caller.call(listCursorsCall(prefix, given))).cursors;
   }
 
-  /** Deletes a cursor; with `expected`, only if it is at that offset. */
+  /**
+   * Deletes a cursor; with `expected`, only if it is at that offset. Otherwise it rejects with
+   * "cursor-mismatch".
+   */
   async deleteCursor(
     name: string,
     options: CallOptions & { readonly expected?: number } = {},
@@ -371,7 +402,8 @@ export class CairnClient extends AdminClient {
 
   /**
    * Fences the log: from now on, appends with another `fencingToken` are refused. An empty token
-   * removes the fence. With `expected`, only if that is the current token.
+   * removes the fence. With `expected`, only if that is the current token. It uses the topic
+   * `default`.
    */
   async fence(
     token: string,
@@ -384,7 +416,7 @@ export class CairnClient extends AdminClient {
 
   /**
    * Deletes all records before the offset `before`, and returns the offset of the first remaining
-   * one. Requires the action `admin`.
+   * one. Requires the action `admin`. It uses the topic `default`.
    */
   async trim(before: number, options: CallOptions = {}): Promise<number> {
     const { signal } = callOptions("trim", options);
@@ -402,7 +434,15 @@ export class CairnClient extends AdminClient {
     name: TopicName,
     options: { readonly codec: AsyncCodec<Value>; readonly schema?: undefined },
   ): TypedTopic<Value>;
-  /** A topic whose values are encoded by a codec, JSON by default, and checked by a schema. */
+  /**
+   * A topic whose values are encoded by a codec, JSON by default, and checked by a schema.
+   *
+   * ```ts
+   * const totals = client.topic<{ cents: number }>("totals", { codec: "json" });
+   * await client.createTopic(totals, { ifMissing: true });
+   * await totals.append([{ value: { cents: 3000 } }]);
+   * ```
+   */
   topic<Value, Input = Value>(
     name: TopicName,
     options: TypedTopicOptions<Value, Input>,
@@ -424,7 +464,12 @@ export class CairnClient extends AdminClient {
 
   /**
    * Creates a topic. Rejects with "topic-exists" if there is one with this name, or one that
-   * differs only by case. Requires the action `admin`, as do changes and deletion.
+   * differs only by case. Requires the action `admin`, as do changes and deletion. Other errors are
+   * "invalid-topic" for the name, "malformed" for a setting, and "too-many-partitions".
+   *
+   * ```ts
+   * await client.createTopic("clicks", { partitions: 6, settings: { retentionMs: 86_400_000 } });
+   * ```
    */
   async createTopic(name: TopicName, options: CreateTopicOptions = {}): Promise<void> {
     await this.#topics.create(topicName("createTopic: name", name), options);
@@ -432,18 +477,34 @@ export class CairnClient extends AdminClient {
 
   /**
    * Changes settings of a topic, or adds partitions to it. Records with a key may then go to
-   * another partition than earlier ones with the same key.
+   * another partition than earlier ones with the same key. Rejects with "unknown-topic" if there is
+   * none, and with "malformed" for an invalid setting.
+   *
+   * ```ts
+   * await client.configureTopic("clicks", { partitions: 12, settings: { retentionMs: null } });
+   * ```
    */
   async configureTopic(name: TopicName, options: TopicOptions): Promise<void> {
     await this.#topics.configure(topicName("configureTopic: name", name), options);
   }
 
-  /** Deletes a topic with all its records. Waiting retries or dead letters among them cause a process warning. */
+  /**
+   * Deletes a topic with all its records. Waiting retries or dead letters among them cause a
+   * process warning. Rejects with "unknown-topic" if there is none. If the reply is lost, the call
+   * is not repeated, and rejects with "outcome-unknown".
+   *
+   * ```ts
+   * await client.deleteTopic("clicks");
+   * ```
+   */
   async deleteTopic(name: TopicName, options: CallOptions = {}): Promise<void> {
     await this.#topics.delete(topicName("deleteTopic: name", name), options);
   }
 
-  /** The topics that this client may use, sorted by name; `default` is the log itself. */
+  /**
+   * The topics that this client may use, sorted by name. The built-in topic `default` counts as
+   * one.
+   */
   async listTopics(options: DescribeOptions = {}): Promise<readonly TopicDescription[]> {
     return this.#topics.list(options);
   }
@@ -461,7 +522,10 @@ export class CairnClient extends AdminClient {
     await unlessAborted(this.#appends.settled(), callOptions("flush", options).signal);
   }
 
-  /** Closes the connections. Operations that have not finished reject, and workers leave their groups. */
+  /**
+   * Closes the connections. Operations that have not finished reject with "closed", so call `flush`
+   * and stop workers first. A worker that still runs makes no last commit.
+   */
   close(): void {
     const closed = new CairnError("closed", "the client was closed");
     this.#producer.close(closed);

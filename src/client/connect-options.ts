@@ -7,12 +7,17 @@ import type { CredentialsSource } from "./connection/channel.ts";
 import { limited, warnOfIgnored } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 
+/** The options of `connect`. A value beyond its limits causes the warning CAIRN_OPTION_LIMITED. */
 export interface ConnectOptions {
-  /** host:port of one or more servers. The client finds the others through them. */
+  /**
+   * host:port of one or more servers. The client finds the others through them. Behind NAT or
+   * forwarded ports, list every member.
+   */
   readonly addresses: readonly string[];
   /**
-   * `{ ca, cert, key }` or `{ ca, user, password }`; absent for a cluster without TLS.
-   * A function is called for each new connection, so that renewed certificates are used.
+   * `{ ca, cert, key }` or `{ ca, user, password }`; absent for a cluster without TLS. A function
+   * is called for each new connection, so that renewed certificates are used. It must be
+   * synchronous.
    */
   readonly credentials?: CredentialsSource;
   /**
@@ -20,9 +25,16 @@ export interface ConnectOptions {
    * Default: the cluster that the addresses belong to.
    */
   readonly cluster?: string;
-  /** How long to retry an operation, in milliseconds. Default 30,000. */
+  /**
+   * The timeout of a call, including queueing and retries. Below one second, the first attempt
+   * still gets a second, unless `attemptTimeoutMs` is shorter. Default 30,000.
+   */
   readonly timeoutMs?: number;
-  /** How long to wait for one server before trying another, in milliseconds. Default 2,000. */
+  /**
+   * How long to wait for one server before trying another. After two timeouts of a call it doubles,
+   * up to eightfold. It does not run out while a large message is moving, but an append must still
+   * arrive within `timeoutMs`. Default 2,000.
+   */
   readonly attemptTimeoutMs?: number;
   /** Waiting appends are sent together up to this many bytes. Default 1 MiB. */
   readonly batchBytesMax?: number;
@@ -38,7 +50,10 @@ export interface ConnectOptions {
 
 /** Connects to the cluster of a profile, such as the one that `cairn dev` writes. */
 export interface ProfileConnectOptions extends Omit<ConnectOptions, "addresses" | "credentials"> {
-  /** True for the nearest `.cairn/profile.yaml`, or a file's name, or what `fromProfile` takes. */
+  /**
+   * The profile's file, or what `fromProfile` takes. True means the file in CAIRN_PROFILE, or else
+   * the nearest `.cairn/profile.yaml`.
+   */
   readonly profile: true | string | ProfileOptions;
 }
 

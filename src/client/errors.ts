@@ -27,9 +27,25 @@ export interface CairnErrorOptions {
   readonly cause?: unknown;
 }
 
-/** The error of every failed operation. `code` says what failed; retries have been made already. */
+/**
+ * The error of every failed operation. `code` says what failed; retries have been made already.
+ *
+ * ```ts
+ * import { CairnError, connect } from "cairnlog/client";
+ *
+ * const client = connect({ profile: true });
+ * try {
+ *   await client.describeTopic("no-such-topic");
+ * } catch (error) {
+ *   if (!(error instanceof CairnError) || error.code !== "unknown-topic") throw error;
+ * }
+ * client.close();
+ * ```
+ */
 export class CairnError extends Error {
+  /** The name of the class. */
   override readonly name = "CairnError";
+  /** What failed. Compare this, and not the message. */
   readonly code: CairnErrorCode;
   /** Details by name, such as `expected` and `offset`. Each code has its own. */
   readonly facts: Readonly<Record<string, string>>;

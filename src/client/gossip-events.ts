@@ -13,6 +13,7 @@ import { CairnError, remedyOf } from "./errors.ts";
 
 /** An event that is sent to all members by gossip. */
 export interface GossipEvent {
+  /** The name by which receivers tell events apart. */
   readonly name: string;
   /** At most about 500 bytes, together with the name. */
   readonly payload: Uint8Array;
@@ -25,12 +26,13 @@ export interface GossipEvent {
 
 /** A query that is sent to members by gossip. */
 export interface GossipQuery {
+  /** The name by which receivers tell queries apart. */
   readonly name: string;
   /** At most about 1000 bytes, together with the name and the filters. */
   readonly payload: Uint8Array;
-  /** Only members with one of these names answer. */
+  /** Only members with one of these names answer. Default: all. */
   readonly nodes?: readonly string[];
-  /** Only members whose tags match these regular expressions (RE2) answer. */
+  /** Only members whose tags match these regular expressions (RE2) answer. Default: all. */
   readonly tags?: Readonly<Record<string, string>>;
   /** How long to wait for answers. Default: depends on the number of members. */
   readonly timeoutMs?: number;

@@ -22,6 +22,7 @@ export interface Profile {
   readonly as: string;
 }
 
+/** Which profile to read, and whose certificate to use. */
 export interface ProfileOptions {
   /**
    * The profile to read. Default: the file that the environment variable CAIRN_PROFILE names, or
@@ -34,7 +35,7 @@ export interface ProfileOptions {
 
 /**
  * The addresses and certificates of a profile, for `connect`. Certificates are read again for each
- * new connection.
+ * new connection. Throws "malformed" if the profile is missing or invalid, or lacks the subject.
  */
 export function fromProfile(options: ProfileOptions = {}): {
   readonly addresses: readonly string[];

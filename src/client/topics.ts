@@ -59,14 +59,17 @@ interface Abortable {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `listTopics` and `describeTopic`. */
 export interface DescribeOptions extends Abortable {
   /**
-   * Adds `sizeBytes` to each partition, and `offloadSizes` to a topic that offloads. The leader reads
-   * a table of each of its files for that.
+   * Adds `sizeBytes` to each partition, and `offloadSizes` to a topic that offloads. The leader
+   * reads a table of each of its files for that. The size of `default` may include the cluster's
+   * own entries, such as offset commits. Default false.
    */
   readonly sizes?: boolean;
 }
 
+/** The options of `configureTopic`. */
 export interface TopicOptions extends Abortable {
   /** 1 to 1000. Default for a new topic: the cluster's. The number can grow later, but not shrink. */
   readonly partitions?: number;
@@ -74,16 +77,25 @@ export interface TopicOptions extends Abortable {
   readonly settings?: Partial<TopicSettings>;
 }
 
+/** The options of `createTopic`. */
 export interface CreateTopicOptions extends TopicOptions {
-  /** If the topic exists, leave it as it is and succeed. That needs no right to create it. */
+  /**
+   * If the topic exists, leave it as it is and succeed. That needs no right to create it. Default
+   * false.
+   */
   readonly ifMissing?: boolean;
 }
 
+/** The options of a call that applies to one partition. */
 export interface PartitionOptions extends Abortable {
-  /** From 0. Needed if the topic has several partitions. */
+  /**
+   * The partition, counted from 0. If the topic has several, a call without it rejects with
+   * "malformed".
+   */
   readonly partition?: number;
 }
 
+/** The options of `topic.read`. */
 export interface TopicReadOptions extends Omit<ReadOptions, "from"> {
   /** Read only this partition. Default: all of them. */
   readonly partition?: number;
@@ -96,6 +108,7 @@ export interface TopicReadOptions extends Omit<ReadOptions, "from"> {
 
 /** A record of a topic. Offsets count within its partition. */
 export interface TopicRecord extends LogRecord {
+  /** The partition, counted from 0. */
   readonly partition: number;
 }
 
@@ -124,8 +137,12 @@ const TOPIC_OPTIONS = ["partitions", "settings"] as const;
 /** How often a read that follows all partitions looks for new ones. */
 const NEW_PARTITIONS_MS = 5_000;
 
-/** One topic. Get it with `client.topic(name)`. */
+/**
+ * One topic. Get it with `client.topic(name)`. Its calls fail with "unknown-topic" or
+ * "unknown-partition" if their target does not exist.
+ */
 export class Topic {
+  /** The topic's name. */
   readonly name: string;
   readonly #topics: Topics;
   readonly #ports: TopicPorts;
@@ -141,10 +158,17 @@ export class Topic {
 
   /**
    * Appends records. Those with the same key go to the same partition; those without a key go
-   * together to one that changes from call to call. The records for one partition are appended
-   * all or none, at consecutive offsets, after everything that this client appended there before.
+   * together to one that changes from call to call. The records for one partition are appended all
+   * or none, at consecutive offsets, after everything that this client appended there before.
    * Different partitions are independent: if the append to one of them fails, the records of others
-   * may be in the log, and `isOutcomeUnknown` of the error is true.
+   * may be in the log, and `isOutcomeUnknown` of the error is true. Rejects with "record-too-large"
+   * above the topic's limit, and with "overloaded" if the client's queue is full. Do not change a
+   * record's bytes until the call has settled.
+   *
+   * ```ts
+   * const [first] = await client.topic("payments").append([{ key: "ann", value: "30 EUR" }]);
+   * console.log(first.partition, first.offset);
+   * ```
    */
   async append(
     records: readonly RecordInput[],
@@ -168,8 +192,11 @@ export class Topic {
   }
 
   /**
-   * Appends records to one partition as a producer whose position the program stores itself, as
-   * `client.appendAs` does. Positions count for each partition.
+   * Appends records to one partition with a producer id and sequence that your program stores, so a
+   * call that is repeated after a restart stores nothing twice. Each partition has its own
+   * sequence. Rejects with "sequence-gap" if earlier records are missing, "producer-fenced" if a
+   * higher epoch has appended, and "duplicate-forgotten" if the records are stored at an offset
+   * that is no longer known.
    */
   async appendAs(
     producer: ProducerPosition,
@@ -189,6 +216,13 @@ export class Topic {
    * Reads the records of one partition, or of all, which are in order within each partition. With
    * `follow` it continues with new records, and with partitions that are added to the topic. Throws
    * "topic-deleted" if the topic is deleted meanwhile, also if another one has its name then.
+   * Throws "offset-out-of-range" if the next record was trimmed, unless `ifTrimmed` says otherwise.
+   *
+   * ```ts
+   * for await (const record of client.topic("payments").read({ partition: 0, limit: 10 })) {
+   *   console.log(record.offset, record.text());
+   * }
+   * ```
    */
   read(options: TopicReadOptions = {}): AsyncGenerator<TopicRecord, void, undefined> {
     return flattened(
@@ -276,7 +310,8 @@ export class Topic {
 
   /**
    * Fences a partition: from now on, appends to it with another `fencingToken` are refused. An
-   * empty token removes the fence. With `expected`, only if that is the current token.
+   * empty token removes the fence. With `expected`, only if that is the current token. Appends
+   * without a token are not refused.
    */
   async fence(
     token: string,

@@ -13,15 +13,22 @@ import { headerTexts, type LogRecord, textOf } from "./reads/reader.ts";
 import { candidatesFor, isSame } from "./stored-values.ts";
 import { TOPIC_READ_OPTIONS, type Topic, type TopicReadOptions } from "./topics.ts";
 
-/** A null value never reaches a codec: it is stored as null, which is also a tombstone. */
+/**
+ * Turns values into bytes and back. A null value never reaches a codec: it is stored as null, which
+ * is also a tombstone.
+ */
 export interface Codec<Value> {
+  /** Returns the bytes or text to store. If it throws, the append rejects with "malformed". */
   encode(value: Value): Uint8Array | string;
+  /** Returns the value of stored bytes. If it throws, the read fails with "malformed". */
   decode(bytes: Uint8Array): Value;
 }
 
 /** A codec that may wait, such as the client of a schema registry. */
 export interface AsyncCodec<Value> {
+  /** As `Codec.encode`, but may return a promise. Appends still keep their order. */
   encode(value: Value): Later<Uint8Array | string>;
+  /** As `Codec.decode`, but may return a promise. */
   decode(bytes: Buffer): Later<Value>;
 }
 
@@ -29,6 +36,7 @@ type Later<Value> = Value | PromiseLike<Value>;
 
 /** What Cairn uses of a Standard Schema (standardschema.dev), such as one of Zod or Valibot. */
 export interface Schema<Input, Output> {
+  /** The validator and types that the schema library provides. */
   readonly "~standard": {
     readonly validate: (value: unknown) => Validation<Output> | Promise<Validation<Output>>;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
@@ -44,24 +52,36 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
+/** The second argument of `client.topic`. */
 export interface TypedTopicOptions<Value, Input = Value> {
-  /** Default "json". */
+  /** How values become bytes. Default "json". */
   readonly codec?: "json" | "text" | AsyncCodec<Input>;
-  /** Checks each value before it is appended and after it is read. Readers get its output. */
+  /**
+   * Checks each value before it is appended and after it is read. Readers get its output. Default:
+   * none.
+   */
   readonly schema?: Schema<Input, Value>;
 }
 
+/** A record to append to a typed topic. */
 export interface TypedRecordInput<Value> extends Omit<RecordInput, "value"> {
+  /** The value to encode. Null is stored as a tombstone. */
   readonly value: Value;
 }
 
+/** A record of a typed topic, with its value decoded. */
 export interface TypedRecord<Value> {
+  /** The partition, counted from 0. */
   readonly partition: number;
+  /** The record's number in its partition. */
   readonly offset: number;
+  /** The record's `createdMs`, or else the time of its append, in milliseconds since 1970. */
   readonly timestampMs: number;
+  /** The key as text, if the record has one. */
   readonly key: string | undefined;
+  /** The decoded value, or the schema's output. A tombstone can be null. */
   readonly value: Value;
-  /** If a name occurs twice, the last value counts. */
+  /** The headers as text. If a name occurs twice, the last value counts. */
   readonly headers: Readonly<Record<string, string>>;
   /** The record as bytes. */
   readonly raw: LogRecord;
@@ -79,12 +99,16 @@ const CODECS: Readonly<Record<"json" | "text", Codec<unknown>>> = {
 /** A transform that reads the clock gives two outputs now and then, which is no reason to refuse. */
 const ROUNDS_MAX = 3;
 
-/** Get it with `client.topic(name, { codec, schema })`. */
+/**
+ * A topic whose values are encoded and checked. Get it with `client.topic(name, { codec, schema
+ * })`.
+ */
 export class TypedTopic<Value, Input = Value> {
+  /** The topic's name. */
   readonly name: string;
   /** The same topic with records as bytes, and with its other methods. */
   readonly raw: Topic;
-  /** As they were given to `client.topic`. */
+  /** The codec and schema, as they were given to `client.topic`. */
   readonly options: object;
   readonly #codec: AsyncCodec<unknown>;
   readonly #schema: Schema<Input, Value>["~standard"] | undefined;
@@ -144,7 +168,10 @@ export class TypedTopic<Value, Input = Value> {
       yield unlessAborted(this.decode(record), options.signal);
   }
 
-  /** Checks and encodes records, for calls that take bytes. */
+  /**
+   * Checks and encodes records, for calls that take bytes. Rejects with "malformed" if one is
+   * invalid.
+   */
   async encode(records: readonly TypedRecordInput<Input>[]): Promise<RecordInput[]> {
     if (!Array.isArray(records)) throw wrong("append", "a list of records", records);
     let at = 0;
@@ -170,7 +197,9 @@ export class TypedTopic<Value, Input = Value> {
     }
   }
 
-  /** Decodes and checks a record that was read as bytes. */
+  /**
+   * Decodes and checks a record that was read as bytes. Rejects with "malformed" if it is invalid.
+   */
   async decode(raw: LogRecord): Promise<TypedRecord<Value>> {
     const { partition = 0, offset, timestampMs } = raw;
     let isWaiting = false;

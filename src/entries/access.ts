@@ -65,14 +65,19 @@ export const SCRAM = {
 
 export const NOT_ENABLED = "users and rules in the log are off: run `cairn access enable`";
 
+/** A rule that allows or denies an operation, in the form of a Kafka ACL. */
 export interface AccessRule {
   /** `User:NAME`, or `User:*` for every subject. */
   readonly principal: string;
+  /** The kind of resource, such as "topic" or "group". */
   readonly resourceType: ResourceType;
   /** The name of the resource, or its prefix. The literal name `*` stands for all. */
   readonly name: string;
+  /** Whether `name` is the whole name ("literal") or its start ("prefixed"). */
   readonly patternType: (typeof PATTERN_TYPES)[number];
+  /** What the rule is about, such as "read" or "write". */
   readonly operation: Operation;
+  /** "allow" or "deny". */
   readonly permission: (typeof PERMISSIONS)[number];
   /** The IP address of the client, or `*`. */
   readonly host: string;

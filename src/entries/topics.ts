@@ -9,25 +9,44 @@ import { isCount, type Offset, type PartitionId, type WallMs } from "../base/ids
  */
 export type Cleanup = "delete" | "compact" | "compact,delete";
 
+/**
+ * The settings of a topic. For no limit on retention, write null, -1 or a huge number. A setting
+ * that has no effect, such as retention with "compact" alone, causes the warning
+ * CAIRN_TOPIC_SETTING.
+ */
 export interface TopicSettings {
-  /** Records are removed when they are older than this; null: never. */
+  /** Records are removed when they are older than this; null: never. Default: the cluster's. */
   readonly retentionMs: number | null;
-  /** The oldest records of a partition are removed when it is larger than this; null: never. */
+  /**
+   * The oldest records of a partition are removed when it is larger than this; null: never. At
+   * least this many bytes stay. Default: the cluster's.
+   */
   readonly retentionBytes: number | null;
+  /**
+   * "delete" applies retention, "compact" keeps the latest record of each key, and "compact,delete"
+   * does both. Default "delete".
+   */
   readonly cleanup: Cleanup;
-  /** The largest record: its value, key and headers together; null: the cluster's limit. */
+  /**
+   * The largest record: its value, key and headers together; null: the cluster's limit. At most 100
+   * MiB. Default null.
+   */
   readonly recordBytesMax: number | null;
-  /** Records younger than this are not compacted. */
+  /** Records younger than this are not compacted. Default 0. */
   readonly compactAfterMs: number;
   /**
    * A record without a value deletes its key. It stays for this long after it could be compacted.
+   * Default: one day.
    */
   readonly tombstoneMs: number;
   /** Whether old records move to object storage. Absent or null: the cluster's default. */
   readonly offload?: boolean | null;
   /** Offloaded records leave the disks at this age. Absent or null: the cluster's default. */
   readonly localRetentionMs?: number | null;
-  /** Records also leave when a partition has more than this on a disk. */
+  /**
+   * Records also leave when a partition has more than this on a disk. Absent or null: the cluster's
+   * default.
+   */
   readonly localRetentionBytes?: number | null;
   /** The configuration that Kafka clients gave, under their names; null: the default. */
   readonly [name: `kafka.${string}`]: string | null | undefined;

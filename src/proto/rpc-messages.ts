@@ -93,6 +93,7 @@ export interface KeysRequest extends GossipKeysRequest {
 
 /** A topic with its settings and the offsets of its partitions. */
 export interface TopicDescription extends Omit<Topic, "settings"> {
+  /** Its retention, compaction and other settings. */
   readonly settings: Partial<TopicSettings>;
 }
 

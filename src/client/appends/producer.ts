@@ -53,10 +53,17 @@ export interface ProducerOptions {
   readonly compression: "none" | "gzip";
 }
 
+/** The conditions of an append. By default it has none. */
 export interface AppendOptions {
-  /** Append only if the log ends exactly here. Such an append is not joined with others. */
+  /**
+   * Appends only if the partition ends exactly here, and else rejects with "end-offset-mismatch".
+   * Such an append is sent in a batch of its own.
+   */
   readonly expectedEndOffset?: number;
-  /** Append only if the log is not fenced with another token. It is not joined with others. */
+  /**
+   * Rejects with "fenced-off" if the partition is fenced with another token. Such an append is sent
+   * in a batch of its own.
+   */
   readonly fencingToken?: string;
   /** Stops waiting. Records that were sent may be in the log: see `isOutcomeUnknown`. */
   readonly signal?: AbortSignal;
@@ -72,7 +79,9 @@ export interface ProducerCounts {
   readonly retries: number;
   /** Batches that a retry found in the log: without a sequence each would be there twice. */
   readonly duplicates: number;
+  /** Batches that were acknowledged. */
   readonly batches: number;
+  /** The records in those batches. */
   readonly records: number;
 }
 

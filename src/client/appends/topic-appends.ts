@@ -14,12 +14,14 @@ import type { AppendOptions, Producer } from "./producer.ts";
 
 /** Records of one append that went to the same partition: all or none, at consecutive offsets. */
 export interface PartitionAppend extends AppendResult {
+  /** The partition, counted from 0. */
   readonly partition: number;
 }
 
 /** One element for each partition that got records, by number. */
 export type TopicAppendResult = readonly [PartitionAppend, ...PartitionAppend[]];
 
+/** The options of `topic.append`. */
 export interface TopicAppendOptions extends AppendOptions {
   /** From 0. Default: that of each record's key; records without keys go to all in turn. */
   readonly partition?: number;

@@ -40,8 +40,9 @@ import { alarmOnSilence, LARGE_REQUEST_BYTES } from "./silence.ts";
 
 /** Contents of PEM files. */
 export interface ClientCredentials {
-  /** The client's certificate and its key. */
+  /** The client's certificate. */
   readonly cert: Buffer | string;
+  /** The private key of that certificate. */
   readonly key: Buffer | string;
   /** The authority that signs the servers' certificates. */
   readonly ca: Buffer | string;
@@ -49,7 +50,9 @@ export interface ClientCredentials {
 
 /** For servers with the setting `password-login`. The password is sent only over TLS. */
 export interface PasswordCredentials {
+  /** The user's name. */
   readonly user: string;
+  /** The user's password. With a wrong one, calls reject with "unauthenticated". */
   readonly password: string;
   /** The authority that signs the servers' certificates, as PEM. */
   readonly ca: Buffer | string;

@@ -59,8 +59,9 @@ export type RecordOf<Source> = Source extends { decode(raw: never): Promise<infe
   ? Typed
   : TopicRecord;
 
-/** Processes that share the partitions of topics. */
+/** Processes that share the partitions of topics. Get it with `client.group(name)`. */
 export class ConsumerGroup {
+  /** The group's name. */
   readonly name: string;
   readonly #client: GroupClient;
   readonly #helpers: GroupHelpers;
@@ -75,12 +76,14 @@ export class ConsumerGroup {
    * Works on the records of these topics together with all other processes of the group. Each
    * partition belongs to one of them at a time. The offsets of a batch are committed when the loop
    * asks for the next batch. If the loop is left before, or the process dies, the batch is given to
-   * another one: a record may be processed twice, but is never skipped.
+   * another one: a record may be processed twice, but is never skipped. To stop, abort `signal`:
+   * the current batch is finished and committed, and the loop throws "cancelled".
    */
   consume<Source extends TopicName>(
     topics: readonly Source[],
     options?: ConsumeOptions,
   ): AsyncGenerator<GroupBatch<RecordOf<Source>>, void, undefined>;
+  /** The same, for topics that are given by name. */
   consume(
     topics: readonly string[],
     options?: ConsumeOptions,
@@ -102,15 +105,25 @@ export class ConsumerGroup {
   }
 
   /**
-   * Calls `handler` for each record of these topics, together with all other processes of the group,
-   * and commits the record when the handler has returned. Resolves after a stop. Rejects with the
-   * handler's error if a record still fails after its retries and there is no `deadLetter` topic.
+   * Calls `handler` for each record of these topics, together with all other processes of the
+   * group, and commits the record when the handler has returned. Resolves after a stop. Rejects
+   * with the handler's error if a record still fails after its retries and there is no `deadLetter`
+   * topic. Rejects with "malformed" for an unknown or invalid option, and with "closed" if the
+   * client is closed first.
+   *
+   * ```ts
+   * await client.group("printer").work("payments", (record) => console.log(record.text()), {
+   *   deadLetter: "payments-dead",
+   *   signal: AbortSignal.timeout(1000), // a service would set stopOn instead
+   * });
+   * ```
    */
   work<Source extends TopicName>(
     topics: Source | readonly Source[],
     handler: Handler<RecordOf<Source>>,
     options?: WorkOptions,
   ): RunningWorker;
+  /** The same, for typed topics: the handler gets decoded values. */
   work<Value, Input>(
     topics: TypedTopic<Value, Input> | readonly TypedTopic<Value, Input>[],
     handler: Handler<TypedRecord<Value>>,
@@ -205,7 +218,15 @@ export class ConsumerGroup {
     process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
   }
 
-  /** Returns the group's members and positions. Rejects with "group-not-found" if there is no such group. */
+  /**
+   * Returns the group's members and positions. Rejects with "group-not-found" if there is no such
+   * group.
+   *
+   * ```ts
+   * const { positions } = await client.group("audit").describe();
+   * for (const { partition, offset, endOffset } of positions) console.log(partition, offset, endOffset);
+   * ```
+   */
   async describe(options: { readonly signal?: AbortSignal } = {}): Promise<GroupDescription> {
     const { signal } = callOptions("describe", options);
     const [group] = await describeGroups(this.#client, this.name, signal);
@@ -213,11 +234,17 @@ export class ConsumerGroup {
   }
 
   /**
-   * Sets where the group continues in one `partition` of a topic, or in all: at an offset, at the first
-   * record of a time or later, at the first record that was not trimmed ("earliest" or "begin"), or at
-   * the end ("latest" or "end"). Rejects with
-   * "group-in-use" while the group has members. If the group does not exist, `create` says whether
-   * to create it or to reject with "group-not-found". By default it is created with a process warning.
+   * Sets where the group continues in one `partition` of a topic, or in all: at an offset, at the
+   * first record of a time or later, at the first record that was not trimmed ("earliest" or
+   * "begin"), or at the end ("latest" or "end"). Rejects with "group-in-use" while the group has
+   * members. If the group does not exist, `create` says whether to create it or to reject with
+   * "group-not-found". By default it is created with a process warning. An offset outside a
+   * partition rejects with "offset-out-of-range".
+   *
+   * ```ts
+   * const anHourAgo = new Date(Date.now() - 3_600_000);
+   * await client.group("reports").reset("payments", anHourAgo, { create: true });
+   * ```
    */
   async reset(
     topic: TopicName,
@@ -366,19 +393,28 @@ async function codeOfFailure(call: Promise<unknown>): Promise<string | null> {
 
 /** Where a group is in a partition. */
 export interface GroupPosition {
+  /** The topic's name. */
   readonly topic: string;
+  /** The partition, counted from 0. */
   readonly partition: number;
   /** What the group reads next; null if it has committed nothing there. */
   readonly offset: number | null;
   /** The id of the member that owns the partition; null if none does. */
   readonly member: string | null;
-  /** Where the records of the partition begin and end. */
+  /** The offset of the partition's first record. */
   readonly startOffset: number;
+  /** The offset that the partition's next record will get. */
   readonly endOffset: number;
 }
 
+/** A group's members and offsets. */
 export interface GroupDescription {
+  /** The group's name. */
   readonly name: string;
+  /**
+   * The processes in the group, each with the topics that it consumes. `instance` is empty unless
+   * the process has set it.
+   */
   readonly members: readonly {
     readonly id: string;
     /** The name of a static member; empty for others. */

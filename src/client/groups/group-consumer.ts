@@ -10,6 +10,7 @@ import { type MemberTerms, TIMEOUT_MS_MIN } from "./group-session.ts";
 import { withLost } from "./lost-signal.ts";
 import type { GroupCalls, MemberClock } from "./member-ports.ts";
 
+/** The options of `group.consume`. Workers take them too. */
 export interface ConsumeOptions {
   /**
    * A name for this process that stays the same when it restarts. It then gets its partitions back
@@ -21,12 +22,13 @@ export interface ConsumeOptions {
   readonly sessionTimeoutMs?: number | undefined;
   /**
    * How long the program may go on with a batch once another process waits for a partition of this
-   * one. After that it owns no partitions until it asks for the next batch. Default 300,000.
+   * one. After that it owns no partitions until it asks for the next batch. Default 300,000. If it
+   * is shorter than `sessionTimeoutMs`, it is also the session timeout.
    */
   readonly rebalanceTimeoutMs?: number | undefined;
   /**
    * The timeout of one batch, or of one call of a worker's handler. Default: none for `consume`,
-   * `rebalanceTimeoutMs` for `work`.
+   * `rebalanceTimeoutMs` for `work`. At least 1,000.
    */
   readonly batchTimeoutMs?: number | undefined;
   /** The most records of a batch. Default 500. */
@@ -38,10 +40,15 @@ export interface ConsumeOptions {
    */
   readonly ifTrimmed?: "earliest" | "latest" | "error" | undefined;
   /**
-   * Where to begin in a partition in which the group has committed nothing: at its first record
-   * (default), or where it ended when this process joined.
+   * Where the group starts in a topic that it has never read: at the first record ("earliest", the
+   * default), or where the topic ended when this process joined. Partitions that appear later start
+   * at their beginning.
    */
   readonly from?: "earliest" | "latest" | undefined;
+  /**
+   * Aborting it stops after the current work, which is committed. `consume` then throws
+   * "cancelled", and `work` resolves.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -87,8 +94,11 @@ export type Decoders<Raw, Item> = ReadonlyMap<string, { decode(record: Raw): Pro
 
 /** Consecutive records of one partition. */
 export interface GroupBatch<Item = ReadRecord> {
+  /** The topic's name. */
   readonly topic: string;
+  /** The partition, counted from 0. */
   readonly partition: number;
+  /** The records, in the order of their offsets. */
   readonly records: readonly Item[];
   /**
    * Aborted when this process has lost the partition: another one gets the same records, so the

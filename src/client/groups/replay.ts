@@ -32,6 +32,7 @@ import { LetterProgress, type Place } from "./letter-progress.ts";
 import type { GroupClient } from "./remote-group.ts";
 import { ownerOf, retryOf } from "./retry-topics.ts";
 
+/** The options of `replayDeadLetters`. */
 export interface ReplayOptions {
   /**
    * Append all records to this topic. Default: the topic and partition that each came from. A retry
@@ -50,19 +51,25 @@ export interface ReplayOptions {
    * Letters that `skipRefused` passes over count, and duplicates do not. Default: all.
    */
   readonly limit?: number | undefined;
-  /** Only count, and change nothing. It also counts topics that `allowTopics` lacks. */
+  /**
+   * Only count, and change nothing. It also counts topics that `allowTopics` lacks. Default false.
+   */
   readonly dryRun?: boolean;
+  /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;
 }
 
 /** The place of a letter in the topic of dead letters. */
 export interface LetterOptions {
+  /** The letter's own offset, not that of the record that failed. */
   readonly offset: number;
   /** Needed if that topic has several partitions. */
   readonly partition?: number | undefined;
+  /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;
 }
 
+/** What a replay has done. */
 export interface ReplayResult {
   /** How many records were appended, by topic. */
   readonly replayed: Readonly<Record<string, number>>;

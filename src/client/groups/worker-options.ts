@@ -13,23 +13,37 @@ import { CairnError } from "../errors.ts";
 import { strictOptions } from "../options.ts";
 import { CONSUME_OPTIONS, type ConsumeOptions } from "./group-consumer.ts";
 
-/** One call of a handler. */
+/**
+ * The second argument of a handler. Topic, partition and offset identify a record through all its
+ * retries.
+ */
 export interface Delivery {
+  /** The record's original topic, also in a delayed retry. */
   readonly topic: string;
+  /** The record's partition in that topic. */
   readonly partition: number;
+  /** The record's offset in that partition. */
   readonly offset: number;
-  /** From 1. Each process counts the quick retries for itself. */
+  /** The number of this attempt, from 1. Each process counts the quick retries for itself. */
   readonly attempt: number;
   /** Aborted when this call has timed out or this process has lost the partition: stop working. */
   readonly lost: AbortSignal;
 }
 
+/**
+ * Handles one record, and may be async. Returning finishes the record, and throwing fails the
+ * attempt.
+ */
 export type Handler<Item> = (record: Item, delivery: Delivery) => unknown;
 
 const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
 
+/** The options of `group.work`. */
 export interface WorkOptions extends ConsumeOptions {
-  /** How many calls of the handler run at once. Default 1. */
+  /**
+   * How many calls of the handler run at once. Default 1. A record that waits for a retry does not
+   * count.
+   */
   readonly concurrency?: number;
   /**
    * Which records run one after the other: all of a partition (default), or those of a partition
@@ -47,13 +61,22 @@ export interface WorkOptions extends ConsumeOptions {
   readonly retryDelaysMs?: readonly number[];
   /** The pause between two commits. A crash repeats that much more work. Default 0. */
   readonly commitIntervalMs?: number;
-  /** Return false for an error that no retry can fix. */
+  /**
+   * Return false for an error that no retry can fix. Default: every error of the handler is
+   * retried. If this function throws, `work` rejects.
+   */
   readonly isRetryable?: (error: unknown) => boolean | PromiseLike<boolean>;
   /** The topic for records that still fail; created if it is missing. Default: the worker stops. */
   readonly deadLetter?: TopicName;
-  /** Called for each failed attempt. Default: a process warning, at most once a minute. */
+  /**
+   * Called for each failed attempt. Default: a process warning, at most once a minute. If this
+   * function throws, `work` rejects.
+   */
   readonly onError?: (error: unknown, delivery: Delivery) => void;
-  /** Signals of the process that stop the worker, as aborting `signal` does. Default: none. */
+  /**
+   * Signals of the process that stop the worker, as aborting `signal` does: any of SIGTERM, SIGINT,
+   * SIGHUP, SIGQUIT and SIGUSR2. Default: none.
+   */
   readonly stopOn?: readonly (typeof STOP_SIGNALS)[number][];
 }
 

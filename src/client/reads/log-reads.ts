@@ -17,6 +17,7 @@ import {
 } from "./partition-reader.ts";
 import type { LogRecord } from "./reader.ts";
 
+/** The options of `client.read`. */
 export interface ReadOptions {
   /** Aborting it makes the call reject with "cancelled". */
   readonly signal?: AbortSignal;
@@ -26,7 +27,7 @@ export interface ReadOptions {
   readonly fromTime?: Date;
   /** Wait for new records at the end of the log. Default: stop at the current end. */
   readonly follow?: boolean;
-  /** The most records to read. */
+  /** The most records to read. Default: all. */
   readonly limit?: number;
   /**
    * Where to continue if the next records were trimmed: at the first remaining record, at the end

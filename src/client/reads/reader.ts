@@ -13,11 +13,15 @@ import type { Malformed } from "../../proto/fields.ts";
 
 /** A record in the log. Its bytes are views of a larger buffer, which they keep in memory. */
 export interface ReadRecord extends RecordExtras {
+  /** The record's number in its partition. */
   readonly offset: number;
   /** In milliseconds since 1970: `createdMs`, or else the log's time, which never decreases. */
   readonly timestampMs: number;
+  /** The content. To keep it for long, copy it with `Uint8Array.from`. */
   readonly value: Uint8Array;
+  /** The key, if the record has one. */
   readonly key?: Uint8Array;
+  /** The headers, if the record has any. Each has a `name`, and a `value` in bytes. */
   readonly headers?: readonly RecordHeader[];
   /** In records of a topic: the partition that the offset belongs to. */
   readonly partition?: number;

@@ -15,11 +15,15 @@ import type { Session } from "./session.ts";
 
 /** What the function of a transaction appends with. */
 export interface Transaction {
-  /** Any topic but `default`. */
+  /**
+   * Returns a topic whose appends belong to this transaction. It can be any topic but `default`.
+   */
   topic(name: string | Topic): TransactionTopic<RecordInput>;
+  /** The same, for a typed topic. */
   topic<Value, Input>(topic: TypedTopic<Value, Input>): TransactionTopic<TypedRecordInput<Input>>;
 }
 
+/** A topic within a transaction. Get it with `tx.topic(name)`. */
 export interface TransactionTopic<Input> {
   /** As `Topic.append`. The commit waits for it. If it fails, the transaction is aborted. */
   append(records: readonly Input[], options?: Options): Promise<TopicAppendResult>;

@@ -11,13 +11,17 @@ import { strictOptions } from "../options.ts";
 import { Session, type TransactionPorts } from "./session.ts";
 import { notCommitted, type Transaction, TransactionRun } from "./transaction.ts";
 
+/** The options of `client.transaction`. */
 export interface TransactionOptions {
   /**
    * The current batch of `group.consume`, or the delivery of a worker's handler. The group's offset
    * is committed with the transaction. If that fails, the loop gets the batch again.
    */
   readonly consumes?: Consumed;
-  /** The cluster aborts it this long after its first append. Default 30,000; at most 900,000. */
+  /**
+   * The cluster aborts it this long after its first append. Default 30,000; at most 900,000, unless
+   * the cluster allows more.
+   */
   readonly timeoutMs?: number;
   /** The start of its id, for access rules and `cairn transactions`. Default "cairn". */
   readonly name?: string;
