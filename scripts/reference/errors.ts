@@ -49,7 +49,7 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "topic-exists": "The name is taken, ignoring case.",
   "invalid-topic": "The name is invalid, or `default` does not allow this.",
   "too-many-partitions":
-    "See the limits of [a topic](guarantees.md#limits) and of [the cluster](guarantees.md#growing-old).",
+    "See the limits of [a topic](failure-model.md#limits) and of [the cluster](failure-model.md#growing-old).",
   "topics-unsupported": "Start or upgrade the members that the message names.",
   "feature-unavailable":
     "Start or upgrade the members that the message names, or raise their `feature-level`. Then run `cairn upgrade finish`.",

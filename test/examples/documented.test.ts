@@ -14,6 +14,8 @@ import { cases, withSeed } from "../effort.ts";
 const pages = [
   "README.md",
   "docs/client.md",
+  "docs/client-details.md",
+  "docs/client-api.md",
   "docs/workers.md",
   "docs/embedding.md",
   "docs/transactions.md",
@@ -36,6 +38,8 @@ function programsOf(page: string): string[] {
   const blocks = [...text.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1] ?? "");
   return blocks.map((block) => {
     const local = block
+      // These workers would run until Ctrl-C.
+      .replace("stopOn:", "signal: AbortSignal.timeout(3000), stopOn:")
       .replaceAll(/10\.0\.0\.\d:8400/g, address)
       .replaceAll("127.0.0.1:8401", ownAddress);
     if (block.includes('from "cairnlog/node"')) return local;
@@ -56,7 +60,7 @@ afterAll(async () => {
   await dev.ended;
 });
 
-test("the examples of the pages compile and run", { timeout: 60_000 }, async () => {
+test("the examples of the pages compile and run", { timeout: 120_000 }, async () => {
   const names: string[] = [];
   for (const page of pages) {
     for (const [at, program] of programsOf(page).entries()) {
@@ -92,6 +96,24 @@ test("the examples of the pages compile and run", { timeout: 60_000 }, async () 
   expect(committed).toEqual([100]);
   expect(stdout).toContain("-- transactions-2\nreceived 5\n");
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
+});
+
+test("the first worker continues where it stopped", { timeout: 60_000 }, async () => {
+  const text = readFileSync(path.join(repository, "docs/getting-started.md"), "utf8");
+  const blocks = [...text.matchAll(/```(?:js|text)\n(.*?)```/gs)];
+  const [order = "", worker = "", printed] = blocks.map(([, block]) => block);
+  writeFileSync(path.join(folder, "order.mjs"), order);
+  writeFileSync(path.join(folder, "worker.mjs"), worker);
+  const run = (file: string): Running => new Running(process.execPath, [file], { cwd: folder });
+  for (let round = 0; round < 2; round++) {
+    expect(await run("order.mjs").ended).toMatchObject({ code: 0 });
+    const running = run("worker.mjs");
+    await running.says(/pear/);
+    running.child.kill("SIGINT");
+    expect(await running.ended).toMatchObject({ code: 0, stdout: printed });
+  }
+  await using client = connect(fromProfile({ file: path.join(folder, ".cairn", "profile.yaml") }));
+  expect(await client.group("shipping").committed("purchases")).toContain(4);
 });
 
 test.each([
