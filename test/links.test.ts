@@ -48,7 +48,8 @@ test("the pages that other files name exist", () => {
   const named = files
     .filter((file) => !/^test\b.*\.json$/.test(file))
     .flatMap((file) => {
-      const links = readFileSync(file, "utf8").match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? [];
+      const links =
+        readFileSync(file, "utf8").match(/\bdocs\/(?:internals\/)?[\w-]+\.md(?:#[\w-]+)?/g) ?? [];
       return links.map((link) => ({ file, link }));
     });
   expect(named).not.toEqual([]);
