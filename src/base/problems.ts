@@ -215,6 +215,10 @@ export const AGENT_PROBLEMS = {
     "topics in the setting topics do not exist",
     "create them with `cairn topics create`, or take them out of the setting",
   ),
+  "topics-differ": warning(
+    "members declare different topics, and only the leader's list counts",
+    "give every member the same setting topics, and compare it with `cairn topics list`",
+  ),
   "reserve-too-small": warning(
     "topics allow larger records than its record-bytes-max, so one could block deletions on a full disk",
     "raise record-bytes-max on every member (at most 16M), or let no other program write to the disks",
@@ -326,6 +330,10 @@ const CLIENT_PROBLEMS = {
   "client-certificate-ends": warning(
     "the certificate of this command ends soon",
     "renew it with `cairn certs client NAME --renew`",
+  ),
+  "backup-unchecked": warning(
+    "its check of the newest backup has not finished",
+    "find out why the bucket is slow, and check the backup with `cairn backup verify`",
   ),
   "not-examined": warning(
     "it is older than 0.3, or embedded in a program",

@@ -1,5 +1,6 @@
 // `cairn doctor`: prints the problems that the members report, and those that only a client can see.
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { acceptsConnection } from "../adapters/sockets/probe.ts";
 import { readCertificates } from "../adapters/tls/pem-certificates.ts";
 import { isLoopbackAddress } from "../agent/config/member-names.ts";
@@ -12,16 +13,26 @@ import { CLOSED } from "../client/connection/connection-errors.ts";
 import { EXIT } from "../terminal/exit.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target } from "./connect.ts";
-import { type Answer, findingsOf, foldFindings, isRefusal, statusesIn } from "./findings.ts";
+import {
+  type Answer,
+  findingsOf,
+  foldFindings,
+  isRefusal,
+  isUnchecked,
+  statusesIn,
+} from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
 import { askAll, askMember } from "./status.ts";
 
 const CONNECT_MS = 5000;
 const SLOW_ANSWER_MS = 20_000;
+const BACKUP_CHECK_MS = 30_000;
+const ASK_AGAIN_MS = 500;
 
 export async function runDoctor(flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
   const first = await askAll(target, askSlowMember);
+  const unchecked = await awaitBackupChecks(target, first);
   // A question makes a member read its changed files and its backups. The others may have answered
   // before its report.
   const failed = first.filter(({ status }) => status instanceof CairnError);
@@ -35,6 +46,7 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
     ...statusesIn(seen).flatMap(({ name, version }) =>
       version === "" ? findingOf("not-examined", [name]) : [],
     ),
+    ...unchecked,
     ...(await ofListeners(seen)),
     ...ofOwnCertificate(target),
   ]);
@@ -52,6 +64,28 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
   const summary = `${counted(faults, "fault")}, ${counted(warnings, "warning")}`;
   await printResult(flags, { faults, warnings, findings }, [...lines, summary]);
   if (faults > 0) process.exitCode = EXIT.failed;
+}
+
+/** Waits for the members that still check the newest backup. Returns a warning for each that does not finish. */
+async function awaitBackupChecks(
+  target: Target,
+  answers: readonly Answer[],
+): Promise<ClusterFinding[]> {
+  const warningsOf = (answer: Answer): ClusterFinding[] =>
+    statusesIn([answer]).flatMap(({ findings }) => findings.filter(isUnchecked));
+  const pending = answers.filter((answer) => warningsOf(answer).length > 0);
+  if (pending.length > 0)
+    printNote(`waiting up to ${BACKUP_CHECK_MS / 1000} s for the check of the newest backup`);
+  const endMs = performance.now() + BACKUP_CHECK_MS;
+  const waits = pending.map(async (first) => {
+    while (performance.now() < endMs) {
+      await sleep(ASK_AGAIN_MS);
+      const answer = await askMember(target, first.address);
+      if (!(answer.status instanceof CairnError) && warningsOf(answer).length === 0) return [];
+    }
+    return warningsOf(first);
+  });
+  return (await Promise.all(waits)).flat();
 }
 
 function counted(count: number, thing: string): string {

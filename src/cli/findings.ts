@@ -37,6 +37,21 @@ interface Cluster {
 /** A member that lags may be wrong about these. */
 const OF_MEMBERSHIP = ["one-voter", "two-voters", "not-a-member"];
 
+/** Members share their stores and keys, so they often have these all at once. */
+const OF_STORES: readonly string[] = [
+  "backup-key-missing",
+  "backup-path-unreadable",
+  "backup-path-taken",
+  "backup-unchecked",
+  "wrong-store",
+  "offload-trouble",
+] satisfies ProblemCode[];
+
+/** Whether the finding says that a member still checks the newest backup. Only the doctor waits for that. */
+export function isUnchecked({ code }: ClusterFinding): boolean {
+  return code === "backup-unchecked";
+}
+
 export function statusesIn(seen: readonly Answer[]): ServerStatus[] {
   return seen.flatMap(({ status }) => (status instanceof CairnError ? [] : status));
 }
@@ -55,7 +70,7 @@ export function findingsOf(seen: readonly Answer[], given: readonly string[]): C
     ...cluster.nodes.flatMap((node) => [...ofNode(cluster, node)]),
     ...ofErrors(cluster, given),
     ...ofMajority(cluster),
-  ]);
+  ]).filter((finding) => !isUnchecked(finding));
 }
 
 /** Sorts the findings with the causes of an outage first, and puts each consequence under its cause. */
@@ -64,7 +79,9 @@ export function foldFindings(findings: readonly ClusterFinding[]): Cause[] {
   const rankOf = ({ code }: ClusterFinding): number =>
     CAUSES.has(code) ? order.indexOf(code) : order.length;
   const causes: Cause[] = [];
-  for (const finding of mergeFindings(findings).sort((a, b) => rankOf(a) - rankOf(b))) {
+  for (const finding of joinMembers(mergeFindings(findings)).sort(
+    (a, b) => rankOf(a) - rankOf(b),
+  )) {
     const cause = causes.find((each) =>
       [each, ...each.consequences].some((one) => explains(one, finding)),
     );
@@ -72,6 +89,21 @@ export function foldFindings(findings: readonly ClusterFinding[]): Cause[] {
     else cause.consequences.push(finding);
   }
   return causes;
+}
+
+/** Turns the same problem with a store on several members into one finding that names them all. */
+function joinMembers(findings: readonly ClusterFinding[]): ClusterFinding[] {
+  const joined = new Map<string | ClusterFinding, ClusterFinding>();
+  for (const finding of findings) {
+    if (!OF_STORES.includes(finding.code)) {
+      joined.set(finding, finding);
+      continue;
+    }
+    const afterNames = finding.what.slice(finding.members.join(", ").length);
+    const members = [...(joined.get(afterNames)?.members ?? []), ...finding.members].sort();
+    joined.set(afterNames, { ...finding, members, what: members.join(", ") + afterNames });
+  }
+  return [...joined.values()];
 }
 
 function explains(cause: ClusterFinding, { code, members }: ClusterFinding): boolean {

@@ -24,6 +24,12 @@ test("no digest depends on a password", async () => {
   expect(await digests("one", "salt")).not.toEqual(await digests("one", "pepper"));
 });
 
+test("declared topics count with their partitions, in any order", () => {
+  const digest = (topics: string) => digestsOf(configOf({ topics }), {})["topics-differ"];
+  expect(digest("orders:3,audit")).toBe(digest("audit,orders:3"));
+  expect(digest("orders:3")).not.toBe(digest("orders:5"));
+});
+
 test.each([
   [
     "backup-key-file",

@@ -11,6 +11,9 @@ const voters = (...names: string[]) =>
 const lacks = (...names: string[]) => ({
   findings: names.map((name) => findingOf("member-unreachable", [name])),
 });
+const lacksKey = (name: string, key: string) => ({
+  findings: [findingOf("backup-key-missing", [name], key)],
+});
 const DOWN = new CairnError("unreachable", "no connection");
 const HEALTHY = {
   state: "serving",
@@ -55,6 +58,11 @@ test.each<[string, Record<string, object>, string]>([
     "a removed member knows a former address",
     { x: { ...lacks("y"), commitIndex: 3, members: voters("x", "y") }, y: DOWN },
     "not-a-member x",
+  ],
+  [
+    "all members lack a key, and two of them the same",
+    { a: lacksKey("a", "k1"), b: lacksKey("b", "k2"), c: lacksKey("c", "k1") },
+    "backup-key-missing a,c; backup-key-missing b",
   ],
   ["the profile has a former address", { listed: DOWN }, "address-unused listed"],
   [

@@ -59,6 +59,15 @@ test("a lone voter creates the missing ones at each start, and changes none", as
   await stop(second);
 });
 
+test("members with different lists all become ready, and the doctor warns", async () => {
+  const peers = [0, 1, 2].map((n) => `n${n}=127.0.0.1:${ports[n]}`);
+  const agents = await Promise.all(
+    [0, 1, 2].map((n) => ready(n, `--data-dir differs${n} --peers ${peers}`, `a,only${n}`)),
+  );
+  expect((await ask("doctor")).stdout).toContain("n0 versus n1 versus n2 [topics-differ]");
+  await stop(...agents);
+});
+
 test("three voters create them once, and no restart or lost disk brings a deleted one back", async () => {
   const peers = [0, 1, 2].map((n) => `n${n}=127.0.0.1:${ports[n]}`);
   const all = (...nodes: number[]) =>

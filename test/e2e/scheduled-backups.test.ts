@@ -3,6 +3,7 @@
 
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { findTarget, withClient } from "../../src/cli/connect.ts";
@@ -136,6 +137,25 @@ test("the doctor finds no fault only while the newest backup can be restored", a
   await store.put(newest("backups/"), Buffer.from("{"));
   await doctorSays(/^fault: .*cannot be read \[backup-damaged]/);
   await stop(agent);
+}, 300_000);
+
+test("just after a restart, the doctor waits for a slow bucket, and knows of the backup", async () => {
+  const { store } = await serveS3();
+  const [port] = await findFreePorts(1);
+  const at = `--plaintext --addr 127.0.0.1:${port}`;
+  const line = `agent --bootstrap --allow-everyone --data-dir slow --rpc-port ${port} --backup-to ${BUCKET}`;
+  const first = start(line.split(" "), { cwd });
+  await first.says(/became-leader/);
+  await run(`backup --to ${BUCKET} ${at}`);
+  await stop(first);
+  for (const key of store.puts) if (key.startsWith("files/")) await store.remove(key);
+  store.before = () => sleep(700);
+  const second = start(line.split(" "), { cwd });
+  await second.says(/became-leader/);
+  const { stdout } = await cairn(`doctor ${at}`.split(" "), { cwd });
+  expect(stdout).toContain("[backup-damaged]");
+  expect(stdout).not.toMatch(/no-backup|backup-unchecked/);
+  await stop(second);
 }, 300_000);
 
 test("the doctor finds that an offloaded object of the newest backup is gone", async () => {

@@ -14,6 +14,10 @@ const EVERY_MS = 600_000;
 /** Requests cost money, and the console asks for the status all the time. So it gets a burst of checks, and then one a minute. */
 const ASKED_EVERY_MS = 60_000;
 const BURST = 20;
+/** A check that takes this long may outlast the status that began it. */
+const SLOW_MS = 500;
+/** The result of a slow check is reused for this long, so that the doctor gets it by asking again. */
+const REUSED_MS = 3000;
 /** The store retries for minutes. It counts as unreadable after this many errors in one check. */
 const FAILURES_MAX = 3;
 const UNREADABLE: Warning = { what: "backup-path-unreadable" };
@@ -22,6 +26,8 @@ export type WatchedBackups = Pick<AgentBackups, "newestMs" | "openForChecks">;
 
 export class BackupWatch {
   problems: readonly Warning[] = [];
+  /** When the newest backup that a check has seen began; 0 for none. */
+  newestMs = 0;
   readonly #backups: WatchedBackups;
   readonly #host: NodeHost;
   readonly #offloaded: DirectStore | null;
@@ -29,12 +35,18 @@ export class BackupWatch {
   #dueMs = 0;
   /** Each check on demand moves this time ahead. */
   #spentUntilMs = 0;
+  #reusedUntilMs = 0;
   #failures = 0;
 
   constructor(backups: WatchedBackups, host: NodeHost, offloaded: DirectStore | null) {
     this.#backups = backups;
     this.#host = host;
     this.#offloaded = offloaded;
+  }
+
+  /** Whether a check runs and has no verdict yet, so that `problems` are those of an earlier one. */
+  get isPending(): boolean {
+    return this.#checking !== null && this.#failures < FAILURES_MAX;
   }
 
   /** Makes a check due, because keys, credentials or backups have changed. */
@@ -52,17 +64,20 @@ export class BackupWatch {
     await this.#checking;
   }
 
-  /** Checks now, unless that was demanded too often. */
+  /** Checks now, unless a check runs, a slow one has just ended, or too many were demanded. */
   async demand(): Promise<void> {
     const nowMs = performance.now();
-    if (this.#spentUntilMs - nowMs > BURST * ASKED_EVERY_MS) return;
-    this.#spentUntilMs = Math.max(this.#spentUntilMs, nowMs) + ASKED_EVERY_MS;
-    this.invalidate();
+    const isRecent = this.#checking !== null || nowMs < this.#reusedUntilMs;
+    if (!isRecent && this.#spentUntilMs - nowMs <= BURST * ASKED_EVERY_MS) {
+      this.#spentUntilMs = Math.max(this.#spentUntilMs, nowMs) + ASKED_EVERY_MS;
+      this.invalidate();
+    }
     await this.poll();
   }
 
   async #check(founding: string): Promise<void> {
-    this.#dueMs = performance.now() + EVERY_MS;
+    const startMs = performance.now();
+    this.#dueMs = startMs + EVERY_MS;
     this.#failures = 0;
     try {
       const bucket = await this.#backups.openForChecks(() => {
@@ -72,8 +87,9 @@ export class BackupWatch {
     } catch {
       this.problems = [UNREADABLE];
     }
-    if (this.problems.length > 0)
-      this.#dueMs = Math.min(this.#dueMs, performance.now() + ASKED_EVERY_MS);
+    const endMs = performance.now();
+    if (endMs - startMs >= SLOW_MS) this.#reusedUntilMs = endMs + REUSED_MS;
+    if (this.problems.length > 0) this.#dueMs = Math.min(this.#dueMs, endMs + ASKED_EVERY_MS);
   }
 
   async #examine(bucket: BackupBucket, founding: string): Promise<Warning[]> {
@@ -81,6 +97,7 @@ export class BackupWatch {
     const owner = await bucket.cluster();
     if (owner !== null && owner.founding !== founding) return [{ what: "backup-path-taken" }];
     const newest = (await bucket.backups()).at(-1);
+    this.newestMs = newest !== undefined && newest.timeMs <= Date.now() ? newest.timeMs : 0;
     if (newest === undefined)
       return hadBackup ? [{ what: "backup-damaged", detail: "it was deleted" }] : [];
     const backup = await bucket.readIfIntact(newest.key);

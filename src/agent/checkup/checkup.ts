@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { traceOf } from "../../adapters/disk/file-watch.ts";
 import { EMPTY_SETUP, type MemberSetup } from "../../base/member-setup.ts";
 import type { Notice } from "../../base/notice.ts";
-import { type ClusterFinding, keyOfFinding } from "../../base/problems.ts";
+import { type ClusterFinding, findingOf, keyOfFinding } from "../../base/problems.ts";
 import { isClusterSetting, withStandards } from "../../entries/cluster-settings.ts";
 import type { Survey } from "../../node/health/setups.ts";
 import type { NodeHost } from "../../node/ports.ts";
@@ -30,7 +30,7 @@ import { allWarnings, type Warning } from "./start-warnings.ts";
 const LASTING_BEATS = 12;
 /** The status waits this long for the files, whose disk may hang. */
 const FRESH_MS_MAX = 250;
-/** It waits this long for the bucket. A slower check shows in a later status. */
+/** It waits this long for the bucket. After that it says `backup-unchecked`, and the doctor asks again. */
 const BUCKET_MS_MAX = 600;
 const CERTIFIED_MAX = 200;
 
@@ -112,8 +112,18 @@ export class Checkup {
       within(BUCKET_MS_MAX, this.#backups?.demand()),
     ]);
     const problems = [...this.#watchedProblems()];
-    if (!isDeepStrictEqual(problems, this.#watched)) this.#report();
-    return { version: this.#parts.version, findings: this.findings(allows) };
+    if (!isDeepStrictEqual(problems, this.#watched) || this.#backupMs() !== this.#setup.backupMs)
+      this.#report();
+    const { version, config } = this.#parts;
+    const findings = this.findings(allows);
+    if (!this.#backups?.isPending) return { version, findings };
+    const certain = findings.filter(({ code }) => code !== "no-backup");
+    return { version, findings: [...certain, findingOf("backup-unchecked", [config.nodeName])] };
+  }
+
+  /** When the newest backup began. After a start, the check knows that before the schedule does. */
+  #backupMs(): number {
+    return this.#parts.backups?.newestMs() || (this.#backups?.newestMs ?? 0);
   }
 
   /** Call it when the node begins to serve, and then every few seconds. */
@@ -242,7 +252,7 @@ export class Checkup {
   }
 
   #report(): void {
-    const { host, backups, users } = this.#parts;
+    const { host, users } = this.#parts;
     const survey = host.survey?.() ?? null;
     this.#watched = [...this.#watchedProblems()];
     const problems: Record<string, string> = {};
@@ -258,7 +268,7 @@ export class Checkup {
       problems,
       peers: Object.fromEntries(this.#next.peers?.map(({ id, address }) => [id, address]) ?? []),
       certified: own.passwordless.filter((name) => known.has(name)).slice(0, CERTIFIED_MAX),
-      backupMs: backups?.newestMs() ?? 0,
+      backupMs: this.#backupMs(),
     };
     if (host.status().state === "serving") host.discovered({ kind: "setup", setup: this.#setup });
   }

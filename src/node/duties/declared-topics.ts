@@ -3,12 +3,15 @@
 // never changed.
 
 import { AGEING_LEVEL } from "../../base/features.ts";
-import { after, type Instant, NEVER } from "../../base/ids.ts";
+import { after, type Instant, millis, NEVER } from "../../base/ids.ts";
 import { withDefaults } from "../../entries/cluster-settings.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { NodeContext } from "../context.ts";
 import type { DeclaredTopic } from "../protocol.ts";
 import type { Duty } from "./duties.ts";
+
+/** A follower waits this long for its topics. Its leader may have another list, and never create them. */
+const FOLLOWER_WAIT = millis(10_000);
 
 /** Whether all topics that were ever created are declared, still exist, and have had no record. */
 export function hasOnlyDeclaredTopics({ options, replica }: NodeContext): boolean {
@@ -30,6 +33,7 @@ export class DeclaredTopics implements Duty {
   /** The topics that this process may still have to create. */
   readonly #due: Set<DeclaredTopic>;
   #proposed = 0;
+  #waitsUntil: Instant = NEVER;
   #hasStartedAlone = false;
   #hasStartedEmpty = false;
 
@@ -44,6 +48,7 @@ export class DeclaredTopics implements Duty {
   get awaitsTopics(): boolean {
     const isWaiting = this.#hasStartedAlone || this.#hasStartedEmpty;
     if (this.#due.size === 0 || !isWaiting || !this.#mayCreate) return false;
+    if (this.#context.now() >= this.#waitsUntil) return false;
     const { topics } = this.#context.replica.state;
     return [...this.#due].some(({ name }) => topics.get(name) === null);
   }
@@ -69,6 +74,9 @@ export class DeclaredTopics implements Duty {
     if (this.#due.size === 0 || this.#proposed > 0) return;
     const { replica, clocks } = this.#context;
     replica.settleEvents();
+    const isFollowing = replica.raft?.leader != null && replica.raft.role !== "leader";
+    if (!isFollowing) this.#waitsUntil = NEVER;
+    else if (this.#waitsUntil === NEVER) this.#waitsUntil = after(now, FOLLOWER_WAIT);
     if (replica.raft?.role !== "leader" || this.deadline !== NEVER || clocks.mustWait(false))
       return;
     if (!this.#mayCreate) this.#due.clear();
