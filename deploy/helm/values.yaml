@@ -1,4 +1,4 @@
-# values.schema.json checks these values. docs/deploy.md explains how the cluster follows `replicas`.
+# values.schema.json checks these values. docs/deploy-details.md explains changes of `replicas`.
 
 # Voters: 3 survive the loss of 1, 5 the loss of 2.
 replicas: 3
@@ -142,7 +142,7 @@ resources:
 # How long a pod may take to stop. It hands over leadership, and leaves the cluster if it is scaled away.
 stopSeconds: 60
 
-# Lets an upgrade restart pods although that stops the majority: docs/deploy.md.
+# Lets an upgrade restart pods although that stops the majority: docs/deploy-details.md.
 allowOutage: false
 
 # required: never two pods on one node. preferred: avoid it.
