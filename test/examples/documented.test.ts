@@ -129,8 +129,10 @@ test.each([
 });
 
 // Each of those tests has a timeout of its own.
-test("the tests of the page on testing pass", { timeout: 600_000 }, async () => {
-  const text = readFileSync(path.join(repository, "docs/testing.md"), "utf8");
+test("the tests of the pages on testing pass", { timeout: 600_000 }, async () => {
+  const text = ["docs/testing.md", "docs/testing-examples.md"]
+    .map((page) => readFileSync(path.join(repository, page), "utf8"))
+    .join("\n");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {
     // A whole sweep takes half a minute, so it runs only with more effort.
     const source = cases(1) > 1 ? block : block.replace("{ sweep: true }", "{ forMs: 5000 }");
