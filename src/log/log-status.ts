@@ -1,7 +1,6 @@
 // Describes a log: its status for operators, and its memory for assertions and the fuzzer.
 
-import { NEVER } from "../base/ids.ts";
-import { type LogIndex, NO_INDEX } from "../base/ids.ts";
+import { type LogIndex, NEVER, NO_INDEX } from "../base/ids.ts";
 import { LOG_START } from "../entries/entry.ts";
 import { archiveFile } from "./format/file-names.ts";
 import type { LogMemory } from "./memory.ts";
