@@ -19,6 +19,21 @@ const FOLDERS = {
   deep: ["deep"],
 };
 
+/** These files of other folders belong to "slow", too. They would double the time of `npm test`. */
+const SLOW_FILES = [
+  "checks/nodes",
+  "cli/mirror",
+  "client/dead-letters",
+  "log/damage",
+  "log/maintenance",
+  "log/partition-reads",
+  "log/refill",
+  "log/sealed-reads",
+  "log/store-scan",
+  "node/archiving",
+  "service/authorization-matrix",
+].map((name) => `test/${name}.test.ts`);
+
 /** The suites whose tests may take longer than usual. */
 const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connections: 900_000 };
 
@@ -68,8 +83,14 @@ export default defineConfig({
     maxWorkers: 2,
     reporters: ["default", summary],
     projects: [
-      suite("unit", ["test/**/*.test.ts"], filesIn([...Object.values(FOLDERS).flat(), "machine"])),
-      ...Object.entries(FOLDERS).map(([name, folders]) => suite(name, filesIn(folders))),
+      suite(
+        "unit",
+        ["test/**/*.test.ts"],
+        [...filesIn([...Object.values(FOLDERS).flat(), "machine"]), ...SLOW_FILES],
+      ),
+      ...Object.entries(FOLDERS).map(([name, folders]) =>
+        suite(name, [...filesIn(folders), ...(name === "slow" ? SLOW_FILES : [])]),
+      ),
       machineSuite(),
     ],
   },
