@@ -55,7 +55,7 @@ export function countsLine({ runs, planned }: Report, ms: number): string {
     const count = runs.filter((run) => run.verdict === verdict).length;
     return count === 0 ? [] : `${count} ${verdict}`;
   });
-  return `${runs.length} of ${planned} runs in ${seconds(ms)}: ${counts.join(", ")}`;
+  return `${runs.length} of ${planned} planned runs were made in ${seconds(ms)}: ${counts.join(", ")}`;
 }
 
 export function passLines({ runs, struck, coverage, unseen, warnings }: Report): string[] {
@@ -63,7 +63,7 @@ export function passLines({ runs, struck, coverage, unseen, warnings }: Report):
   const total = Object.values(struck).reduce((sum, count) => sum + count, 0);
   const kinds = Object.entries(struck).map(([kind, count]) => `${count} ${kind}`);
   return [
-    `cairn test: ${counted(runs.length, "run")} passed; ${counted(total, "fault")} struck: ${kinds.join(", ")}`,
+    `${counted(runs.length, "run")} passed; ${counted(total, "fault")} struck: ${kinds.join(", ")}`,
     `  ${coverage.struck} of ${due} different faults struck at ${counted(points, "point")}`,
     ...missed.slice(0, MISSED_SHOWN).map((goal) => `    not struck: ${goal}`),
     ...(missed.length > MISSED_SHOWN ? [`    and ${missed.length - MISSED_SHOWN} more`] : []),

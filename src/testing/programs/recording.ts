@@ -31,7 +31,7 @@ export async function awaitWork(
         ? `the program has exited with ${await command.exited}, and has not connected to the test's cluster`
         : `the program has not connected to the test's cluster in ${seconds(patienceMs)}; if it only starts slowly, raise --patience`,
       "It must use $KAFKA_BOOTSTRAP_SERVERS, without TLS or a password.",
-      "It may have used its usual cluster instead, so it is not run again.",
+      "Unless its output shows another cause, it may have used its usual cluster. So it is not run again.",
     ];
     throw new InvalidTest("not-connected", lines, command.lastLines());
   }

@@ -11,6 +11,8 @@ const SAMPLED_VISITS = [0.13, 0.29, 0.71, 0.89];
 const TIMED = { crashes: 12, pauses: 6 };
 /** A first commit that takes longer than this, and than half of the work, is made by a timer. */
 const COMMIT_TIMER_MS_MIN = 500;
+/** The send timeout that the manual advises for tests. */
+const SHORT_OUTAGE_MS = 2000;
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 const [FIRST, MIDDLE, LAST] = [0, 0.5, 1];
 
@@ -36,6 +38,7 @@ export function planSweep(habits: Habits): Plan[] {
     ...spread("crash", TIMED.crashes),
     ...ifShared([...strike("pause", requests, MIDDLE), ...spread("pause", TIMED.pauses)]),
     ...strike("disconnected", orFetches(requests), MIDDLE),
+    ...shortOutages(pointsAt("before-append")),
     ...strike("cut-off", orFetches(requests), MIDDLE),
     ...strike("deploy", marks, MIDDLE),
     ...spread("deploy", 1),
@@ -56,6 +59,13 @@ function timed(kind: Kind, { start, workMs }: Habits, share: number): Fault {
 
 function strike(kind: Kind, points: readonly VisitedPoint[], ...shares: number[]): Plan[] {
   return shares.flatMap((share) => points.map((point) => [visit(kind, point, share)]));
+}
+
+/** A long outage also fails the next commit. The program then restarts, which hides a send that it has lost. */
+function shortOutages(appends: readonly VisitedPoint[]): Plan[] {
+  return [FIRST, MIDDLE].flatMap((share) =>
+    appends.map((point) => [{ ...visit("disconnected", point, share), forMs: SHORT_OUTAGE_MS }]),
+  );
 }
 
 function crashesAt(point: VisitedPoint): Plan[] {
