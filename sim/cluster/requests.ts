@@ -1,10 +1,12 @@
 // The node's requests and answers as the simulator's clients and observers see them. They have a
 // short form for a fetch of one partition, which the computer translates for its node.
 
+import { assert } from "../../src/base/assert.ts";
 import type { RequestId } from "../../src/base/ids.ts";
 import type { Entry } from "../../src/entries/entry.ts";
-import { splitJoined } from "../../src/entries/joining/joined-batch.ts";
+import type { FetchedBatch } from "../../src/entries/joining/joined-batch.ts";
 import type { TopicPlace } from "../../src/entries/topics.ts";
+import { decodeFrame, FRAME_LIMITS } from "../../src/log/format/frame.ts";
 import type * as node from "../../src/ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
 
@@ -36,6 +38,20 @@ export type Answer = LongAnswer | (Fetched & { readonly kind: "fetched" } & node
 
 /** Short fetches take turns, so that every run reads in all three ways. */
 const JOINS = [{}, { joins: "kafka" }, { joins: "cairn" }] as const;
+
+export function splitJoined(batches: readonly FetchedBatch[]): Entry[] {
+  return batches.flatMap((batch) => {
+    if (batch.kind !== "joined") return batch;
+    const { source } = batch;
+    return "places" in source ? source.places.map((at) => entryAt(source.bytes, at)) : source;
+  });
+}
+
+function entryAt(bytes: Uint8Array, at: number): Entry {
+  const decoded = decodeFrame(bytes, at, FRAME_LIMITS);
+  assert(decoded.kind === "entry", "a frame that was joined is intact", at);
+  return decoded.entry;
+}
 
 /** Replaces joined batches with their entries. checks/answers/joined-batches.ts compares the two. */
 export function splitAnswer(answer: node.Answer): LongAnswer {

@@ -70,5 +70,7 @@ test("retries are marked as copies, and a reset at the target says how to skip f
   const second = `--topic ${retries} --to 2020-01-01T00:04:00.000Z`;
   expect((await reset(first)).stderr).toContain(second);
   expect(await reset(second)).toMatchObject({ code: 0 });
-  expect((await reset(first)).stderr).not.toContain("warning");
+  const { stderr } = await reset(first);
+  expect(stderr).not.toContain(second);
+  expect(stderr).toContain("keeps 1 waiting retry");
 });

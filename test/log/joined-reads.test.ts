@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { findDifference } from "../../sim/checks/answers/joined-batches.ts";
+import { splitJoined } from "../../sim/cluster/requests.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import {
@@ -10,11 +11,10 @@ import {
   KAFKA_CODEC,
 } from "../../src/entries/entry.ts";
 import { joinEntries } from "../../src/entries/joining/join.ts";
-import {
-  type FetchedBatch,
-  type JoinedBatch,
-  type JoinFormat,
-  splitJoined,
+import type {
+  FetchedBatch,
+  JoinedBatch,
+  JoinFormat,
 } from "../../src/entries/joining/joined-batch.ts";
 import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
 import { CREATED_MS_MAX, encodeBatch } from "../../src/entries/record-batch.ts";
@@ -273,6 +273,12 @@ describe("joined reads", () => {
         expect(sizesOf(read({ ...file, rows }, "cairn"))).toEqual([4]);
       }
     });
+  });
+
+  it("are plain data, so that a recording can store them", () => {
+    const file = fileOf(usual(4));
+    const batches = [...read(file, "kafka"), ...joinEntries(file.entries, "cairn")];
+    expect(structuredClone(batches)).toEqual(batches);
   });
 
   it("happen only on request", () => {

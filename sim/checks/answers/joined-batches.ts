@@ -8,7 +8,7 @@ import type { JoinedBatch, JoinFormat } from "../../../src/entries/joining/joine
 import { type Codecs, readKafkaHead, readKafkaRecords } from "../../../src/entries/kafka-batch.ts";
 import { decodeBatch, timeOf } from "../../../src/entries/record-batch.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
-import type { Answer } from "../../cluster/requests.ts";
+import { type Answer, splitJoined } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 
@@ -33,7 +33,7 @@ export class JoinedBatches extends Checker {
 /** Returns how a client could tell the batch from its entries, except by its producer. */
 export function findDifference(batch: JoinedBatch): string | null {
   const { format, body, partition, timestamp, term } = batch;
-  const entries = batch.entries();
+  const entries = splitJoined([batch]);
   const misfit = entries.find((entry) => entry.term !== term || entry.transaction !== undefined);
   if (misfit !== undefined) return `entry ${misfit.index} has another term, or a transaction`;
   const due = entries.flatMap((entry) => seenOfEntry(entry, format, SIM_PACKING));

@@ -116,6 +116,6 @@ function joinRun(run: readonly Entry[], format: JoinFormat): JoinedBatch | null 
     body: joiner.finish(),
     entryCount: run.length,
     frameBytes,
-    entries: () => run,
+    source: run,
   };
 }

@@ -31,8 +31,10 @@ export interface JoinedBatch {
   readonly entryCount: number;
   /** The size of the entries. Limits and pools count this, so joining never enlarges a read. */
   readonly frameBytes: number;
-  /** Decodes the entries that were joined, which is slow. The simulator's checkers need them. */
-  entries(): readonly Entry[];
+  /** The entries, or their frames as they were read. The simulator's observers get these. */
+  readonly source:
+    | readonly Entry[]
+    | { readonly bytes: Uint8Array; readonly places: readonly number[] };
   readonly transaction?: never;
 }
 
@@ -46,11 +48,6 @@ export function fetchedSpanOf(batch: FetchedBatch): PartitionSpan | null {
 
 export function frameBytesOf(batch: FetchedBatch): number {
   return batch.kind === "joined" ? batch.frameBytes : FRAME_HEADER_BYTES + batch.bodyLength;
-}
-
-/** Replaces each joined batch with its entries. */
-export function splitJoined(batches: readonly FetchedBatch[]): Entry[] {
-  return batches.flatMap((batch) => (batch.kind === "joined" ? batch.entries() : batch));
 }
 
 /** Narrows the result of a read that has not asked for joins. */

@@ -2,11 +2,10 @@
 // entries. It only ever accepts: if anything is wrong or unusual, the caller decodes the frames one
 // by one (frame.ts, which has the layout), and so reports damage in one place.
 
-import { assert } from "../../base/assert.ts";
 import { getU64 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { Offset, PartitionId, Term, WallMs } from "../../base/ids.ts";
-import { type Entry, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
+import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { hasNoAttributes, Joiner } from "../../entries/joining/join.ts";
 import {
   JOINED_FRAME_BYTES_MAX,
@@ -14,7 +13,6 @@ import {
   type JoinFormat,
 } from "../../entries/joining/joined-batch.ts";
 import { INPUT_BYTES_MAX, WORKSPACE, WORKSPACE_VIEW } from "../../entries/joining/workspace.ts";
-import { decodeFrame, FRAME_LIMITS } from "./frame.ts";
 
 /** The first word of a frame: version 1, "topic-records", critical and its codec, a header of 96 bytes. */
 const PLAIN_WORD = 0x010e_8060;
@@ -90,6 +88,7 @@ export function joinFrames(
   WORKSPACE.set(run);
   const timestamp = getU64(COPY, TIMESTAMP) as WallMs;
   const joiner = new Joiner(format, timestamp);
+  const places = new Array<number>(end - first);
   let frameBytes = 0;
   for (let nth = first; nth < end; nth++) {
     const at = frames.placeOf(nth) - start;
@@ -98,6 +97,7 @@ export function joinFrames(
     const logTime = isKafka ? 0 : getU64(COPY, at + TIMESTAMP);
     if (!joiner.add(isKafka, at + BODY, at + length, logTime, COPY.getUint32(at + COUNT)))
       return null;
+    places[nth - first] = at;
     frameBytes += length;
   }
   const id = COPY.getUint32(PARTITION) as PartitionId;
@@ -111,15 +111,8 @@ export function joinFrames(
     body: joiner.finish(),
     entryCount: end - first,
     frameBytes,
-    entries: () =>
-      Array.from({ length: end - first }, (_, nth) => entryAt(bytes, frames.placeOf(first + nth))),
+    source: { bytes: run, places },
   };
-}
-
-function entryAt(bytes: Uint8Array, at: number): Entry {
-  const decoded = decodeFrame(bytes, at, FRAME_LIMITS);
-  assert(decoded.kind === "entry", "a frame that was joined is intact", at);
-  return decoded.entry;
 }
 
 /**
