@@ -13,7 +13,7 @@ export const STEP_WORK = 2000;
 const FRAME_WORK = 2;
 const BYTES_PER_WORK = 1024;
 /** Decoding a record, and looking up its key. */
-const RECORD_WORK = 2;
+const RECORD_WORK = 1;
 
 /** While clients append, a step and its rest take this many times the step's work. */
 const PERIOD_FACTOR = 3;
