@@ -6,7 +6,14 @@ import { describe, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
+import {
+  type LogIndex,
+  NEVER,
+  type Offset,
+  type PartitionId,
+  type Term,
+  type WallMs,
+} from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import {
   bodyOf,
@@ -21,6 +28,8 @@ import { draftOf, type NewRecord } from "../../src/entries/record-batch.ts";
 import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
 import type { LogOptions } from "../../src/log/protocol.ts";
 import { LatestRecords } from "../../src/node/duties/latest-records.ts";
+import { assertNothingWaits } from "../../src/node/invariants.ts";
+import type { NodeMemory } from "../../src/node/memory.ts";
 import { recordsOf } from "../../src/service/reads/records.ts";
 import { cases } from "../effort.ts";
 import { crashImages } from "./crash-images.ts";
@@ -100,8 +109,8 @@ function recordsFrom(driver: LogDriver, partition: number, from: number): Found[
   }
 }
 
-function written(entries: readonly Entry[]): LogDriver {
-  const driver = openedLog(SMALL);
+function written(entries: readonly Entry[], options = SMALL): LogDriver {
+  const driver = openedLog(options);
   for (let n = 0; n < entries.length; n += 4) driver.write({ entries: entries.slice(n, n + 4) });
   return driver.checkpoint(driver.log.status().end).run();
 }
@@ -171,6 +180,29 @@ describe("compaction", () => {
       // Shrinking takes minutes; without this line it finds a short example.
       { numRuns: cases(40), endOnFailure: true },
     );
+  });
+
+  test("may rest until a deadline, but counts as stuck if nothing would resume it", () => {
+    const records = [{ key: "a", value: "x".repeat(400) }];
+    const entries = entriesOf(Array(40).fill({ partition: 1, records, isPacked: false }));
+    const driver = written(entries, { ...SMALL, stepWork: 15 });
+    const check = () => {
+      const memory = { log: driver.log.memory(), raft: {}, readsAgain: true };
+      assertNothingWaits(memory as NodeMemory, false);
+    };
+    driver.step({ kind: "adopt", upTo: driver.log.status().end.index });
+    while (driver.run().log.deadline !== NEVER) driver.retry();
+
+    compact(driver, latestIn(entries)).run();
+    expect(driver.log.deadline).not.toBe(NEVER);
+    expect(check).not.toThrow();
+
+    // The rests end, and the merge's next disk operation never completes.
+    while (driver.log.deadline !== NEVER) {
+      driver.now = driver.log.deadline;
+      driver.step({ kind: "deadline" });
+    }
+    expect(check).toThrow(/waits only for the disk.*merging/);
   });
 
   test("gives the space of replaced records back", () => {
