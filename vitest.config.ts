@@ -21,8 +21,11 @@ const FOLDERS = {
 
 /** These files of other folders belong to "slow", too. They would double the time of `npm test`. */
 const SLOW_FILES = [
+  "adapters/peer-links",
   "checks/nodes",
+  "cli/certs",
   "cli/mirror",
+  "cli/restore",
   "client/dead-letters",
   "log/damage",
   "log/maintenance",
@@ -31,7 +34,10 @@ const SLOW_FILES = [
   "log/sealed-reads",
   "log/store-scan",
   "node/archiving",
+  "node/disk-budget",
+  "node/snapshots",
   "service/authorization-matrix",
+  "service/grpc-server",
 ].map((name) => `test/${name}.test.ts`);
 
 /** The suites whose tests may take longer than usual. */
