@@ -1,5 +1,5 @@
-// Agents with little memory and mutual TLS. Each either is told its memory, or runs in a cgroup of
-// its own and has to find the limit itself.
+// Agents with little memory and mutual TLS. An agent gets its limit from `memory-bytes`, or runs in
+// its own cgroup and reads the limit from there.
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
