@@ -5,12 +5,12 @@ import { afterAll, expect, type TestContext, test } from "vitest";
 import { apacheBrokers, type Brokers, forAll, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
 import { cases } from "../../effort.ts";
 import { requireDriver, useCluster } from "./cluster.ts";
-import { CONVERSATIONS } from "./conversations.ts";
+import { batch, CONVERSATIONS } from "./conversations.ts";
 import { classicGroup, consumerGroup } from "./group-steps.ts";
 import { playSeeds } from "./sequences.ts";
 import { transactions } from "./transaction-steps.ts";
 import { transact } from "./transactions.ts";
-import { differences, Transcript } from "./transcript.ts";
+import { describeBatches, differences, Transcript } from "./transcript.ts";
 
 const PRODUCED = "responses.sequences.partitionResponses.0";
 const hasStart = (topic: string) => [
@@ -74,6 +74,24 @@ test("Cairn answers like Kafka, except where the manual says otherwise", {
 }, async ({ skip }) => {
   const [theirs = {}, ours = {}] = await Promise.all((await bothAddresses(skip)).map(answersOf));
   expect(differences(theirs, ours)).toEqual(DOCUMENTED);
+});
+
+test("the comparison accepts joined batches only if their records are the same", () => {
+  const second = batch([20]);
+  second.writeBigInt64BE(1n);
+  const apart = describeBatches(Buffer.concat([batch([10]), second]));
+  expect(describeBatches(batch([10, 20]))).toEqual(apart);
+  const wrong = {
+    missing: batch([10]),
+    time: batch([10, 21]),
+    value: batch([10, 20], {}, { value: null }),
+    key: batch([10, 20], {}, { key: Buffer.alloc(0) }),
+    header: batch([10, 20], {}, { headers: [{ name: "h", value: null }] }),
+    offset: batch([10, 20]).fill(1, 7, 8),
+    checksum: batch([10, 20]).fill(0, 17, 21),
+  };
+  for (const [name, bytes] of Object.entries(wrong))
+    expect(describeBatches(bytes), name).not.toEqual(apart);
 });
 
 test.for([

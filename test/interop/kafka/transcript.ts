@@ -1,8 +1,13 @@
 // Records the answers of a broker in a form in which those of two brokers can be compared.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
+import {
+  KAFKA_PREFIX_BYTES,
+  readKafkaHead,
+  readKafkaRecords,
+} from "../../../src/entries/kafka-batch.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 
@@ -17,6 +22,8 @@ const CHOSEN =
   /^((cluster|controller|node|leader|topic|member|producer|generation)Id|leader|leaderEpoch|host|port|logAppendTimeMs|replicationFactor|logDir|partitionSize|(total|usable)Bytes)$/;
 /** Lists have no order, so their items are compared by these fields. */
 const KEYS = ["name", "topic", "resourceName", "groupId", "partitionIndex", "partitionId", "index"];
+const MAGIC_AT = 16;
+const CRC_AT = 17;
 const MARKER_TYPE_AT = 69;
 
 export class Transcript {
@@ -75,17 +82,29 @@ function flatten(value: unknown, path: readonly string[] = [], into: Fields = {}
   return into;
 }
 
-/** The offset of each whole batch, and a checksum of everything after its leader epoch. */
-function describeBatches(bytes: Buffer): string[] {
+/** Describes the whole batches of a Fetch response. Joining batches does not change the result. */
+export function describeBatches(bytes: Buffer): string[] {
   const end = bytes.length < 12 ? Infinity : 12 + bytes.readInt32BE(8);
   if (end > bytes.length) return [];
+  return [...describeBatch(bytes.subarray(0, end)), ...describeBatches(bytes.subarray(end))];
+}
+
+/** Cairn may join uncompressed batches outside transactions, so each of their records is described. */
+function describeBatch(batch: Buffer): string[] {
+  const offset = Number(batch.readBigInt64BE());
+  const body = batch.subarray(KAFKA_PREFIX_BYTES);
+  const { isTransactional, isControl, compression, epoch, count } = readKafkaHead(body);
+  if (batch.readUInt32BE(CRC_AT) !== crc32c(body)) return [`${offset}:corrupt`];
   // Each cluster chooses the ids of producers, and the times of markers.
-  const { isTransactional, isControl, epoch, count } = readKafkaHead(
-    bytes.subarray(KAFKA_PREFIX_BYTES),
+  if (isControl) return [`${offset}:marker ${batch[MARKER_TYPE_AT]}`];
+  if (isTransactional) return [`${offset}:${count} of epoch ${epoch}`];
+  const records = compression === 0 ? readKafkaRecords(body, 0, REAL_PACKING, Infinity) : null;
+  if (records === null) return [`${offset}:${crc32c(batch.subarray(MAGIC_AT))}`];
+  const format = [batch[MAGIC_AT], body.readUInt16BE()];
+  return records.map(
+    ({ offsetDelta, ...content }) =>
+      `${offset + offsetDelta}:${crc32c(Buffer.from(JSON.stringify([format, content])))}`,
   );
-  const content = isControl ? `marker ${bytes[MARKER_TYPE_AT]}` : `${count} of epoch ${epoch}`;
-  const first = `${bytes.readBigInt64BE()}:${isTransactional ? content : crc32c(bytes.subarray(16, end))}`;
-  return [first, ...describeBatches(bytes.subarray(end))];
 }
 
 /** Where an error code differs, the other fields follow from it and are left out. */
