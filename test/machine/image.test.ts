@@ -15,9 +15,9 @@ const kafkaPage = readFileSync("docs/kafka.md", "utf8");
 const THREE = "docker compose --file deploy/compose.yaml";
 const SINGLE = "export COMPOSE_FILE=deploy/compose.single.yaml";
 
-/** Sends `value` to the topic `orders`, and prints all its records. */
+/** Sends `value` to the first partition of `orders`, and prints all records of the topic. */
 const roundTrip = (kcat: string, value: string) =>
-  guest.run(`echo ${value} | ${kcat} -P -t orders; ${kcat} -C -t orders -e -q`);
+  guest.run(`echo ${value} | ${kcat} -P -t orders -p 0; ${kcat} -C -t orders -e -q`);
 
 /** The guest's own kcat, in a container of that network. */
 const kcatIn = (network: string): string =>
