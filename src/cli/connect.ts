@@ -166,7 +166,8 @@ function certificatesOf(flags: ClusterFlags, profile: Profile | null): FoundFile
   }
   if (profile === null) {
     const how = "set --certs-dir, or --tls-ca-file, --tls-cert-file and --tls-key-file";
-    throw new CommandError(`no certificates: ${how}`, EXIT.usage);
+    const lines = [`no certificates: ${how}`, "for an agent without TLS, set --plaintext"];
+    throw new CommandError(lines, EXIT.usage);
   }
   const own = profile.subjects[subject];
   if (own === undefined) {
