@@ -18,10 +18,11 @@ const SUBTESTS = [
 /** Each may bring one more, and franz-go would start a fifth only after the failover. */
 const AT_ONCE = 2;
 /**
- * franz-go does not repeat an OffsetFetch whose broker has just died. It reports this error and joins
- * again, but its tests end at any error. Such a subtest runs again, with another failover.
+ * franz-go does not repeat an OffsetFetch whose broker has just died. It also gives up a commit if it
+ * asks that broker for the coordinator, and the next broker knows none yet. Its tests end at any error.
+ * Such a subtest runs again, with another failover.
  */
-const UNRETRIED = /unable to join group session: .*unable to dial/;
+const UNRETRIED = /unable to (join group session|commit transaction offsets): .*unable to dial/;
 const ROUNDS_MAX = 10;
 
 const cluster = await usePrograms("franz");
