@@ -1,7 +1,7 @@
 // Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
 // line here.
 
-import type { MemberId } from "../base/ids.ts";
+import type { MemberId, Micros } from "../base/ids.ts";
 import { nameOf } from "../entries/cluster-members.ts";
 import { BATCH_BYTES_MAX } from "../entries/topics.ts";
 import type { LogOpened } from "../log/protocol.ts";
@@ -37,7 +37,7 @@ import { AppendSender } from "./peers/append-sender.ts";
 import type { ClusterInfo } from "./peers/cluster-info.ts";
 import { Links, type LinksOptions } from "./peers/links.ts";
 import { Peers } from "./peers/peers.ts";
-import type { BackupFinding } from "./protocol.ts";
+import type { BackupFinding, NodeOptions } from "./protocol.ts";
 import { EntryRepair } from "./repair/entry-repair.ts";
 import { LogComparison } from "./repair/log-comparison.ts";
 import { LostTrims } from "./repair/lost-trims.ts";
@@ -231,7 +231,7 @@ function buildLinks(
     contacts: options.members,
     clusterInfo: () => clusterInfoOf(context),
     redialMin: options.redialMin,
-    redialMax: options.redialMax,
+    redialMax: redialMaxOf(options),
     bodyBytesMax: Math.max(options.batchBytesMax, BATCH_BYTES_MAX),
     acceptedMax: LINKS_ACCEPTED_MAX,
     unknownDialersMax: UNKNOWN_DIALERS_MAX,
@@ -278,4 +278,12 @@ function standingOf(
       return others.filter(({ id }) => !links.knowsTopics(id)).map(({ id }) => nameOf(id));
     },
   };
+}
+
+/**
+ * Limits the pause between dials to half an election timeout. Peers that restart must get this node's
+ * report before they elect a leader (src/raft/peer-logs.ts), and cannot dial it if its address has changed.
+ */
+function redialMaxOf({ redialMin, redialMax, electionTimeoutMin }: NodeOptions): Micros {
+  return Math.min(redialMax, Math.max(redialMin, Math.floor(electionTimeoutMin / 2))) as Micros;
 }

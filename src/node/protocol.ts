@@ -80,7 +80,7 @@ export interface NodeOptions
   readonly snapshotBytesMax: number;
   /** Bytes in one part of a snapshot, the same on every member; absent: 64 KiB, the largest. */
   readonly snapshotPartBytes?: number;
-  /** The pause before a failed dial is repeated. It doubles each time, up to `redialMax`. */
+  /** The pause before a failed dial is repeated. It doubles each time, up to `redialMax` or half an election timeout. */
   readonly redialMin: Micros;
   readonly redialMax: Micros;
   /** Older segments beyond this size, or with older records only, are trimmed; null: never. */

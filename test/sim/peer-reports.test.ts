@@ -45,3 +45,24 @@ test("no election waits for an instance that was replaced", async () => {
   expect(marks["wiped-votes"]).toBeGreaterThan(0);
   expect(waits).toBe("");
 });
+
+test.each([..."12345678"])(
+  "a member with a new address reaches rolled-back voters before they elect a leader: seed %s",
+  async (seed) => {
+    const { verdict } = await runScript(
+      {
+        seed,
+        options: { featureLevelMax: 4, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 450 },
+        mishaps: [{ kind: "new-address", node: 1, isOldGone: true, atMs: 1000, downMs: 20 }],
+        finalFault: { kind: "old-volumes", survivor: 1, isRestarted: false },
+      },
+      async ({ cluster, node, send }) => {
+        await new Promise((resolve) => setTimeout(resolve, 2000));
+        while ((await cluster.leader()) !== "n1")
+          await send({ kind: "transfer", to: node("n1").place });
+        await send({ kind: "append", times: 3 });
+      },
+    );
+    expect(verdict).toBe("pass");
+  },
+);
