@@ -91,7 +91,8 @@ test("an offload folder that the sandbox makes read-only stops no start", async 
 });
 
 test("the memory limit of a parent cgroup is seen, and the journal has that as a warning", async () => {
-  await guest.run(`printf '[Slice]\\nMemoryMax=200M\\n' > /run/systemd/system/tight.slice
+  await guest.run(`mkdir -p /run/systemd/system/cairn.service.d
+    printf '[Slice]\\nMemoryMax=200M\\n' > /run/systemd/system/tight.slice
     printf '[Service]\\nSlice=tight.slice\\n' > /run/systemd/system/cairn.service.d/slice.conf
     systemctl stop cairn; systemctl daemon-reload; systemctl start cairn`);
   expect(await guest.run("journalctl -b -u cairn -p warning -o cat")).toMatch(
