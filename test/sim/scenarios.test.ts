@@ -509,6 +509,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("offload-store-wrong")).toBeGreaterThan(0);
     expect(marks["object-listed"]).toBeGreaterThan(0);
   },
+  "sole-voter-has-no-key": ({ archives }) => {
+    expect(archives.count("offload-store-wrong")).toBeGreaterThan(0);
+  },
   "dead-objects-and-wrong-path": ({ archives }, { marks }) => {
     expect(archives.count("offload-held")).toBeGreaterThan(0);
     expect(marks["object-deleted"]).toBeGreaterThan(0);

@@ -59,6 +59,7 @@ export class ObjectComparison {
   #requestsMax = REQUESTS_MAX;
   /** The members that have not objected to objects without a key, in this leadership. */
   readonly #allowPlaintext = new Set<MemberId>();
+  #hasWaitedForLearners = false;
   /** The voters whose last comparison has failed. */
   readonly #failing = new Set<MemberId>();
 
@@ -78,12 +79,14 @@ export class ObjectComparison {
   /** This node no longer leads. */
   reset(): void {
     this.#allowPlaintext.clear();
+    this.#hasWaitedForLearners = false;
     this.#failing.clear();
     this.#check.notePlaintextRefused(false);
   }
 
   /** Throws if a member has a key. Until the first encrypted object, the log does not show that. */
   *confirmPlaintext(): Task<void> {
+    yield* this.#waitForLearners();
     const { voters } = this;
     const { state, self } = this.#steps.context.replica;
     for (const { id } of state.membership.members) {
@@ -94,6 +97,16 @@ export class ObjectComparison {
     if (voters.length > 0 && !voters.some((id) => this.#allowPlaintext.has(id)))
       throw new Problem(NO_VOTER);
     this.#check.notePlaintextRefused(false);
+  }
+
+  /** A sole voter leads as soon as it starts, before it has a link over which to ask anyone. */
+  *#waitForLearners(): Task<void> {
+    if (this.#hasWaitedForLearners || this.voters.length > 0) return;
+    const { replica, options } = this.#steps.context;
+    const { members } = replica.state.membership;
+    if (members.every(({ id }) => id === replica.self || this.#links.isUp(id))) return;
+    yield* pause(options.electionTimeoutMax);
+    this.#hasWaitedForLearners = true;
   }
 
   /** Throws unless one voter finds the object right. The voters take turns. */
