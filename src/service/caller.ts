@@ -74,8 +74,9 @@ export class Caller {
     onDisconnect?.();
   }
 
-  /** Sets the only function that runs when the client goes away; null for none. */
+  /** Sets the only function that runs when the client goes away, at once if it has; null for none. */
   whenDisconnected(run: (() => void) | null): void {
     this.#onDisconnect = run;
+    if (this.#gone) this.leave();
   }
 }

@@ -252,3 +252,12 @@ test("short and long batches keep their order", async () => {
   for (const length of [1, 300, 1]) await append("a0", 2, length);
   expect(await connect().fetch({ a0: 0 })).toEqual({ a0: "[0,1,2,302,602,603] of 0-604" });
 });
+
+test("a Fetch does not wait for records if its client has left already", async () => {
+  const { service, run } = await setUp();
+  const askWithoutTimers = directClient(service, run, false);
+  const topics = [{ topic: "a", partitions: [{ fetchOffset: 0, partitionMaxBytes: 100 }] }];
+  const request = { minBytes: 1, maxWaitMs: 30_000, topics };
+  await askWithoutTimers(Fetch, request, { version: 12, hasLeft: true });
+  expect(service.node.inFlight.size).toBe(0);
+});

@@ -60,6 +60,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
     {
       version = usualVersionOf(api),
       subject = "root",
+      hasLeft = false,
       reads = new ConnectionReads(context, readRoom()),
     } = {},
   ) => {
@@ -78,6 +79,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
       responses: new Responses(service.node.memory, "kafka", () => undefined),
       unstored: new UnstoredBatches(),
     };
+    if (hasLeft) call.caller?.leave();
     const handler = HANDLERS.find((each) => each.api === api);
     const reply = await run(handler?.handle(readRequest(reader, api, version), call as Call));
     call.responses?.release();
