@@ -78,6 +78,8 @@ export class Workload {
   #newest = { base: 0, index: 0 };
   /** A checkpoint that has its name, which is not durable. */
   #named: { base: number; index: number } | null = null;
+  /** The snapshots that were sent. In Raft, an index and a term name only one point. */
+  readonly #sent: LogPoint[] = [];
 
   constructor(
     options: LogOptions,
@@ -250,12 +252,15 @@ export class Workload {
     const now = this.#now;
     const end = endOf(now);
     const index = (Math.max(this.#newest.index, now.base.index) + ahead) as LogIndex;
-    const at: LogPoint = {
+    const term = now.hardState.term as Term;
+    const known = this.#sent.find((each) => each.index === index && each.term === term);
+    const at: LogPoint = known ?? {
       index,
-      term: now.hardState.term as Term,
+      term,
       endOffset: (end.endOffset + 5) as Offset,
       timestamp: (end.timestamp + 10) as WallMs,
     };
+    if (known === undefined) this.#sent.push(at);
     return { at, state: stateOf(index, 0) };
   }
 
