@@ -23,21 +23,28 @@ const FOLDERS = {
 const SLOW_FILES = [
   "adapters/peer-links",
   "checks/nodes",
+  "checks/whole-runs",
   "cli/certs",
   "cli/mirror",
   "cli/restore",
   "client/dead-letters",
+  "client/slow-links",
   "log/damage",
   "log/maintenance",
+  "log/misreads",
   "log/partition-reads",
   "log/refill",
   "log/sealed-reads",
   "log/store-scan",
   "node/archiving",
   "node/disk-budget",
+  "node/quiet-compaction",
   "node/snapshots",
+  "proto/all-messages",
   "service/authorization-matrix",
+  "service/bounds",
   "service/grpc-server",
+  "testing/settings",
 ].map((name) => `test/${name}.test.ts`);
 
 /** The suites whose tests may take longer than usual. */
