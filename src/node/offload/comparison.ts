@@ -99,7 +99,7 @@ export class ObjectComparison {
     this.#check.notePlaintextRefused(false);
   }
 
-  /** A sole voter leads as soon as it starts, before it has a link over which to ask anyone. */
+  /** Gives the learners time to connect, because a sole voter leads before it has any link. */
   *#waitForLearners(): Task<void> {
     if (this.#hasWaitedForLearners || this.voters.length > 0) return;
     const { replica, options } = this.#steps.context;
