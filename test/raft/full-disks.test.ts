@@ -88,6 +88,19 @@ describe("a leader", () => {
     expect(leader.status.commitIndex).toBe(1);
   });
 
+  test.each([
+    ["sends a full peer the trim behind a very large uncommitted entry", 1, 4],
+    ["sends a full peer nothing behind a very large committed entry", 2, 3],
+  ])("%s", (_, commitIndex, nextIndex) => {
+    const leader = new Subject("a", { options: OPTIONS }).lead("b", "c").ack("b", 1).ack("c", 1);
+    const large = draftOf([{ value: new Uint8Array(40_000) }], 0 as WallMs);
+    leader.step({ kind: "proposed", proposalId: 1, draft: large }).ack("c", commitIndex);
+    const draft = controlDraft({ kind: "trim", startOffset: 3 as Offset }, 0 as WallMs);
+    ackFull(leader, "b", 1, 2).step({ kind: "proposed", proposalId: 2, draft });
+    expect(leader.status).toMatchObject({ commitIndex, lastIndex: 3 });
+    expect(leader.peer("b")).toMatchObject({ nextIndex });
+  });
+
   test("asks again for entries that waited at a peer and are not reported any more", () => {
     const leader = new Subject("a", { options: OPTIONS }).lead("b", "c").ack("b", 1).ack("c", 1);
     leader.propose(1).propose(2);

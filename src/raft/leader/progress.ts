@@ -47,7 +47,7 @@ export class Progress {
   readonly peer: MemberId;
   readonly #inFlightMax: number;
   readonly #bytesInFlightMax: number;
-  /** How many bytes may wait at a peer with a full disk: more than can ever be uncommitted. */
+  /** How many bytes of committed entries may wait at a peer with a full disk. */
   readonly #bytesWaitingMax: number;
   #mode: PeerStatus["mode"] = "probe";
   /**
@@ -179,11 +179,14 @@ export class Progress {
     return log.knownBytesBetween(this.#arrivedIndex, (this.#nextIndex - 1) as LogIndex);
   }
 
-  /** Whether so many bytes wait for room on the peer's disk that no more are sent. */
-  #waitsForRoom(log: RaftLog): boolean {
-    if (!this.#isFull) return false;
-    const waiting = log.knownBytesBetween(this.#matchIndex, (this.#nextIndex - 1) as LogIndex);
-    return waiting >= this.#bytesWaitingMax;
+  /**
+   * Whether so many bytes wait for room on the peer's disk that no more are sent. Uncommitted entries
+   * do not count: they have their own limit, and the trim that makes room may be the last of them.
+   */
+  #waitsForRoom(log: RaftLog, commitIndex: LogIndex): boolean {
+    if (!this.#isFull || commitIndex <= this.#matchIndex) return false;
+    const last = Math.min(commitIndex, this.#nextIndex - 1) as LogIndex;
+    return log.knownBytesBetween(this.#matchIndex, last) >= this.#bytesWaitingMax;
   }
 
   /** The peer lost entries and does not count in any majority until it has recovered. */
@@ -252,12 +255,13 @@ export class Progress {
    * Whether an append may be sent now. Goes back to probe mode if the sizes of the next entries are
    * no longer known: see the top of this file.
    */
-  mayAppend(log: RaftLog): boolean {
+  mayAppend(log: RaftLog, commitIndex: LogIndex): boolean {
     if (this.#nextIndex > log.lastIndex || this.#mode === "snapshot") return false;
     if (this.#mode === "probe") return !this.#probeIsOut;
     if (log.isRecent((this.#nextIndex - 1) as LogIndex)) {
       if (this.#inFlight.length >= this.#inFlightMax) return false;
-      return this.#bytesInFlight(log) < this.#bytesInFlightMax && !this.#waitsForRoom(log);
+      if (this.#waitsForRoom(log, commitIndex)) return false;
+      return this.#bytesInFlight(log) < this.#bytesInFlightMax;
     }
     if (this.#inFlight.length > 0) return false;
     const arrived = this.#arrivedIndex;

@@ -133,7 +133,7 @@ export class Replication {
 
   #replicate(now: Instant, peer: Progress): void {
     const { log, options, outbox, commitIndex } = this.#server;
-    while (peer.mayAppend(log)) {
+    while (peer.mayAppend(log, commitIndex)) {
       if (peer.needsSnapshot(log.startIndex)) {
         this.#sendSnapshot(peer);
         break;
