@@ -86,6 +86,21 @@ mustFail((truth) => new IdleWork(truth), {
   "sleeps-when-idle": (r) => r.repeat(100, () => r.turn()),
 });
 
+test.each([
+  [900, []],
+  [400, ["sleeps-when-idle"]],
+])("a node gets an announced alarm every %i microseconds", (micros, found) => {
+  const run = new FinishedRun();
+  run.set(run.stage.plan, { announcesAlarms: true }).watch(new IdleWork(run.truth));
+  run.repeat(100, () =>
+    run
+      .set(run.stage, { now: run.stage.now + micros })
+      .turn()
+      .turn(),
+  );
+  expect(run.found).toEqual(found);
+});
+
 mustFail((truth) => new StableTerm(truth), {
   "stable-when-healed": (r) => r.event("recovered").turn({ term: 99 }),
   "led-when-healed": (r) => r.repeat(20, (term) => r.turn({ term })).event("recovered"),

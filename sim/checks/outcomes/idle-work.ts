@@ -8,11 +8,9 @@ import { Outcome } from "./outcome.ts";
 
 /** For each peer. One is needed; the others are for trims, repairs and links. */
 const FRAMES_A_HEARTBEAT = 6;
-/**
- * A node spins if it takes this many turns without any input, in less than half a millisecond each.
- */
-const SPIN_TURNS = 100;
-const SPIN_MICROS = SPIN_TURNS * 500;
+/** A node spins if it wakes this often without any input, in less than half a millisecond each. */
+const SPIN_ALARMS = 100;
+const SPIN_MICROS = SPIN_ALARMS * 500;
 
 interface Work {
   /** Inputs that may still wait for a turn of their own. */
@@ -63,12 +61,14 @@ export class IdleWork extends Outcome {
     const work = this.#of(node);
     if (work.inputs > 0) work.inputs--;
     else if (work.emptyTurns++ === 0) work.emptySince = this.stage.now;
-    if (work.emptyTurns < SPIN_TURNS) return;
+    // A clock that announces its alarms causes two turns for each.
+    const turns = this.stage.plan.announcesAlarms ? 2 * SPIN_ALARMS : SPIN_ALARMS;
+    if (work.emptyTurns < turns) return;
     work.emptyTurns = 0;
     const micros = this.stage.now - work.emptySince;
     if (micros > SPIN_MICROS) return;
     const first = `${node.name} got no message, request or disk result for ${micros} us`;
-    this.fail("sleeps-when-idle", node, first, `it took ${SPIN_TURNS} turns`);
+    this.fail("sleeps-when-idle", node, first, `it took ${turns} turns`);
   }
 
   outstanding(): Finding | null {
@@ -95,7 +95,7 @@ export class IdleWork extends Outcome {
 
   #gotInput(node: Computer): Work {
     const work = this.#of(node);
-    work.inputs = Math.min(work.inputs + 1, 10 * SPIN_TURNS);
+    work.inputs = Math.min(work.inputs + 1, 10 * SPIN_ALARMS);
     work.emptyTurns = 0;
     return work;
   }
