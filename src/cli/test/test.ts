@@ -56,7 +56,7 @@ export async function runTest(flags: TestFlags): Promise<void> {
   throw new CommandError(
     failure.faults.length > 0
       ? `run ${failure.number} has failed`
-      : "the program fails without any fault",
+      : "the program or its check fails without any fault: see their output above",
   );
 }
 
