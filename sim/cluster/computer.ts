@@ -106,6 +106,8 @@ export interface WrongAddress {
 export class SimComputer extends SimServer implements Computer {
   /** The name by which its cluster knows the node. */
   member: NodeId;
+  /** Other programs filled the disk when the node had released its whole reserve. */
+  wasFilledWithoutReserve = false;
   /** The node's disk is a copy of another node's disk. */
   isCopy = false;
   isRolledBack = false;

@@ -1,5 +1,6 @@
 // Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
 
+import { RESERVE_FILE } from "../../src/log/format/file-names.ts";
 import { INDEX_SLOT_BYTES } from "../../src/log/format/index-file.ts";
 import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
 import type { Observers } from "../observe/observers.ts";
@@ -16,7 +17,7 @@ import { forgeryFor } from "./forgery.ts";
 import type { Losses } from "./losses.ts";
 import { fileOf, lostStoreIn } from "./named-files.ts";
 import { describeSilentLoss, findSilentLoss, type SilentLoss } from "./silent-loss.ts";
-import type { Supervisor } from "./supervisor.ts";
+import { hasLostReserve, type Supervisor } from "./supervisor.ts";
 
 /** Many entries are committed, and half of the bytes of an entry are its header. */
 const PLACES_TRIED = 40;
@@ -111,16 +112,25 @@ export class DiskFaults {
     const { disk } = computer;
     const { plan, timeline } = this.#parts;
     disk.fill(roomBytes, leastDiskBytes(plan.options, CHECKPOINT_BYTES));
-    if (freedAfterMs === undefined) this.#keepRoomForCheckpoints(computer);
+    computer.wasFilledWithoutReserve = !disk.has(RESERVE_FILE);
+    if (freedAfterMs === undefined) this.#addSpaceWhenNeeded(computer);
     else timeline.after(freedAfterMs * 1000, () => disk.free());
   }
 
-  /** No trim makes a checkpoint smaller. So after healing, an operator adds space for large ones. */
-  #keepRoomForCheckpoints(computer: SimComputer): void {
+  /**
+   * After healing, an operator adds space where no trim helps: for large checkpoints, and for a node
+   * that does not start because other programs have taken the room of its reserve.
+   */
+  #addSpaceWhenNeeded(computer: SimComputer): void {
     const { plan, timeline } = this.#parts;
     const { disk, host } = computer;
-    timeline.after(POLL_INTERVAL_MICROS, () => this.#keepRoomForCheckpoints(computer));
-    if (timeline.now <= plan.healAtMs * 1000 || host?.status().disk.room !== "full") return;
+    timeline.after(POLL_INTERVAL_MICROS, () => this.#addSpaceWhenNeeded(computer));
+    if (timeline.now <= plan.healAtMs * 1000) return;
+    if (host === null && hasLostReserve(computer)) {
+      disk.growBy(reserveBytesOf(plan.options));
+      computer.wasFilledWithoutReserve = false;
+    }
+    if (host?.status().disk.room !== "full") return;
     for (const [file, { length }] of disk.writtenImage()) {
       if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(plan.options, length));
     }

@@ -2,6 +2,7 @@
 // only for a reason that a fault on its own computer can cause.
 
 import type { Instant } from "../../src/base/ids.ts";
+import { RESERVE_FILE } from "../../src/log/format/file-names.ts";
 import type { Stopped, StopReason } from "../../src/node/protocol.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
@@ -13,15 +14,21 @@ const RESTART_MICROS_MAX = 2_000_000;
 /** The time that an agent takes to prepare another data directory. */
 const NEW_DIRECTORY_MICROS = 100_000;
 
+/** Whether other programs hold the room of the reserve. The node may then be unable to start. */
+export function hasLostReserve({ disk, wasFilledWithoutReserve }: SimComputer): boolean {
+  return wasFilledWithoutReserve && disk.isBounded && !disk.has(RESERVE_FILE);
+}
+
 /** Whether the injected faults can cause a failure for this reason. */
 export function explainsStop(
   reason: StopReason | undefined,
-  { disk, isCopy }: Pick<SimComputer, "disk" | "isCopy">,
+  computer: SimComputer,
   hasForked: boolean,
 ): boolean {
+  const { disk, isCopy } = computer;
   switch (reason) {
     case "disk-failed":
-      return disk.errors.refused > 0;
+      return disk.errors.refused > 0 || hasLostReserve(computer);
     case "log-damaged":
       return disk.isDamaged || disk.hasWrongNames || disk.hasMisread;
     case "log-differs":

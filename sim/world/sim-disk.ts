@@ -185,6 +185,10 @@ export class SimDisk implements Disk, DiskView {
     if (this.isBounded) this.#capacityBytes = Math.max(this.#capacityBytes, bytes);
   }
 
+  growBy(bytes: number): void {
+    this.growTo(this.#capacityBytes + bytes);
+  }
+
   /** Other programs free what they have filled. */
   free(): void {
     this.#capacityBytes = 0;

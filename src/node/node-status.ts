@@ -170,8 +170,10 @@ export function describeRefusal(refusal: OpenRefusal): string {
   }
 }
 
-export const messageOf = (fault: Fault): string =>
-  fault.code === "disk-failed" ? fault.message : JSON.stringify(fault);
+export function messageOf(fault: Fault): string {
+  if (fault.code === "disk-full") return "no space is left (disk-full); free some, or add space";
+  return fault.code === "disk-failed" ? fault.message : JSON.stringify(fault);
+}
 
 /** The end of the log is damaged, and peers can send it again. */
 export function describeLoss({ file, position, what, index }: Damage): string {

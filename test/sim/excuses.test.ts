@@ -40,6 +40,16 @@ test.each([
 });
 
 test.each([
+  ["other programs have taken the room of the reserve", true, false, true],
+  ["the node has used up the reserve itself", false, false, false],
+  ["the node has a reserve again", true, true, false],
+])("a node stops on a full disk, and %s", (_, wasFilledWithoutReserve, hasReserve, isExplained) => {
+  const disk = { errors: { refused: 0 }, isBounded: true, has: () => hasReserve };
+  const computer = { disk, wasFilledWithoutReserve } as never;
+  expect(explainsStop("disk-failed", computer, false)).toBe(isExplained);
+});
+
+test.each([
   ["an emptied disk", false, null, ["commit-durable-quorum"]],
   ["an older disk", false, 700, ["commit-durable-quorum", "leader-completeness"]],
   ["a loss in a bounded plan", true, 700, []],
