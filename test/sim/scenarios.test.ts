@@ -4,7 +4,6 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-
 import type { Call } from "../../sim/clients/history.ts";
 import { recordsIn } from "../../sim/clients/sim-packing.ts";
 import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
@@ -22,6 +21,7 @@ import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/fr
 import { TRANSFER } from "../../src/node/peers/wire/transfer-wire.ts";
 import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
 import type { Stopped } from "../../src/node/protocol.ts";
+import type { StoreOperation } from "../../src/ports/object-store.ts";
 import type { RaftMessage } from "../../src/raft/protocol.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
@@ -103,6 +103,19 @@ class Archives implements Observer {
 
   noticed({ name }: Computer, { what }: Notice): void {
     this.events.push(`${name} ${what}`);
+  }
+
+  nodeStarted({ name }: Computer): void {
+    this.events.push(`${name} starts`);
+  }
+
+  nodeStopped(...[{ name }, how]: Parameters<NonNullable<Observer["nodeStopped"]>>): void {
+    if (how.kind === "failed") this.events.push(`${name} ${how.why}`);
+  }
+
+  storeApplied({ name }: Computer, operation: StoreOperation): void {
+    if (operation.kind === "put" && !operation.prefix.includes("claims"))
+      this.events.push(`${name} uploads`);
   }
 
   operationSubmitted({ name }: Computer, operation: DiskOperation): void {
@@ -512,6 +525,12 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "sole-voter-has-no-key": ({ archives }) => {
     expect(archives.count("offload-store-wrong")).toBeGreaterThan(0);
   },
+  "sole-voter-loses-its-learners": ({ archives }) => {
+    archives.expectInOrder("n0 uploads", "n0 starts");
+  },
+  "reserve-is-taken": ({ archives }) => {
+    expect(archives.count("free some, or add space")).toBeGreaterThan(0);
+  },
   "dead-objects-and-wrong-path": ({ archives }, { marks }) => {
     expect(archives.count("offload-held")).toBeGreaterThan(0);
     expect(marks["object-deleted"]).toBeGreaterThan(0);
@@ -816,6 +835,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
 
 /** What must hold once the situation is reached, beyond what the checkers demand. */
 const OUTCOMES: Readonly<Record<string, Assertions>> = {
+  "sole-voter-loses-its-learners": ({ archives }) => {
+    archives.expectInOrder("n0 uploads", "n0 starts", "n0 uploads", "n1 starts");
+  },
   "removal-needs-a-disk-with-only-headroom": (_, { counts }) => {
     expect(counts.acked).toBe(85);
   },

@@ -24,6 +24,8 @@ const REQUESTS_MAX = 600;
 const COMMIT_WAITS_MAX = 40;
 
 const NO_VOTER = "no other voter can be reached to compare an object";
+const NO_LEARNER =
+  "no learner can be reached to confirm that the cluster does not encrypt: start one, or remove them";
 const SILENT = "it does not answer";
 /** An outcome has only a text, so these two are part of the protocol. */
 const DISK_HUNG = "its disk does not respond";
@@ -59,7 +61,6 @@ export class ObjectComparison {
   #requestsMax = REQUESTS_MAX;
   /** The members that have not objected to objects without a key, in this leadership. */
   readonly #allowPlaintext = new Set<MemberId>();
-  #hasWaitedForLearners = false;
   /** The voters whose last comparison has failed. */
   readonly #failing = new Set<MemberId>();
 
@@ -79,34 +80,31 @@ export class ObjectComparison {
   /** This node no longer leads. */
   reset(): void {
     this.#allowPlaintext.clear();
-    this.#hasWaitedForLearners = false;
     this.#failing.clear();
     this.#check.notePlaintextRefused(false);
   }
 
   /** Throws if a member has a key. Until the first encrypted object, the log does not show that. */
   *confirmPlaintext(): Task<void> {
-    yield* this.#waitForLearners();
-    const { voters } = this;
     const { state, self } = this.#steps.context.replica;
     for (const { id } of state.membership.members) {
       if (id === self || this.#allowPlaintext.has(id) || !this.#links.isUp(id)) continue;
       const why = yield* this.#ask(id, NO_OBJECT);
       if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(id);
     }
-    if (voters.length > 0 && !voters.some((id) => this.#allowPlaintext.has(id)))
-      throw new Problem(NO_VOTER);
+    if (!this.#hasConsent()) throw new Problem(this.voters.length > 0 ? NO_VOTER : NO_LEARNER);
     this.#check.notePlaintextRefused(false);
   }
 
-  /** Gives the learners time to connect, because a sole voter leads before it has any link. */
-  *#waitForLearners(): Task<void> {
-    if (this.#hasWaitedForLearners || this.voters.length > 0) return;
-    const { replica, options } = this.#steps.context;
-    const { members } = replica.state.membership;
-    if (members.every(({ id }) => id === replica.self || this.#links.isUp(id))) return;
-    yield* pause(options.electionTimeoutMax);
-    this.#hasWaitedForLearners = true;
+  /**
+   * Whether another voter allows objects without a key. A sole voter needs a learner instead, but
+   * only for the first such object, so that a dead learner does not stop a cluster that has no keys.
+   */
+  #hasConsent(): boolean {
+    const { voters } = this;
+    if (voters.length > 0) return voters.some((id) => this.#allowPlaintext.has(id));
+    const isAlone = this.#steps.context.replica.state.membership.members.length === 1;
+    return isAlone || this.#allowPlaintext.size > 0 || this.#check.newestKeyId === "";
   }
 
   /** Throws unless one voter finds the object right. The voters take turns. */

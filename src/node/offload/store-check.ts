@@ -58,6 +58,12 @@ export class StoreCheck {
     return this.#found === true;
   }
 
+  /** The key of the newest object, expired or not: empty if it has none, null without objects. */
+  get newestKeyId(): string | null {
+    const { topics, dead } = this.#table;
+    return newestOf([...topics, ...dead])[0]?.keyId ?? null;
+  }
+
   get #table(): OffloadTable {
     return this.#steps.context.replica.state.topics.offload;
   }
@@ -92,9 +98,9 @@ export class StoreCheck {
     this.#needStore();
     const { keyIds } = yield* this.#steps.perform({ kind: "keys" });
     this.#keyIds = keyIds;
-    const { topics, dead } = this.#table;
+    const { topics } = this.#table;
     const lacking = this.#counted.keyIds.filter((id) => !keyIds.includes(id));
-    const isKeyless = keyIds.length === 0 && Boolean(newestOf([...topics, ...dead])[0]?.keyId);
+    const isKeyless = keyIds.length === 0 && Boolean(this.newestKeyId);
     const why = isKeyless
       ? NEEDS_KEY
       : `offload-key-file lacks keys that offloaded objects need: ${lacking.join(", ")}`;
