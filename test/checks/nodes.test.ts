@@ -1,6 +1,6 @@
 // One case that must fail for each property of what a node answers, sends and does to its disk.
 
-import { expect } from "vitest";
+import { expect, test } from "vitest";
 import { Answers } from "../../sim/checks/answers/answers.ts";
 import { ClassicGroups } from "../../sim/checks/answers/classic-groups.ts";
 import { CompletedChanges } from "../../sim/checks/answers/completed-changes.ts";
@@ -33,6 +33,7 @@ import type { Computer } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { concat } from "../../src/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type WallMs } from "../../src/base/ids.ts";
+import { nameOf } from "../../src/entries/cluster-members.ts";
 import type { TopicChange } from "../../src/entries/topics.ts";
 import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
 import { ListOffsets } from "../../src/kafka/protocol/record-apis.ts";
@@ -44,7 +45,7 @@ import { encodeForward, FORWARD } from "../../src/node/peers/wire/forward-wire.t
 import { RouteBytes } from "../../src/node/peers/wire/head.ts";
 import { appendRequest, entry } from "./cluster.ts";
 import { asked } from "./entries.ts";
-import { type FinishedRun, mustFail, PLAN } from "./finished-run.ts";
+import { FinishedRun, mustFail, PLAN } from "./finished-run.ts";
 
 const TAIL = { kind: "check-tail" };
 const DONE = { kind: "done" };
@@ -233,6 +234,19 @@ mustFail((truth) => new Limits(truth), {
 mustFail(() => new RecordTimes(), {
   "clock-outvoted": (r) => r.set(r.follower, { wallAheadMs: 1e9 }).sends(aheadBy(1e9)),
   "log-time-true": (r) => r.sends(aheadBy(-1e9)),
+});
+
+test.each([
+  [1, []],
+  [2, ["clock-outvoted"]],
+])("a leader uses its wrong clock in the turn that leaves %i voters", (count, found) => {
+  const run = new FinishedRun();
+  const { name, raft, host } = run.leader;
+  const names = [name, run.follower.name].slice(0, count);
+  const voters = raft?.membership.voters.filter((id) => names.includes(nameOf(id)));
+  run.set(host, { raft: () => ({ ...raft, membership: { voters } }) }).watch(new RecordTimes());
+  run.set(run.leader, { wallAheadMs: 1e9 }).sends(aheadBy(1e9));
+  expect(run.found).toEqual(found);
 });
 
 mustFail(() => new DamagedStarts(), {

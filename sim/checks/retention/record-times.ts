@@ -92,7 +92,9 @@ export class RecordTimes extends Checker {
     const aheadMs = timestamp - WALL_AT_START_MS - this.#elapsedMsMax;
     const isAllowed = (): boolean => aheadMs <= this.#majorityErrorMs + AGREEMENT_MS;
     if (isAllowed()) return;
-    // PERF: a clock may have jumped since the last reading, but that is rare.
+    // PERF: rarely, a clock has jumped since the last reading, or this turn has changed the voters.
+    const raft = node.host?.raft();
+    if (raft?.role === "leader") this.raftChanged(node, raft);
     this.#readClocks();
     if (isAllowed()) return;
     const first = `no majority of the voters' clocks was more than ${this.#majorityErrorMs} ms ahead`;
