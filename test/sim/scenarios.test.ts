@@ -528,6 +528,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "sole-voter-loses-its-learners": ({ archives }) => {
     archives.expectInOrder("n0 uploads", "n0 starts");
   },
+  "sole-voter-has-a-wrong-path": ({ archives }) => {
+    expect(archives.count("n0 object-unconfirmed")).toBeGreaterThan(0);
+  },
   "reserve-is-taken": ({ archives }) => {
     expect(archives.count("free some, or add space")).toBeGreaterThan(0);
   },

@@ -25,7 +25,7 @@ const COMMIT_WAITS_MAX = 40;
 
 const NO_VOTER = "no other voter can be reached to compare an object";
 const NO_LEARNER =
-  "no learner can be reached to confirm that the cluster does not encrypt: start one, or remove them";
+  "no learner can be reached to compare the first object: start one, or remove them";
 const SILENT = "it does not answer";
 /** An outcome has only a text, so these two are part of the protocol. */
 const DISK_HUNG = "its disk does not respond";
@@ -71,10 +71,19 @@ export class ObjectComparison {
     this.runner = new TaskRunner(steps.context);
   }
 
-  /** The other voters. */
-  get voters(): MemberId[] {
+  /**
+   * The members of which one must confirm an object: the other voters. A sole voter needs a learner,
+   * but only for the first object. Later, that object shows a wrong store or key (store-check.ts).
+   */
+  get witnesses(): MemberId[] {
     const { state, self } = this.#steps.context.replica;
-    return state.membership.voters.filter((id) => id !== self);
+    const voters = state.membership.voters.filter((id) => id !== self);
+    if (voters.length > 0 || this.#check.newestKeyId !== null) return voters;
+    return state.membership.members.map(({ id }) => id).filter((id) => id !== self);
+  }
+
+  get #noWitness(): string {
+    return this.#steps.context.replica.state.membership.voters.length > 1 ? NO_VOTER : NO_LEARNER;
   }
 
   /** This node no longer leads. */
@@ -92,35 +101,26 @@ export class ObjectComparison {
       const why = yield* this.#ask(id, NO_OBJECT);
       if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(id);
     }
-    if (!this.#hasConsent()) throw new Problem(this.voters.length > 0 ? NO_VOTER : NO_LEARNER);
+    const { witnesses } = this;
+    if (witnesses.length > 0 && !witnesses.some((id) => this.#allowPlaintext.has(id)))
+      throw new Problem(this.#noWitness);
     this.#check.notePlaintextRefused(false);
   }
 
-  /**
-   * Whether another voter allows objects without a key. A sole voter needs a learner instead, but
-   * only for the first such object, so that a dead learner does not stop a cluster that has no keys.
-   */
-  #hasConsent(): boolean {
-    const { voters } = this;
-    if (voters.length > 0) return voters.some((id) => this.#allowPlaintext.has(id));
-    const isAlone = this.#steps.context.replica.state.membership.members.length === 1;
-    return isAlone || this.#allowPlaintext.size > 0 || this.#check.newestKeyId === "";
-  }
-
-  /** Throws unless one voter finds the object right. The voters take turns. */
+  /** Throws unless one witness finds the object right. The witnesses take turns. */
   *confirm(object: StoredObject): Task<void> {
-    const { voters } = this;
-    if (voters.length === 0) return yield* this.compare(object);
-    const first = this.#turn++ % voters.length;
-    let problem = NO_VOTER;
-    for (const voter of [...voters.slice(first), ...voters.slice(0, first)]) {
-      if (!this.#links.isUp(voter)) continue;
-      const why = yield* this.#ask(voter, object);
-      if (why === null) return void this.#failing.delete(voter);
-      const member = nameOf(voter);
-      if (!this.#failing.has(voter))
+    const { witnesses } = this;
+    if (witnesses.length === 0) return yield* this.compare(object);
+    const first = this.#turn++ % witnesses.length;
+    let problem = this.#noWitness;
+    for (const witness of [...witnesses.slice(first), ...witnesses.slice(0, first)]) {
+      if (!this.#links.isUp(witness)) continue;
+      const why = yield* this.#ask(witness, object);
+      if (why === null) return void this.#failing.delete(witness);
+      const member = nameOf(witness);
+      if (!this.#failing.has(witness))
         this.#steps.context.output.notice("warn", "object-unconfirmed", { member, why });
-      this.#failing.add(voter);
+      this.#failing.add(witness);
       problem = `${member} cannot confirm an object: ${why}`;
     }
     throw new Problem(problem);

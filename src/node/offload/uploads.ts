@@ -246,7 +246,7 @@ export class ObjectUploads {
     let problem = yield* attempt(comparison.confirm(written.object));
     if (problem === null) return;
     const failures = ++written.failures;
-    const isCheckDue = (failures & (failures - 1)) === 0 && comparison.voters.length > 0;
+    const isCheckDue = (failures & (failures - 1)) === 0 && comparison.witnesses.length > 0;
     if (isCheckDue && !(problem instanceof BadObject)) {
       const own = yield* attempt(comparison.compare(written.object));
       if (own instanceof BadObject) problem = own;
