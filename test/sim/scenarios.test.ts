@@ -531,6 +531,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "sole-voter-has-a-wrong-path": ({ archives }) => {
     expect(archives.count("n0 object-unconfirmed")).toBeGreaterThan(0);
   },
+  "stopped-survivor": ({ archives }) => {
+    expect(archives.count("election-waits")).toBeGreaterThan(0);
+  },
   "reserve-is-taken": ({ archives }) => {
     expect(archives.count("free some, or add space")).toBeGreaterThan(0);
   },

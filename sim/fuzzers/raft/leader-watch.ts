@@ -155,7 +155,12 @@ export class LeaderWatch {
     after: RaftStatus,
   ): void {
     const [link, was, peer] = [this.#links.get(from), peerOf(before, from), peerOf(after, from)];
-    if (reply.term !== after.term || !link || !was || !peer) return;
+    if (!link || !was || !peer) return;
+    if (reply.term !== after.term) {
+      const isSame = peer.matchIndex === was.matchIndex && peer.nextIndex === was.nextIndex;
+      demand(isSame, "a leader ignores the replies of an earlier term");
+      return;
+    }
     link.heardAt = now;
     link.mayBeUnread ||= reply.isUnread === true;
     if (after.dropped > before.dropped) return;
