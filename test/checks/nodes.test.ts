@@ -360,9 +360,14 @@ mustFail((truth) => new FeatureLevels(truth), {
 // With nothing uncommitted, a tiny limit is no reason to send no digest.
 mustFail(() => new LogComparisons(), {
   "logs-compared": (r) => {
-    const create = { kind: "create", file: "00000000000000000001.store" };
+    const create = (nth: number) => {
+      const file = `0000000000000000000${nth}.store`;
+      r.event("operationCompleted", { kind: "create", file }, { kind: "done" });
+    };
     r.set(r.stage.plan.options, { uncommittedBytesMax: 300 });
-    for (let nth = 0; nth < 9; nth++) r.event("operationCompleted", create, { kind: "done" });
+    for (let nth = 1; nth <= 9; nth++) create(1);
+    expect(r.found).toEqual([]);
+    for (let nth = 2; nth <= 9; nth++) create(nth);
   },
 });
 

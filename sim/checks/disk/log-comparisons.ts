@@ -33,8 +33,8 @@ interface Forged {
 
 export class LogComparisons extends Checker {
   #forged: Forged | null = null;
-  /** By place: the stores that a leader has begun since its last digest. */
-  readonly #undigested: number[] = [];
+  /** By place: the stores that a leader has begun since its last digest. On a full disk, it begins one many times. */
+  readonly #undigested: Set<string>[] = [];
 
   entryForged(node: Computer, index: LogIndex): void {
     const knownAtMs = Number.POSITIVE_INFINITY;
@@ -51,8 +51,8 @@ export class LogComparisons extends Checker {
     if (!isCalm || raft.membership.voters.length < 2 || host?.log().room !== "plenty") return;
     // A leader that hands over refuses all entries, also digests.
     if (raft.transferTo !== null) return;
-    const count = (this.#undigested[place] ?? 0) + 1;
-    this.#undigested[place] = count;
+    this.#undigested[place] ??= new Set();
+    const count = this.#undigested[place].add(operation.file).size;
     if (count > UNDIGESTED_MAX)
       this.#report("logs-compared", node, `has sealed ${count} segments`, "it sends no digest");
   }
@@ -68,7 +68,7 @@ export class LogComparisons extends Checker {
     const forged = this.#forged;
     for (const { control, index, term } of message.entries) {
       if (control?.kind !== "digest") continue;
-      this.#undigested[from.place] = 0;
+      this.#undigested[from.place]?.clear();
       if (forged?.claim !== null) continue;
       const { firstIndex, lastIndex } = control;
       if (firstIndex <= forged.index && forged.index <= lastIndex)
@@ -77,7 +77,7 @@ export class LogComparisons extends Checker {
   }
 
   raftChanged(node: Computer, { role, term, commitIndex }: RaftStatus): void {
-    if (role !== "leader") this.#undigested[node.place] = 0;
+    if (role !== "leader") this.#undigested[node.place]?.clear();
     const forged = this.#forged;
     if (forged?.node !== node || forged.claim?.term !== term) return;
     if (commitIndex >= forged.claim.index)
