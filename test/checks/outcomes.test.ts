@@ -114,6 +114,23 @@ mustFail((truth) => new RoomToWork(truth), {
 });
 
 test.each([
+  ["topic topic", []],
+  ["topic", ["room-to-work"]],
+  ["topic records topic", ["room-to-work"]],
+  ["group group", ["room-to-work"]],
+])("a disk fills after the entries: %s", (kinds, found) => {
+  const run = new FinishedRun();
+  const heads = kinds.split(" ").map((kind) => ({ kind, bodyLength: 1500 }));
+  run
+    .set(run.stage.plan.options, { workBytes: 4096 })
+    .set(run.stage, { nodes: [run.leader] })
+    .set(run.truth, { committed: { heads } })
+    .watch(new RoomToWork(run.truth));
+  run.event("operationCompleted", { kind: "write-at" }, { kind: "failed", code: "ENOSPC" });
+  expect(run.found).toEqual(found);
+});
+
+test.each([
   ["has room again", 1e9, []],
   ["has freed only a little", 1000, ["room-to-work"]],
 ])("a second disk of three fills when the first one %s", (_, freeBytes, found) => {

@@ -4,7 +4,7 @@
 
 import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
 import type { LogIndex, NodeId, RequestId } from "../../../src/base/ids.ts";
-import { spanOf } from "../../../src/entries/entry.ts";
+import { FRAME_HEADER_BYTES, spanOf } from "../../../src/entries/entry.ts";
 import type { RaftMessage } from "../../../src/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -94,8 +94,22 @@ export class RoomToWork extends Outcome {
     this.#overrun.add(node);
     this.#full.add(node);
     if (2 * this.#full.size <= nodes.length || plan.mishaps.some(isFilling)) return;
+    if (this.#haveChangesUsedHeadroom()) return;
     const names = [...this.#full].map(({ name }) => name).join(", ");
     this.fail("room-to-work", node, "only the cluster uses its disks", `it has filled ${names}`);
+  }
+
+  /**
+   * Changes of topics and fences are never refused, and the archive keeps them, so enough of them fill
+   * any disk. Their share is half of `workBytes`, because the last batches may take the other half.
+   */
+  #haveChangesUsedHeadroom(): boolean {
+    let bytes = 0;
+    for (const { kind, bodyLength } of this.truth.committed.heads) {
+      if (kind === "records" || kind === "topic-records") bytes = 0;
+      else if (kind === "topic" || kind === "fence") bytes += FRAME_HEADER_BYTES + bodyLength;
+    }
+    return bytes > (this.stage.plan.options.workBytes ?? Infinity) / 2;
   }
 
   offered(node: Computer, request: ClientRequest): void {
