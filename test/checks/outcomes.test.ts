@@ -66,7 +66,14 @@ mustFail((truth) => new RoomToWork(truth), {
       .asks({ kind: "append", draft: { kind: "group", control: {} } })
       .answers({ kind: "fault", fault: { code: "disk-full" } }),
   "room-made": (r) => {
-    Object.defineProperty(r.truth, "members", { value: [r.leader] });
+    Object.defineProperty(r.truth, "members", { value: [r.leader, r.follower] });
+    const heartbeat = (prevIndex: number) =>
+      r.event("frameTaken", "n9", {
+        kind: "append-request",
+        prevIndex,
+        entries: [],
+        commitIndex: 999,
+      });
     const wait = () => r.set(r.stage, { now: r.stage.now + FREED_WITHIN_MS * 1000 }).turn();
     r.set(r.leader.host, { status: () => ({ disk: { room: "full" } }) })
       .control("topic", { change: { kind: "delete", name: r.topic } })
@@ -77,6 +84,11 @@ mustFail((truth) => new RoomToWork(truth), {
     expect(r.found).toEqual([]);
     // What the node says about its leader and its log is no excuse.
     r.set(r.truth, { termAt: () => r.leader.raft?.term }).turn({ leader: null });
+    // A heartbeat commits only the entries up to its own index.
+    heartbeat(0);
+    wait();
+    expect(r.found).toEqual([]);
+    heartbeat(999);
     wait();
   },
 });

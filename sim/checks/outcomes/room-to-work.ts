@@ -66,17 +66,22 @@ export class RoomToWork extends Outcome {
 
   frameTaken(node: Computer, _from: NodeId, message: RaftMessage | null): void {
     if (message?.kind !== "append-request") return;
-    this.#commits.set(node, Math.max(message.commitIndex, this.#commits.get(node) ?? 0));
+    // A follower may commit only as far as the request shows that its log matches (paper, Figure 2).
+    this.#learn(node, Math.min(message.commitIndex, message.prevIndex + message.entries.length));
   }
 
   frameSent(
     node: Computer,
-    to: NodeId,
+    _to: NodeId,
     _lane: unknown,
     _frame: unknown,
     message: RaftMessage | null,
   ): void {
-    this.frameTaken(node, to, message);
+    if (message?.kind === "append-request") this.#learn(node, message.commitIndex);
+  }
+
+  #learn(node: Computer, commitIndex: number): void {
+    this.#commits.set(node, Math.max(commitIndex, this.#commits.get(node) ?? 0));
   }
 
   /** Whether the node has the entry on its disk, and a message has shown that it is committed. */
