@@ -197,6 +197,8 @@ export class HardStateFile {
   #lastSequence: number;
   /** The term and vote of that write. One slot may have them, so no later write takes them back. */
   #lastVote: Pick<HardState, "term" | "votedFor">;
+  /** A slot whose write has failed may be torn. It comes first, because the other is the only valid one. */
+  #firstSlot: SlotNumber = 0;
   readonly #mutex = new Mutex();
 
   /** `current` is durable in at least one slot. */
@@ -224,10 +226,12 @@ export class HardStateFile {
       const hardState = { ...this.#current.hardState, term, votedFor };
       const next = { ...change({ ...this.#current, hardState }), sequence: this.#lastSequence };
       this.#lastVote = next.hardState;
-      for (const slot of BOTH_SLOTS) {
+      for (const slot of this.#firstSlot === 0 ? BOTH_SLOTS : ([1, 0] as const)) {
+        this.#firstSlot = slot;
         const write = () => perform(...writeSlots(next, [slot]));
         yield* this.space?.withReserve(write) ?? write();
       }
+      this.#firstSlot = 0;
       this.#current = next;
     } finally {
       this.#mutex.unlock();
