@@ -38,6 +38,7 @@ const SLOW_FILES = [
   "log/store-scan",
   "node/archiving",
   "node/disk-budget",
+  "node/full-archive",
   "node/quiet-compaction",
   "node/snapshots",
   "proto/all-messages",

@@ -51,6 +51,8 @@ export class Archive {
   #failure: DiskError | null = null;
   /** A change that counts already, and is written before the next checkpoint. */
   #unsaved: Pick<ArchiveManifest, "absence"> | null = null;
+  /** Files that have left the archive, although the manifest on the disk still lists them. */
+  #dropped: readonly ArchiveFile[] = [];
   /** How often frames of another copy were added. They may be less compacted. */
   generation = 0;
   /** The last entry of a range that is being repaired, where a file must end; or null. */
@@ -59,9 +61,17 @@ export class Archive {
   freedBytes = 0;
   copiedBytes = 0;
 
-  constructor(parts: ArchiveParts, { manifest, copies, lost }: FoundArchive) {
+  /** `trimmed` is what the directory records as trimmed. */
+  constructor(parts: ArchiveParts, { manifest, copies, lost }: FoundArchive, trimmed: Trimmed) {
     this.#parts = parts;
     this.#manifest = manifest;
+    // A trim on a full disk may have deleted its files before it could write the manifest.
+    if (parts.options.startOffsetIn !== undefined && trimmedOf(lost, trimmed).length > 0) {
+      this.#dropped = trimmedOf(manifest.files, trimmed);
+      const files = manifest.files.slice(this.#dropped.length);
+      this.#manifest = { ...manifest, files, summary: afterTrim(manifest.summary, this.#dropped) };
+      assertChange(manifest, this.#manifest, [], false);
+    }
     this.#copies = copies;
     this.reader = new FileReader(
       parts.options,
@@ -102,6 +112,11 @@ export class Archive {
 
   get isCommitting(): boolean {
     return this.#next !== null;
+  }
+
+  /** Whether `finishDrop` has work. */
+  get isDropping(): boolean {
+    return this.#dropped.length > 0;
   }
 
   /** Whether the log already begins at a snapshot whose frames are not in the archive yet. */
@@ -198,7 +213,11 @@ export class Archive {
     removals: readonly Removal[] = [],
     switchOver?: () => Flow<void>,
   ): Flow<void> {
-    yield* this.#write(this.#checked(changes, removals), switchOver);
+    const [next, copies] = [this.#checked(changes, removals), this.#copies];
+    yield* this.#write(next, function* () {
+      yield* copies.write(next);
+      if (switchOver !== undefined) yield* switchOver();
+    });
   }
 
   #checked(changes: Partial<ArchiveManifest>, removals: readonly Removal[]): ArchiveManifest {
@@ -207,29 +226,36 @@ export class Archive {
     return next;
   }
 
-  *#write(next: ArchiveManifest, switchOver?: () => Flow<void>): Flow<void> {
+  *#write(next: ArchiveManifest, makeDurable: () => Flow<void>): Flow<void> {
     assert(this.#parts.mutex.isTaken, "a commit holds the mutex");
     assert(this.#next === null, "one commit is under way at a time");
-    const old = this.#manifest;
     this.#next = next;
     try {
       if (this.#failure !== null) throw this.#failure;
-      yield* this.#copies.write(next);
-      if (switchOver !== undefined) yield* switchOver();
+      yield* makeDurable();
     } catch (thrown) {
       if (thrown instanceof DiskError && !thrown.isFull) this.#failure = thrown;
       throw thrown;
     } finally {
       this.#next = null;
     }
+    this.#switchTo(next);
+    const removed = this.#dropped;
+    this.#dropped = [];
+    yield* removeFiles(removed);
+    if (removed.length > 0) this.#parts.space.retry();
+  }
+
+  /** Lets readers see `next`. */
+  #switchTo(next: ArchiveManifest): void {
+    const old = this.#manifest;
     this.#manifest = next;
     const kept = new Set(filesOf(next).map(({ id }) => id));
     const removed = filesOf(old).filter(({ id }) => !kept.has(id));
     for (const { id } of removed) this.reader.unsaved.delete(id);
     this.reader.forgetDamage(({ file }) => !kept.has(file.id));
     if (next.files !== old.files) this.#parts.signals.filesChanged();
-    yield* removeFiles(removed);
-    if (removed.length > 0) this.#parts.space.retry();
+    this.#dropped = [...this.#dropped, ...removed];
   }
 
   /** Removes files without live records, also on a full disk. The caller holds the mutex. */
@@ -241,22 +267,29 @@ export class Archive {
     const ids = new Set(dead.map(({ id }) => id));
     const files = this.files.filter(({ id }) => !ids.has(id));
     const next = this.#checked({ files, summary }, removals);
-    if (!(yield* ifRoom(this.#write(next)))) {
-      // The tables stay, and show after a crash that nothing of value is missing.
-      yield* removeExisting([...ids].map(archiveFile));
-      if (!(yield* ifRoom(this.#write(next)))) return;
+    const write = () => this.#parts.space.withReserve(() => this.#copies.write(next));
+    if (!(yield* ifRoom(this.#write(next, write)))) {
+      this.#switchTo(next);
+      yield* this.finishDrop();
     }
     this.freedBytes += bytesOf(dead);
   }
 
+  /**
+   * Deletes the frames of dropped files to make room for the manifest, and writes it if it fits.
+   * Their tables stay until then (README.md, Crashes). The caller holds the mutex.
+   */
+  *finishDrop(): Flow<void> {
+    if (!this.isDropping) return;
+    yield* removeExisting(this.#dropped.map(({ id }) => archiveFile(id)));
+    yield* ifRoom(this.commit({}));
+  }
+
   /** Removes the oldest files if everything up to their end is trimmed. The caller holds the mutex. */
   *trim(trimmed: Trimmed): Flow<void> {
-    if (!isTrimmed(trimmed) || this.isFrozen) return;
-    const dead = this.files.filter(({ last }) => mayDrop(trimmed, last));
-    const origin = dead.at(-1)?.last;
-    if (origin === undefined) return;
-    const { summary } = this.#manifest;
-    yield* this.drop(dead, origin.index > summary.origin.index ? { ...summary, origin } : summary);
+    const dead = trimmedOf(this.files, trimmed);
+    if (dead.length > 0 && !this.isFrozen)
+      yield* this.drop(dead, afterTrim(this.#manifest.summary, dead));
   }
 
   /** Writes the tables that are only in memory, if there is room. */
@@ -290,6 +323,16 @@ export class Archive {
     if (this.#copies.exists) yield* space.retryUntilRoom(() => space.withReserve(commit));
     if (this.#installing === at.index) this.#installing = null;
   }
+}
+
+function trimmedOf(files: readonly ArchiveFile[], trimmed: Trimmed): readonly ArchiveFile[] {
+  return isTrimmed(trimmed) ? files.filter(({ last }) => mayDrop(trimmed, last)) : [];
+}
+
+/** The summary once a trim has removed `files`, which are the oldest. */
+function afterTrim(summary: ArchiveSummary, files: readonly ArchiveFile[]): ArchiveSummary {
+  const origin = files.at(-1)?.last ?? summary.origin;
+  return origin.index > summary.origin.index ? { ...summary, origin } : summary;
 }
 
 /** False if the disk was too full for `flow`. */
