@@ -21,14 +21,18 @@ const FOLDERS = {
 
 /** These files of other folders belong to "slow", too. They would double the time of `npm test`. */
 const SLOW_FILES = [
+  "adapters/offload-store",
   "adapters/peer-links",
   "checks/nodes",
+  "checks/outcomes",
+  "checks/programs",
   "checks/whole-runs",
   "cli/certs",
   "cli/mirror",
   "cli/restore",
   "client/dead-letters",
   "client/slow-links",
+  "kafka/mutations",
   "log/damage",
   "log/maintenance",
   "log/misreads",
@@ -45,6 +49,7 @@ const SLOW_FILES = [
   "service/authorization-matrix",
   "service/bounds",
   "service/grpc-server",
+  "service/rest-server",
   "testing/settings",
 ].map((name) => `test/${name}.test.ts`);
 
