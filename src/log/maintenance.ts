@@ -231,7 +231,7 @@ export class Maintenance {
    */
   retry(): void {
     if (isBeyond(this.#bounds.trimmed, this.#known)) this.wake();
-    if (this.#parts.archive.isDropping && !this.#isWorking) this.wake();
+    if (!this.#isWorking && this.#parts.archive.hasTrimmed(this.#removable)) this.wake();
     const waiting = this.#nextCheckpoint;
     if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.wake();
   }
@@ -265,7 +265,6 @@ export class Maintenance {
     yield* this.#parts.mutex.lock();
     while (this.#hasWork && !this.#bounds.isInstalling) {
       this.#hasWork = false;
-      yield* this.#parts.archive.finishDrop();
       yield* ifRoom(this.#parts.archive.saveAbsence());
       const checkpoint = this.#nextCheckpoint;
       if (checkpoint !== null) yield* this.#writeCheckpoint(checkpoint);

@@ -58,7 +58,7 @@ export function buildParts(log: Sees<"lifecycle" | "pace">, directory: OpenDirec
   const oldSegments = hasRemains ? segments.first.before : null;
 
   const catalogue = new Catalogue(segments, options.identity, directory.catalogue, options.sizes);
-  const archive = new Archive(context, directory.archive, trimmed);
+  const archive = new Archive(context, directory.archive);
   const damage = new DamageHandler({ ...context, catalogue });
   const reader: LogReader = new LogReader({ ...context, archive, damage });
   const scrub = new Scrub({ ...context, archive, damage });

@@ -15,7 +15,7 @@ import { runAlone } from "./lone-node.ts";
 const TIME = WALL_AT_START_MS as WallMs;
 const NO_ROOM = { kind: "failed", code: "ENOSPC", message: "no room" } as const;
 
-/** Archives the topics in this order. Then the manifest fills up, and the records of "dead" are trimmed. */
+/** Archives the topics in this order. Then trims "dead" while the manifest has no room. */
 function start(order: string[], reserveHelps = false) {
   const manifest = { fits: true };
   const wrap = (disk: Disk): Disk => {
@@ -58,17 +58,14 @@ function start(order: string[], reserveHelps = false) {
       append(draftOf([{ value: encodeUtf8(name.padEnd(900)) }], TIME), name);
   }
   node.wait(3000);
-  const files = (suffix: string) => node.disk.files.filter((name) => name.endsWith(suffix));
-  const before = files(".archive").length;
+  const before = node.disk.files.filter((name) => name.endsWith(".archive"));
   manifest.fits = false;
   append(controlDraft({ kind: "trim", startOffset: 50 as Offset }, TIME), "dead");
   node.wait(20_000);
-  expect(files(".archive").length).toBeLessThan(before);
   return {
     ...node,
     manifest,
-    files,
-    spareTables: () => files(".table").length - files(".archive").length,
+    deleted: () => before.filter((file) => !node.disk.has(file)),
     reports: () => node.notices.map(({ what }) => what).filter((what) => /^archive-/.test(what)),
   };
 }
@@ -79,45 +76,20 @@ describe.each([
 ])("if %s are dead", (_which, order) => {
   test("the reserve makes room for the manifest", () => {
     const node = start(order, true);
-    expect(node.spareTables()).toBe(0);
-    node.restart();
-    node.wait(3000);
+    expect(node.deleted()).not.toEqual([]);
     expect(node.reports()).toEqual([]);
   });
 
-  test("their space is freed without the manifest, and the scrub does not miss them", () => {
+  test.each([0, 2])("they stay until the manifest fits, with %i restarts", (restarts) => {
     const node = start(order);
-    expect(node.spareTables()).toBeGreaterThan(0);
+    for (let n = 0; n < restarts; n++) {
+      node.restart();
+      node.wait(3000);
+    }
+    expect(node.deleted()).toEqual([]);
     node.manifest.fits = true;
-    node.wait(3000);
-    expect(node.spareTables()).toBe(0);
-    node.restart();
-    node.wait(3000);
+    node.wait(10_000);
+    expect(node.deleted()).not.toEqual([]);
     expect(node.reports()).toEqual([]);
   });
-});
-
-test("a start completes a trim that the manifest does not record", () => {
-  const node = start(["dead", "kept"]);
-  for (const fits of [false, false, true]) {
-    node.restart();
-    node.manifest.fits = fits;
-    node.wait(3000);
-  }
-  expect([node.reports(), node.spareTables()]).toEqual([[], 0]);
-});
-
-test("that start still reports a lost file with live records", () => {
-  const node = start(["dead", "kept"]);
-  node.restart(() => node.disk.tamper(node.files(".archive").sort().at(-1) ?? "", null, true));
-  node.manifest.fits = true;
-  node.wait(10_000);
-  expect(node.reports()).toEqual(["archive-damaged"]);
-});
-
-test("a sole voter that misses later dead files at its start recovers, even without room", () => {
-  const node = start(["kept", "dead"]);
-  node.restart();
-  node.wait(3000);
-  expect(node.reports()).toEqual(["archive-damaged", "archive-repaired"]);
 });

@@ -101,11 +101,10 @@ export function runAlone(node: LoneNode) {
   const read = (part: object) =>
     shortAnswer(ask({ kind: "fetch-partitions", parts: [part], bytesMax: Infinity }));
   /** Stops the node cleanly, and returns a new one on the same disk. */
-  const restart = (whileStopped?: () => void): NodeHost => {
+  const restart = (): NodeHost => {
     host.stop();
     wait(1000);
     disk.crash("process");
-    whileStopped?.();
     host = boot();
     host.start();
     return host;

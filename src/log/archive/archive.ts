@@ -13,7 +13,7 @@ import type { LogPoint } from "../../entries/entry.ts";
 import type { Sees } from "../context.ts";
 import { type DiskSpace, isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
-import { archiveFile, tableFile } from "../format/file-names.ts";
+import { tableFile } from "../format/file-names.ts";
 import type { Pace } from "../pace.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { type ArchiveDamage, FileReader } from "./file-reader.ts";
@@ -28,7 +28,7 @@ import {
   overwrite,
 } from "./manifest.ts";
 import type { FoundArchive } from "./recovery.ts";
-import { FileWriter, RUN_BYTES, removeExisting, removeFiles } from "./runs.ts";
+import { FileWriter, RUN_BYTES, removeFiles } from "./runs.ts";
 import { type Absence, type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
 import { tableBytesOf } from "./table.ts";
 
@@ -51,8 +51,6 @@ export class Archive {
   #failure: DiskError | null = null;
   /** A change that counts already, and is written before the next checkpoint. */
   #unsaved: Pick<ArchiveManifest, "absence"> | null = null;
-  /** Files that have left the archive, although the manifest on the disk still lists them. */
-  #dropped: readonly ArchiveFile[] = [];
   /** How often frames of another copy were added. They may be less compacted. */
   generation = 0;
   /** The last entry of a range that is being repaired, where a file must end; or null. */
@@ -61,17 +59,9 @@ export class Archive {
   freedBytes = 0;
   copiedBytes = 0;
 
-  /** `trimmed` is what the directory records as trimmed. */
-  constructor(parts: ArchiveParts, { manifest, copies, lost }: FoundArchive, trimmed: Trimmed) {
+  constructor(parts: ArchiveParts, { manifest, copies, lost }: FoundArchive) {
     this.#parts = parts;
     this.#manifest = manifest;
-    // A trim on a full disk may have deleted its files before it could write the manifest.
-    if (parts.options.startOffsetIn !== undefined && trimmedOf(lost, trimmed).length > 0) {
-      this.#dropped = trimmedOf(manifest.files, trimmed);
-      const files = manifest.files.slice(this.#dropped.length);
-      this.#manifest = { ...manifest, files, summary: afterTrim(manifest.summary, this.#dropped) };
-      assertChange(manifest, this.#manifest, [], false);
-    }
     this.#copies = copies;
     this.reader = new FileReader(
       parts.options,
@@ -112,11 +102,6 @@ export class Archive {
 
   get isCommitting(): boolean {
     return this.#next !== null;
-  }
-
-  /** Whether `finishDrop` has work. */
-  get isDropping(): boolean {
-    return this.#dropped.length > 0;
   }
 
   /** Whether the log already begins at a snapshot whose frames are not in the archive yet. */
@@ -213,83 +198,69 @@ export class Archive {
     removals: readonly Removal[] = [],
     switchOver?: () => Flow<void>,
   ): Flow<void> {
-    const [next, copies] = [this.#checked(changes, removals), this.#copies];
-    yield* this.#write(next, function* () {
-      yield* copies.write(next);
-      if (switchOver !== undefined) yield* switchOver();
-    });
-  }
-
-  #checked(changes: Partial<ArchiveManifest>, removals: readonly Removal[]): ArchiveManifest {
     const next = { ...this.#manifest, ...changes };
     assertChange(this.#manifest, next, removals, this.isFrozen);
-    return next;
-  }
-
-  *#write(next: ArchiveManifest, makeDurable: () => Flow<void>): Flow<void> {
     assert(this.#parts.mutex.isTaken, "a commit holds the mutex");
     assert(this.#next === null, "one commit is under way at a time");
+    const old = this.#manifest;
     this.#next = next;
     try {
       if (this.#failure !== null) throw this.#failure;
-      yield* makeDurable();
+      yield* this.#copies.write(next);
+      if (switchOver !== undefined) yield* switchOver();
     } catch (thrown) {
       if (thrown instanceof DiskError && !thrown.isFull) this.#failure = thrown;
       throw thrown;
     } finally {
       this.#next = null;
     }
-    this.#switchTo(next);
-    const removed = this.#dropped;
-    this.#dropped = [];
-    yield* removeFiles(removed);
-    if (removed.length > 0) this.#parts.space.retry();
-  }
-
-  /** Lets readers see `next`. */
-  #switchTo(next: ArchiveManifest): void {
-    const old = this.#manifest;
     this.#manifest = next;
     const kept = new Set(filesOf(next).map(({ id }) => id));
     const removed = filesOf(old).filter(({ id }) => !kept.has(id));
     for (const { id } of removed) this.reader.unsaved.delete(id);
     this.reader.forgetDamage(({ file }) => !kept.has(file.id));
     if (next.files !== old.files) this.#parts.signals.filesChanged();
-    this.#dropped = [...this.#dropped, ...removed];
+    yield* removeFiles(removed);
+    if (removed.length > 0) this.#parts.space.retry();
   }
 
-  /** Removes files without live records, also on a full disk. The caller holds the mutex. */
+  /**
+   * Removes files without live records. They stay if the archive is frozen, or if the manifest does
+   * not fit even into the reserve. The caller holds the mutex.
+   */
   *drop(
     dead: readonly ArchiveFile[],
     summary: ArchiveSummary,
     removals: readonly Removal[] = [],
   ): Flow<void> {
+    yield* ifRoom(this.#parts.space.withReserve(() => this.#tryDrop(dead, summary, removals)));
+  }
+
+  *#tryDrop(
+    dead: readonly ArchiveFile[],
+    summary: ArchiveSummary,
+    removals: readonly Removal[],
+  ): Flow<void> {
+    // A pin may come between two attempts.
+    if (this.isFrozen) return;
     const ids = new Set(dead.map(({ id }) => id));
-    const files = this.files.filter(({ id }) => !ids.has(id));
-    const next = this.#checked({ files, summary }, removals);
-    const write = () => this.#parts.space.withReserve(() => this.#copies.write(next));
-    if (!(yield* ifRoom(this.#write(next, write)))) {
-      this.#switchTo(next);
-      yield* this.finishDrop();
-    }
+    yield* this.commit({ files: this.files.filter(({ id }) => !ids.has(id)), summary }, removals);
     this.freedBytes += bytesOf(dead);
   }
 
-  /**
-   * Deletes the frames of dropped files to make room for the manifest, and writes it if it fits.
-   * Their tables stay until then (README.md, Crashes). The caller holds the mutex.
-   */
-  *finishDrop(): Flow<void> {
-    if (!this.isDropping) return;
-    yield* removeExisting(this.#dropped.map(({ id }) => archiveFile(id)));
-    yield* ifRoom(this.commit({}));
+  /** Whether `trim` has files to remove. */
+  hasTrimmed(trimmed: Trimmed): boolean {
+    const [first] = this.files;
+    return first !== undefined && isTrimmed(trimmed) && mayDrop(trimmed, first.last);
   }
 
   /** Removes the oldest files if everything up to their end is trimmed. The caller holds the mutex. */
   *trim(trimmed: Trimmed): Flow<void> {
-    const dead = trimmedOf(this.files, trimmed);
-    if (dead.length > 0 && !this.isFrozen)
-      yield* this.drop(dead, afterTrim(this.#manifest.summary, dead));
+    if (!this.hasTrimmed(trimmed)) return;
+    const dead = this.files.filter(({ last }) => mayDrop(trimmed, last));
+    const { last: origin } = dead.at(-1) as ArchiveFile;
+    const { summary } = this.#manifest;
+    yield* this.drop(dead, origin.index > summary.origin.index ? { ...summary, origin } : summary);
   }
 
   /** Writes the tables that are only in memory, if there is room. */
@@ -323,16 +294,6 @@ export class Archive {
     if (this.#copies.exists) yield* space.retryUntilRoom(() => space.withReserve(commit));
     if (this.#installing === at.index) this.#installing = null;
   }
-}
-
-function trimmedOf(files: readonly ArchiveFile[], trimmed: Trimmed): readonly ArchiveFile[] {
-  return isTrimmed(trimmed) ? files.filter(({ last }) => mayDrop(trimmed, last)) : [];
-}
-
-/** The summary once a trim has removed `files`, which are the oldest. */
-function afterTrim(summary: ArchiveSummary, files: readonly ArchiveFile[]): ArchiveSummary {
-  const origin = files.at(-1)?.last ?? summary.origin;
-  return origin.index > summary.origin.index ? { ...summary, origin } : summary;
 }
 
 /** False if the disk was too full for `flow`. */

@@ -209,7 +209,7 @@ export class Merger implements MergeView {
     }
     yield* archive.locked(function* () {
       const dead = archive.files.filter(({ id }) => removals.has(id));
-      if (dead.length === 0 || archive.isFrozen) return;
+      if (dead.length === 0) return;
       yield* archive.drop(dead, withRemovals(archive.manifest.summary, starts), [
         ...removals.values(),
       ]);
