@@ -15,7 +15,7 @@ import type { SimCluster } from "./cluster.ts";
 import { startClusterCopy } from "./cluster-copy.ts";
 import type { SimComputer } from "./computer.ts";
 import { DiskFaults, type FaultParts } from "./disk-faults.ts";
-import { beginStoreFault, beginWrongStore, type PlannedStoreFault } from "./store-faults.ts";
+import { beginStoreFault, type PlannedStoreFault, WrongStores } from "./store-faults.ts";
 
 /** How long an operator needs to correct a wrong address. */
 const CORRECTION_MICROS = 2_000_000;
@@ -49,6 +49,7 @@ export class Faults {
   /** The faults that can strike any program. */
   readonly #common: CommonFaults;
   readonly #parts: FaultParts;
+  readonly #wrongStores: WrongStores;
   readonly disks: DiskFaults;
   #isHealed = false;
 
@@ -70,6 +71,7 @@ export class Faults {
         pathsMended: (...cut) => observers.notify("pathsMended", ...cut),
       },
     );
+    this.#wrongStores = new WrongStores(this.#computers);
     this.disks = new DiskFaults(parts, this.#common);
   }
 
@@ -244,8 +246,8 @@ export class Faults {
         // Observers wait for the request or the step, and call `beginSoon`.
         return;
       case "wrong-store": {
-        const computers = fault.node === null ? this.#computers : [this.find(fault.node)];
-        this.#common.endLater(fault, beginWrongStore(computers, fault));
+        const only = fault.node === null ? null : this.find(fault.node);
+        this.#common.endLater(fault, this.#wrongStores.begin(fault, only));
         return;
       }
       case "cluster-copy":
@@ -281,9 +283,11 @@ export class Faults {
       case "copied-disk":
         this.#copyDisk(fault);
         return;
-      case "restore":
-        this.#parts.clusterOf(this.find(fault.node)).replacements.restore(fault);
+      case "restore": {
+        const log = this.#parts.clusterOf(this.find(fault.node)).replacements.restore(fault);
+        if (log !== null) this.#wrongStores.restored(log.objects?.objects ?? []);
         return;
+      }
       case "restart":
         for (const { replacements } of this.#parts.clusters) replacements.beginRestart(fault);
         return;

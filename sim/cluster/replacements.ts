@@ -3,6 +3,7 @@
 // committed entry. A copy that its node detects does not wait.
 
 import { DamagedObjectsError } from "../../src/backup/objects.ts";
+import type { RestoredLog } from "../../src/backup/restore.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { ObjectStore } from "../../src/offline/stored-objects.ts";
 import type { RaftStatus } from "../../src/raft/protocol.ts";
@@ -80,7 +81,7 @@ export class Replacements {
   #restored(backup: BackupFacts, as: Pick<RestoredAs, "identity" | "address" | "nowMs">) {
     const { producersMax, store } = this.#parts;
     try {
-      return restoredDisk(backup, { ...as, producersMax, store }).image;
+      return restoredDisk(backup, { ...as, producersMax, store });
     } catch (error) {
       if (error instanceof DamagedObjectsError) return null;
       throw error;
@@ -181,23 +182,26 @@ export class Replacements {
     return spared;
   }
 
-  /** Ends the old cluster. The new one need not have what the old one had confirmed. */
-  restore(planned: PlannedRestore): void {
+  /**
+   * Ends the old cluster. The new one need not have what the old one had confirmed. Returns null if
+   * no backup can be restored.
+   */
+  restore(planned: PlannedRestore): RestoredLog | null {
     const { timeline, computers, damage, observers } = this.#parts;
     const backup = this.#backupFor(planned);
     const computer = computers.find(({ place }) => place === planned.node);
-    if (this.#isOver || backup === null || computer === undefined) return;
+    if (this.#isOver || backup === null || computer === undefined) return null;
     const clusterId = hexOf(`cluster of ${planned.atMs}`);
     const identity = { clusterId, nodeName: computer.member, instanceId: hexOf(`${planned.atMs}`) };
     const { address } = computer;
     const nowMs = WALL_AT_START_MS + planned.atMs;
-    const image = this.#restored(backup, { identity, address, nowMs });
-    if (image === null) return;
+    const restored = this.#restored(backup, { identity, address, nowMs });
+    if (restored === null) return null;
     observers.notify("clusterRestored", computer, computers);
     for (const each of computers) {
       each.isHeld = true;
       each.replaceDisk(
-        each === computer ? image : NOTHING,
+        each === computer ? restored.image : NOTHING,
         each === computer ? planned.ageMs : null,
       );
       each.reassign(clusterId);
@@ -216,6 +220,7 @@ export class Replacements {
         each.maybeStart();
       }
     });
+    return restored.result;
   }
 
   /** Drops the faults that still wait. */

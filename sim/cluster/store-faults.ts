@@ -1,6 +1,7 @@
 // The faults of the object store, and those that wait for a step of offloading. Each step takes
 // milliseconds, so faults at fixed times hardly ever meet one.
 
+import type { NeededObject } from "../../src/backup/objects.ts";
 import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { EntryHead } from "../../src/entries/entry.ts";
@@ -51,32 +52,56 @@ export function beginStoreFault(
     : store.damage(name, (bytes) => harmed(bytes, fault));
 }
 
-/** Restarts the computers with the same wrong setting, and returns what corrects it. */
-export function beginWrongStore(
-  computers: readonly SimComputer[],
-  { how, node, topic, atMs }: Planned<"wrong-store">,
-): () => void {
-  const listsObject = ({ host }: SimComputer): boolean =>
-    (host?.topicMetrics().topics ?? []).some(
-      ({ name, offloadedBytes }) =>
-        offloadedBytes > 0 && (topic === undefined || name === nameOf(topic)),
-    );
-  if (node === null && !computers.some(listsObject)) return () => undefined;
-  const restartWith = (settings: SimComputer["storeSettings"]) => {
-    for (const computer of computers) {
-      computer.storeSettings = settings;
-      computer.crashFor("process", 20);
+/**
+ * Gives computers a wrong store, path or key. A setting that all of them share is wrong only if the
+ * log lists an object that contradicts it. Otherwise it is simply the cluster's configuration.
+ */
+export class WrongStores {
+  readonly #all: readonly SimComputer[];
+  #onAll: Planned<"wrong-store"> | null = null;
+
+  constructor(all: readonly SimComputer[]) {
+    this.#all = all;
+  }
+
+  /** Restarts one computer, or all, with the setting. Returns what corrects it. */
+  begin(fault: Planned<"wrong-store">, only: SimComputer | null): () => void {
+    if (only === null) {
+      const topics = this.#all.flatMap(({ host }) => host?.topicMetrics().topics ?? []);
+      if (!topics.some(({ name, offloadedBytes }) => offloadedBytes > 0 && isAbout(fault, name)))
+        return () => undefined;
+      this.#onAll = fault;
     }
-  };
-  const typo = `typo ${node} ${atMs}`;
-  const wrong = {
-    path: { path: typo },
-    key: { keyIds: [typo] },
-    "no-key": { keyIds: [] },
-    "no-store": null,
-  };
-  restartWith(wrong[how]);
-  return () => restartWith({});
+    const restartWith = (settings: SimComputer["storeSettings"]) => {
+      for (const computer of only === null ? this.#all : [only]) {
+        computer.storeSettings = settings;
+        computer.crashFor("process", 20);
+      }
+    };
+    const typo = `typo ${fault.node} ${fault.atMs}`;
+    const wrong = {
+      path: { path: typo },
+      key: { keyIds: [typo] },
+      "no-key": { keyIds: [] },
+      "no-store": null,
+    };
+    restartWith(wrong[fault.how]);
+    return () => {
+      if (this.#onAll === fault) this.#onAll = null;
+      restartWith({});
+    };
+  }
+
+  /** A backup with these objects has replaced the log. It may be older than the first object. */
+  restored(objects: readonly NeededObject[]): void {
+    const fault = this.#onAll;
+    if (fault === null || objects.some(({ topic }) => isAbout(fault, topic))) return;
+    for (const computer of this.#all) computer.storeSettings = {};
+  }
+}
+
+function isAbout({ topic }: Planned<"wrong-store">, name: string): boolean {
+  return topic === undefined || name === nameOf(topic);
 }
 
 function harmed(bytes: FrozenBytes, { how }: Planned<"damaged-object">): FrozenBytes | null {
