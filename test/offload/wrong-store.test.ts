@@ -74,6 +74,32 @@ test.each(["voters", "learners"])("a leader without the key of its %s uploads no
   expect(cluster.logged("offload-store-wrong")).toMatch(/has no offload-key-file/);
 });
 
+test.each(["is removed", "gives up its key"])("a learner that has refused plaintext %s", (then) => {
+  const cluster = new Cluster();
+  const { leader, followers } = cluster;
+  const keyed = followers.slice(0, 1);
+  const change = (kind: string, members: typeof followers) => {
+    for (const { name } of members)
+      expect(cluster.ask({ kind: "change-membership", change: { kind, name } }).kind).not.toBe(
+        "fault",
+      );
+  };
+  cluster.restart(keyed, RIGHT);
+  change("demote", followers);
+  cluster.create("t");
+  cluster.put("t", 10);
+  cluster.wait(4000);
+  if (then === "is removed") {
+    change("remove", keyed);
+    cluster.wait(60_000);
+    expect(leader.host?.offload()).toMatchObject({ objects: 0, storeFault: "missing-key" });
+    expect(leader.host?.offload()?.problem).toMatch(/had a key|no offload-key-file/);
+  }
+  cluster.restart(then === "is removed" ? [leader] : keyed, { keyIds: [] });
+  cluster.wait(60_000);
+  expect(leader.host?.offload()?.objects).toBeGreaterThan(0);
+});
+
 test("a wrong key is still reported when the last object that needs the right one has expired", () => {
   const cluster = encrypting(3);
   cluster.restart(cluster.members, { keyIds: ["new"] });

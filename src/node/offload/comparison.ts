@@ -25,7 +25,9 @@ const COMMIT_WAITS_MAX = 40;
 
 const NO_VOTER = "no other voter can be reached to compare an object";
 const NO_LEARNER =
-  "no learner can be reached to compare the first object: start one, or remove them";
+  "no learner can be reached to compare the first object: start one, or check this node's offload-to and offload-key-file and then remove them";
+const HAD_KEY =
+  "had a key when it last answered: set offload-key-file here, or restart this node to upload without encryption";
 const SILENT = "it does not answer";
 /** An outcome has only a text, so these two are part of the protocol. */
 const DISK_HUNG = "its disk does not respond";
@@ -61,6 +63,8 @@ export class ObjectComparison {
   #requestsMax = REQUESTS_MAX;
   /** The members that have not objected to objects without a key, in this leadership. */
   readonly #allowPlaintext = new Set<MemberId>();
+  /** The members that have a key which this leader lacks. They count even if they stop or leave. */
+  readonly #refusePlaintext = new Set<MemberId>();
   /** The voters whose last comparison has failed. */
   readonly #failing = new Set<MemberId>();
 
@@ -89,8 +93,9 @@ export class ObjectComparison {
   /** This node no longer leads. */
   reset(): void {
     this.#allowPlaintext.clear();
+    this.#refusePlaintext.clear();
     this.#failing.clear();
-    this.#check.notePlaintextRefused(false);
+    this.#check.forgetRefusal();
   }
 
   /** Throws if a member has a key. Until the first encrypted object, the log does not show that. */
@@ -99,8 +104,12 @@ export class ObjectComparison {
     for (const { id } of state.membership.members) {
       if (id === self || this.#allowPlaintext.has(id) || !this.#links.isUp(id)) continue;
       const why = yield* this.#ask(id, NO_OBJECT);
-      if (why !== SILENT && why !== DISK_HUNG) this.#allowPlaintext.add(id);
+      if (why === SILENT || why === DISK_HUNG) continue;
+      this.#allowPlaintext.add(id);
+      this.#refusePlaintext.delete(id);
     }
+    const [refuser] = this.#refusePlaintext;
+    if (refuser !== undefined) throw new Problem(`${nameOf(refuser)} ${HAD_KEY}`);
     const { witnesses } = this;
     if (witnesses.length > 0 && !witnesses.some((id) => this.#allowPlaintext.has(id)))
       throw new Problem(this.#noWitness);
@@ -148,6 +157,7 @@ export class ObjectComparison {
     this.#allowPlaintext.clear();
     const hasNoKey = this.#check.keyIds?.length === 0;
     this.#check.notePlaintextRefused(hasNoKey);
+    if (hasNoKey) this.#refusePlaintext.add(voter);
     const why = hasNoKey ? NEEDS_KEY : "its offload-key-file lacks the line `none`";
     throw new BadObject(`${nameOf(voter)} refuses objects without a key: ${why}`);
   }

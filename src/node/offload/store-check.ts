@@ -114,6 +114,11 @@ export class StoreCheck {
     this.#note("voters", isRefused ? { fault: "missing-key", why: NEEDS_KEY } : null);
   }
 
+  /** Only a leader is refused. The node still lacks its key, so nothing is logged as corrected. */
+  forgetRefusal(): void {
+    this.#findings.voters = null;
+  }
+
   /** Throws unless this is the store of the live objects. While there are none, any store passes. */
   *proveStore(): Task<void> {
     this.#needStore();
