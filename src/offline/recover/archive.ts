@@ -68,7 +68,9 @@ export class RecoveredArchive {
     const compacted = ranges.length === 0 ? [] : state.topics.compacted;
     this.losses = [
       ...ranges.map((range) => `${range}, damaged in every directory`),
-      ...describeTrims(this.trims, state).map((where) => `records ${where}, up to a gap`),
+      ...describeTrims(this.trims, state).map(
+        (where) => `records ${where}, up to a gap; the intact ones stay only in the old directory`,
+      ),
       ...compacted.map(({ name }) => `values and tombstones of ${name} in those entries`),
     ];
   }
