@@ -231,7 +231,9 @@ export class Maintenance {
    */
   retry(): void {
     if (isBeyond(this.#bounds.trimmed, this.#known)) this.wake();
-    if (!this.#isWorking && this.#parts.archive.hasTrimmed(this.#removable)) this.wake();
+    const { archive, hardState } = this.#parts;
+    if (!this.#isWorking && (hardState.lacksRoom || archive.hasTrimmed(this.#removable)))
+      this.wake();
     const waiting = this.#nextCheckpoint;
     if (waiting !== null && !this.#isWorking && this.#freesSegment(waiting.at)) this.wake();
   }
@@ -464,14 +466,14 @@ export class Maintenance {
   }
 
   *#removeSurplus(): Flow<void> {
-    const { checkpoints, segments } = this.#parts;
+    const { checkpoints, hardState } = this.#parts;
     // After the refill, the log may begin at one of these checkpoints again.
     if (this.#bounds.lacksStart) return;
     // Any checkpoint may have been the newest when a snapshot or backup began.
     if (this.#bounds.isPinned && this.#parts.archive.precedesLog) return;
     // Peers receive the checkpoint at the start of the log, so it is kept even if the first segment
     // begins before it.
-    const starts = segments.startIndexes.map((index) => later(index, this.#bounds.start.index));
+    const starts = this.#possibleStarts.map((index) => later(index, this.#bounds.start.index));
     const surplus = checkpoints.takeSurplus(starts, this.#earlier);
     if (surplus.length === 0) return;
     assert(
@@ -480,6 +482,20 @@ export class Maintenance {
     );
     // If a crash undoes a removal, the file is removed again later.
     yield* perform(...surplus.map((index) => unlink(checkpointFile(index))));
+    // A trim must get this room before the entries that wait.
+    if (hardState.lacksRoom) yield* this.#maybeNoteTrim();
+  }
+
+  /**
+   * The starts of the segments that keep a checkpoint. A member that catches up can fill its reserve
+   * with segments and their checkpoints, until it can record neither a vote nor a trim. Those
+   * checkpoints then give way; a later trim just frees these segments all at once.
+   */
+  get #possibleStarts(): readonly LogIndex[] {
+    const { segments, hardState, space, options } = this.#parts;
+    const isStuck = hardState.lacksRoom && space.isFull && !this.#bounds.isPinned;
+    const inReserve = isStuck ? Math.ceil(space.reserve.wholeBytes / options.segmentBytesMax) : 0;
+    return segments.startIndexes.slice(0, Math.max(1, segments.count - inReserve));
   }
 
   /** The checkpoints before the log that stay. They take little room, and none on a full disk. */

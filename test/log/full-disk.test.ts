@@ -323,6 +323,30 @@ describe("the reserve", () => {
     expect(driver.log.status()).toMatchObject({ durableIndex: 2, isReserved: false });
   });
 
+  test("that is used up on a copy-on-write disk gets room for a vote from the last checkpoints", () => {
+    const driver = openedLog({ ...RESERVED, preallocateBytes: 0 });
+    const entries = entriesAfter(LOG_START, 1, 60);
+    const checkpoints = () =>
+      [...driver.disk.killImage().keys()].filter((file) => file.endsWith(".checkpoint")).sort();
+    for (const entry of entries)
+      driver
+        .write({ entries: [entry] })
+        .checkpoint(pointAfter(entry))
+        .run();
+    const before = checkpoints();
+    driver.disk.isCopyOnWrite = true;
+    driver.disk.room = -4096;
+    driver
+      .write({ hardState: hardStateOf(5) })
+      .retry()
+      .retry();
+    const again = reopened(driver.disk.killImage(), RESERVED);
+    expect(again.opened?.hardState).toEqual(hardStateOf(5));
+    expect(again.allEntries()).toEqual(entries);
+    // The reserve has room for three segments.
+    expect(checkpoints()).toEqual(before.toSpliced(-4, 3));
+  });
+
   test("is released to open a directory on a full disk", () => {
     const driver = openedLog(RESERVED);
     const entries = entriesAfter(LOG_START, 1, 10);

@@ -34,7 +34,7 @@ import {
 } from "../../base/ids.ts";
 import type { EntryId, HardState } from "../../entries/entry.ts";
 import { type Founding, getFounding, putFounding } from "../../entries/founding.ts";
-import type { DiskSpace } from "../disk-space.ts";
+import { type DiskSpace, isFull } from "../disk-space.ts";
 import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
@@ -192,6 +192,8 @@ export function decodeSlot(bytes: Uint8Array, slot: SlotNumber): DecodedHardStat
 export class HardStateFile {
   /** Set once the log is open. A write may then release the reserve of a full disk. */
   space: Pick<DiskSpace, "withReserve"> | null = null;
+  /** The last write found no room, not even in the reserve. Only a copy-on-write disk does that. */
+  lacksRoom = false;
   #current: HardStateSlot;
   /** Number of the last write, whether it became durable or not. */
   #lastSequence: number;
@@ -233,6 +235,10 @@ export class HardStateFile {
       }
       this.#firstSlot = 0;
       this.#current = next;
+      this.lacksRoom = false;
+    } catch (thrown) {
+      this.lacksRoom = isFull(thrown);
+      throw thrown;
     } finally {
       this.#mutex.unlock();
     }
