@@ -219,6 +219,24 @@ test("a backup may run on a full disk, but does not hold up a deletion", () => {
   expect([ended(), node.stored("small")]).toEqual([1, 0]);
 });
 
+test.each([400, 700, 1000, 1300])("nor does one that begins %i ms after the deletion", (ms) => {
+  const node = start();
+  node.fill(["large"]);
+  node.create(["small"]);
+  // The record stays in the active segment, so one round cannot free it.
+  node.disk.fill(0, 2 * DISK_BYTES);
+  node.wait(ROUND_MS);
+  expect(node.put("small")).toBe("ok");
+  node.disk.fill(0, DISK_BYTES - 12_288);
+  for (let left = 600; left > 0 && node.host.status().disk.room !== "full"; left--) node.wait(10);
+  REMEDIES["a deletion"]?.(node);
+  node.wait(ms);
+  expect(node.host.status().disk.room).toBe("full");
+  expect(node.ask({ kind: "begin-backup" }).kind).toBe("backup-begun");
+  node.wait(ROUND_MS);
+  expect(node.stored("small")).toBe(0);
+});
+
 test("below feature level 3 records fill the disk, as with earlier releases", () => {
   const node = start(AGEING_LEVEL - 1);
   while (node.host.log().room === "plenty") expect(node.put("default", 100)).toBe("ok");

@@ -35,6 +35,8 @@ const POLLS = 60;
 const HURRY = 30;
 /** The active segment is sealed after this many rounds in which it has had dead records. */
 const SEAL_ROUNDS = 5;
+/** Trimmed records that are still in the log need rounds for a seal, a checkpoint and an adoption. */
+const FREEING_ROUNDS = 3;
 /** A file that is mostly live is copied once it has had dead records for this many rounds. */
 const DEAD_ROUNDS = 1440;
 /** A leader keeps its log for this many rounds for followers that are catching up. */
@@ -70,9 +72,10 @@ export class Archiving implements Duty {
   #hasFailed = false;
   #pausedRounds = 0;
   #pressure: Pressure = "plenty";
-  /** The last trim when this round began, and when the last one did that no pin has held up. */
-  #roundTrimIndex = 0;
-  #freedTrimIndex = 0;
+  /** The last trim when this round began; null if a pin holds it up. */
+  #roundTrimIndex: number | null = null;
+  /** The same for the last FREEING_ROUNDS rounds that no pin has held up, newest first. */
+  #freedTrimIndexes: readonly number[] = [];
 
   constructor(context: NodeContext, links: Ways) {
     const { replica, options, output, packing } = context;
@@ -134,9 +137,15 @@ export class Archiving implements Duty {
     return Math.min(this.#round, short) as Micros;
   }
 
-  /** Whether records are refused while those of a trim or a deletion may still take space. */
-  get #owesSpace(): boolean {
-    return this.#pressure === "full" && this.#freedTrimIndex < this.#lastTrimIndex;
+  /** Whether records are refused, and fewer than `rounds` have followed the last trim or deletion. */
+  #owesSpace(rounds: number): boolean {
+    const freedIndex = this.#freedTrimIndexes[rounds - 1] ?? 0;
+    return this.#pressure === "full" && freedIndex < this.#lastTrimIndex;
+  }
+
+  /** Whether a pin may keep removed records on a full disk. */
+  get #isHeldUp(): boolean {
+    return this.#context.replica.isPinned && this.#owesSpace(FREEING_ROUNDS);
   }
 
   /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
@@ -173,13 +182,13 @@ export class Archiving implements Duty {
     const { log } = this.#context.replica;
     this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
     this.#followGeneration();
-    if (this.#owesSpace && this.#context.replica.isPinned)
-      for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
+    if (this.#context.replica.isPinned) this.#roundTrimIndex = null;
+    if (this.#isHeldUp) for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
     if (log.merges.isRunning) return;
     // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
-    if (this.#phase === "resting" && this.#owesSpace && this.#context.replica.isPinned) return;
+    if (this.#phase === "resting" && this.#isHeldUp) return;
     // Reading keys can take minutes, so that waits until the trimmed records are gone.
-    if (this.#owesSpace && this.#phase === "reading") this.#compacting.cancel();
+    if (this.#owesSpace(1) && this.#phase === "reading") this.#compacting.cancel();
     // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
     if (this.#context.replica.state.featureLevel < ARCHIVE_LEVEL) {
       this.#maybeWarn();
@@ -219,7 +228,7 @@ export class Archiving implements Duty {
     const { replica } = this.#context;
     const { log, state, checkpoints } = replica;
     this.#phase = "adopting";
-    this.#roundTrimIndex = replica.isPinned ? this.#freedTrimIndex : this.#lastTrimIndex;
+    this.#roundTrimIndex = replica.isPinned ? null : this.#lastTrimIndex;
     this.#maybeSeal(now);
     // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
     if (checkpoints.index < Math.max(this.#lastTrimIndex, log.merges.activeSegment.before.index))
@@ -349,7 +358,11 @@ export class Archiving implements Duty {
   #rest(now: Instant): void {
     this.#phase = "resting";
     this.#next = this.#isNeeded(now) ? after(now, this.#restTime) : NEVER;
-    if (!this.#context.replica.isPinned) this.#freedTrimIndex = this.#roundTrimIndex;
+    if (this.#roundTrimIndex !== null)
+      this.#freedTrimIndexes = [this.#roundTrimIndex, ...this.#freedTrimIndexes].slice(
+        0,
+        FREEING_ROUNDS,
+      );
     this.#report(now);
     const { replica, output } = this.#context;
     replica.staleKeys.review(now);
