@@ -482,8 +482,10 @@ export class Maintenance {
     );
     // If a crash undoes a removal, the file is removed again later.
     yield* perform(...surplus.map((index) => unlink(checkpointFile(index))));
+    if (!hardState.lacksRoom) return;
     // A trim must get this room before the entries that wait.
-    if (hardState.lacksRoom) yield* this.#maybeNoteTrim();
+    yield* this.#maybeNoteTrim();
+    this.#hasWork = true;
   }
 
   /**

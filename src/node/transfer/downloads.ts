@@ -26,7 +26,7 @@ import { Download, type DownloadOptions, type SendTransfer } from "./download.ts
 import { PeerRotation } from "./peer-rotation.ts";
 
 const HAS_GAPS =
-  "archive files are lost or corrupt; their records cannot be read here until another member has sent them; if none has them, restore a backup or trim past them";
+  "archive files are lost or corrupt; their records cannot be read here until another member has sent them; if none has them, restore a backup, or trim them, which also deletes all earlier records of their partitions";
 
 export type DownloadEnded = (now: Instant, isDone: boolean) => void;
 
