@@ -1,7 +1,7 @@
 """Compares two clusters before a move from Kafka or back: records, retention and the groups' positions.
 
 It exits with 1 if the new cluster lacks something, and with 2 if it cannot tell. It changes no cluster
-without --set-groups, and never the old one. Each pass continues from the last. See docs/moving.md.
+without --set-groups, and never the old one. Each pass continues from the last. See docs/build/moving.md.
 """
 
 import argparse

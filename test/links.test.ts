@@ -49,7 +49,7 @@ test("the pages that other files name exist", () => {
     .filter((file) => !/^test\b.*\.json$/.test(file))
     .flatMap((file) => {
       const links =
-        readFileSync(file, "utf8").match(/\bdocs\/(?:internals\/)?[\w-]+\.md(?:#[\w-]+)?/g) ?? [];
+        readFileSync(file, "utf8").match(/\bdocs\/(?:[\w-]+\/)*[\w-]+\.md(?:#[\w-]+)?/g) ?? [];
       return links.map((link) => ({ file, link }));
     });
   expect(named).not.toEqual([]);
@@ -73,7 +73,7 @@ test("the README leads to every page of the manual", () => {
 });
 
 test("other files name a section by its anchor, which can be checked", () => {
-  const byTitle = /docs\/[\w-]+\.md, "?[A-Z]|" in docs\/\w/;
+  const byTitle = /docs\/[\w/-]+\.md, "?[A-Z]|" in docs\/\w/;
   const others = files.filter((file) => /^(src|deploy)\//.test(file));
   expect(others.filter((file) => byTitle.test(readFileSync(file, "utf8")))).toEqual([]);
 });

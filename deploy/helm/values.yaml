@@ -1,4 +1,4 @@
-# values.schema.json checks these values. docs/deploy-details.md explains changes of `replicas`.
+# values.schema.json checks these values. docs/operate/deploy.md explains changes of `replicas`.
 
 # Voters: 3 survive the loss of 1, 5 the loss of 2.
 replicas: 3
@@ -14,7 +14,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Settings of docs/reference.md, such as `topic-retention-ms: 7d` or `topic-partitions: 6`.
+# Settings of docs/reference/reference.md, such as `topic-retention-ms: 7d` or `topic-partitions: 6`.
 # Those of the cluster count at the first start; later use `cairn settings set`.
 settings: {}
 
@@ -46,7 +46,7 @@ gossip:
   # generates a key. `helm template` cannot keep one, so with Argo CD gossip is plain until you set this.
   keySecret: ""
 
-# Serves Kafka clients on port 9092: docs/kafka.md.
+# Serves Kafka clients on port 9092: docs/build/kafka.md.
 kafka:
   enabled: false
   # PLAINTEXT, SASL_PLAINTEXT, SSL or SASL_SSL. If empty, TLS with a certificate or a password. With
@@ -76,7 +76,7 @@ kafka:
     # Of each Service. $(CAIRN_NODE_NAME) is replaced, for example for external-dns.
     annotations: {}
 
-# Scheduled backups: docs/backups.md.
+# Scheduled backups: docs/operate/backups.md.
 backups:
   # s3://bucket/path; none if empty.
   to: ""
@@ -92,7 +92,7 @@ backups:
   # A Secret whose entry `keys` encrypts the backups. Keep a copy elsewhere.
   keySecret: ""
 
-# Old records in object storage: docs/offloading.md.
+# Old records in object storage: docs/operate/offloading.md.
 offload:
   # s3://bucket/path; none if empty.
   to: ""
@@ -106,7 +106,7 @@ offload:
   # A Secret whose entry `keys` encrypts the objects. Keep a copy elsewhere.
   keySecret: ""
 
-# Fills the new volume of a single pod from a backup, with the Secrets of `backups`: docs/deploy.md.
+# Fills the new volume of a single pod from a backup, with the Secrets of `backups`: docs/operate/deploy.md.
 restore:
   # s3://bucket/path, or a path in one of extraVolumeMounts.
   from: ""
@@ -126,7 +126,7 @@ podSecurityContext: {}
 # Of the pods' service account, for example eks.amazonaws.com/role-arn.
 accountAnnotations: {}
 
-# The volume of each pod. It stays when its pod goes. To grow it, see docs/deploy.md.
+# The volume of each pod. It stays when its pod goes. To grow it, see docs/operate/deploy.md.
 persistence:
   size: 20Gi
   # The cluster's default if empty. Take a local or block volume, never a network file system.
@@ -142,7 +142,7 @@ resources:
 # How long a pod may take to stop. It hands over leadership, and leaves the cluster if it is scaled away.
 stopSeconds: 60
 
-# Lets an upgrade restart pods although that stops the majority: docs/deploy-details.md.
+# Lets an upgrade restart pods although that stops the majority: docs/operate/deploy.md.
 allowOutage: false
 
 # required: never two pods on one node. preferred: avoid it.

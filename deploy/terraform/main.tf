@@ -1,5 +1,5 @@
 # Three machines on AWS, each in a zone of its own, with an encrypted disk and an address that survive
-# the machine. docs/deploy.md has the steps before and after.
+# the machine. docs/operate/deploy.md has the steps before and after.
 
 terraform {
   required_version = ">= 1.6"

@@ -1,4 +1,4 @@
-# Appends and reads a record on a development cluster. docs/rest-grpc.md#grpc says how to run it.
+# Appends and reads a record on a development cluster. docs/interfaces/rest-grpc.md#grpc says how to run it.
 
 import random
 import sys

@@ -1,4 +1,4 @@
-// Renders docs/client-api.md from the client's exports. Signatures are fenced as `typescript`, because
+// Renders docs/reference/client-api.md from the client's exports. Signatures are fenced as `typescript`, because
 // the tests run every block that is fenced as `ts`.
 
 import type { Declaration, Member } from "./declarations.ts";
@@ -18,7 +18,7 @@ const MAIN = [
 const INTRODUCTION = `# Client API
 
 This page lists every export of \`cairnlog/client\` and \`cairnlog-client\`. Your editor shows the same comments.
-Read [Client](client.md) first; the examples here continue those of that page.
+Read [Client](../build/client.md) first; the examples here continue those of that page.
 
 Besides the [errors](reference.md#error-codes) that a method names, any call can fail with "malformed" for an invalid argument,
 "unauthenticated" or "permission-denied" for missing rights, "cancelled" after its \`signal\`, and "closed" after \`close\`.

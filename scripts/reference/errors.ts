@@ -11,7 +11,7 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "not-leader": "Ask the leader that the reply names, or wait for an election.",
   "not-serving": "The node is starting, stopping or recovering. Ask another.",
   overloaded: "A limit was reached and nothing was done. Retry after the given delay.",
-  "disk-full": "Nothing was written. [Make room](disks.md#full-disks).",
+  "disk-full": "Nothing was written. [Make room](../operate/disks.md#full-disks).",
   "disk-failed": "This member's disk has failed. Ask another.",
   damaged:
     "The entry or its offloaded object is corrupt. If other voters may have the entry, you get `not-serving` instead.",
@@ -19,11 +19,11 @@ export const ERRORS: Readonly<Record<CairnErrorCode, string>> = {
   "other-cluster": "The address is wrong, or the cluster was restored. Connect again.",
   "records-lost": "A restore lost acknowledged records, which `facts` names. Append them again.",
   "offset-out-of-range": "The offset is trimmed or past the end.",
-  "permission-denied": "No [access rule](security.md) allows the call.",
+  "permission-denied": "No [access rule](../operate/security.md) allows the call.",
   unauthenticated: "The password is wrong or missing, or the certificate names no single subject.",
   malformed: "The request is invalid.",
   "record-too-large":
-    "Split the record, or [raise the topic's limit](configuration.md#large-messages).",
+    "Split the record, or [raise the topic's limit](../operate/configuration.md#large-messages).",
   "sequence-gap": "Send the batch with the sequence `facts.expected` first.",
   "duplicate-forgotten": "The batch is already stored, at an offset no longer remembered.",
   "producer-fenced":

@@ -1,5 +1,5 @@
-// `npm run docs` writes docs/reference.md: template.md, filled with tables from the program's own
-// definitions. It also writes docs/client-api.md from the comments of the client's types. With --check
+// `npm run docs` writes docs/reference/reference.md: template.md, filled with tables from the program's own
+// definitions. It also writes docs/reference/client-api.md from the comments of the client's types. With --check
 // it writes nothing, and fails if a page is stale.
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -153,7 +153,7 @@ const problems = [
   ...settingMismatches(template),
   ...missingComments(client),
 ];
-const pages = { "docs/reference.md": render(template), "docs/client-api.md": clientApi(client) };
+const pages = { "docs/reference/reference.md": render(template), "docs/reference/client-api.md": clientApi(client) };
 for (const [file, page] of Object.entries(pages)) {
   if (values.check !== true) writeFileSync(file, page);
   else if (readFileSync(file, "utf8") !== page) problems.push(`${file} is stale: run npm run docs`);

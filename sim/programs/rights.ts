@@ -11,7 +11,7 @@ import type { NodeService } from "./node-service.ts";
 import { type Environment, sleep } from "./program-host.ts";
 import { report, servicesOf, within } from "./schedule.ts";
 
-/** As docs/guarantees.md promises. */
+/** As docs/start/guarantees.md promises. */
 const REVOCATION_MS = 10_000;
 const READ_EVERY_MS = 400;
 const RETRY_MS = 100;

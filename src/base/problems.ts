@@ -56,11 +56,11 @@ export const AGENT_PROBLEMS = {
   ),
   "member-unreachable": fault(
     "it cannot be reached",
-    "start it, or check its log and the network; if its machine is lost, see docs/runbooks.md",
+    "start it, or check its log and the network; if its machine is lost, see docs/operate/runbooks.md",
   ),
   "disk-failed": fault(
     "its disk has failed, and it acknowledges nothing",
-    "keep the other members up, repair the disk and restart this agent; keep its directory (docs/runbooks.md#a-disk-has-failed)",
+    "keep the other members up, repair the disk and restart this agent; keep its directory (docs/operate/runbooks.md#a-disk-has-failed)",
   ),
   "no-inodes": fault(
     "its file system has free space, but almost no inodes for new files",
@@ -68,7 +68,7 @@ export const AGENT_PROBLEMS = {
   ),
   "clusters-differ": fault(
     "the members belong to different clusters",
-    "after a restore or recovery, stop and disable the agents of the older cluster now, and keep their directories (docs/runbooks.md#old-machines-have-returned); if the newer one is only a trial, stop that instead; otherwise check the addresses",
+    "after a restore or recovery, stop and disable the agents of the older cluster now, and keep their directories (docs/operate/runbooks.md#old-machines-have-returned); if the newer one is only a trial, stop that instead; otherwise check the addresses",
   ),
   "member-runs-twice": fault(
     "two processes run on copies of its data directory",
@@ -132,7 +132,7 @@ export const AGENT_PROBLEMS = {
   ),
   "certificate-ends": fault(
     "its certificate or authority ends soon",
-    "find it with `cairn certs show`, and renew it (docs/security.md#rotation)",
+    "find it with `cairn certs show`, and renew it (docs/operate/security.md#rotation)",
   ),
   "clock-wrong": fault("its clock differs from most others", "synchronize the clocks with NTP"),
   "backup-overdue": fault(
@@ -225,7 +225,7 @@ export const AGENT_PROBLEMS = {
   ),
   "versions-differ": warning(
     "members run different versions",
-    "run the same version on every member (docs/upgrading.md)",
+    "run the same version on every member (docs/operate/upgrading.md)",
   ),
   "upgrade-unfinished": warning(
     "the feature level is lower than this version allows",
@@ -291,7 +291,7 @@ const CLIENT_PROBLEMS = {
   "no-leader": fault("it knows no leader", "start a majority of the voters, and check the network"),
   "majority-lost": fault(
     "the cluster has no majority without these voters, and takes no writes",
-    "bring them back with their directories, or repair the network, and nothing is lost; only if their disks are gone for good, use `cairn recover` (docs/runbooks.md#the-majority-is-lost)",
+    "bring them back with their directories, or repair the network, and nothing is lost; only if their disks are gone for good, use `cairn recover` (docs/operate/runbooks.md#the-majority-is-lost)",
   ),
   "link-down": fault(
     "they answer, but have no link to each other",
@@ -303,14 +303,14 @@ const CLIENT_PROBLEMS = {
   ),
   "member-wiped": fault(
     "it answers with an empty or another data directory",
-    "check that its volume is mounted; otherwise wait until the leader has replaced it (docs/members.md)",
+    "check that its volume is mounted; otherwise wait until the leader has replaced it (docs/operate/members.md)",
   ),
   "address-unused": warning(
     "this command was given an address that does not answer, and that no member advertises",
     "correct the profile or --addr",
   ),
-  "log-trouble": fault("its log needs attention", "see docs/disks.md#disk-damage"),
-  "offload-trouble": fault("offloading is held up", "see docs/offloading.md"),
+  "log-trouble": fault("its log needs attention", "see docs/operate/disks.md#disk-damage"),
+  "offload-trouble": fault("offloading is held up", "see docs/operate/offloading.md"),
   "permission-denied": fault(
     "it denies this command",
     "compare its rules with those of the others",

@@ -7,7 +7,7 @@ import { MUTANTS } from "../mutants/catalogue.ts";
 import { tableOf, testedGuarantees } from "../mutants/guarantees.ts";
 
 test("every promise has a line", () => {
-  const promises = tableOf("guarantees.md", "Promises").map(([subject]) => subject);
+  const promises = tableOf("start/guarantees.md", "Promises").map(([subject]) => subject);
   expect(promises).toContain("Durability");
   expect(testedGuarantees().map(({ subject }) => subject)).toEqual(
     expect.arrayContaining(promises),

@@ -130,7 +130,7 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   }
 
   test("has a listener outside, with a Service for each pod", () => {
-    const page = readFileSync(path.join(deployFolder, "../docs/deploy.md"), "utf8");
+    const page = readFileSync(path.join(deployFolder, "../docs/operate/deploy.md"), "utf8");
     const documented = parseAllDocuments(/^kafka:\n[^`]*/m.exec(page)?.[0] ?? "")[0]?.toJS();
     const values = Object.entries(documented).map(
       ([key, value]) => `${key}=${JSON.stringify(value)}`,

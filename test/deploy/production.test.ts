@@ -1,4 +1,4 @@
-// The commands of docs/production.md and docs/runbooks.md, on three machines and an operator's computer.
+// The commands of docs/operate/production.md and docs/operate/runbooks.md, on three machines and an operator's computer.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -15,8 +15,8 @@ import { blocksOf } from "./page.ts";
 import { deployFolder, fetchTool } from "./tools.ts";
 
 useProgram();
-const PAGE = "docs/production.md";
-const RUNBOOKS = "docs/runbooks.md";
+const PAGE = "docs/operate/production.md";
+const RUNBOOKS = "docs/operate/runbooks.md";
 const unit = readFileSync(path.join(deployFolder, "systemd", "cairn.service"), "utf8");
 const command = /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "";
 /** In place of `npm install`, which needs a registry. */

@@ -1,4 +1,4 @@
-// The commands of docs/deploy.md and docs/members.md on three machines: one node serves, and grows
+// The commands of docs/operate/deploy.md and docs/operate/members.md on three machines: one node serves, and grows
 // to three. Its first node restarts meanwhile, and no record is lost.
 
 import { beforeAll, describe, expect, test } from "vitest";
@@ -44,7 +44,7 @@ describe.skipIf(!hasMachines)("one node", () => {
   });
 
   test("grows to three, though it restarts in between", async () => {
-    const [certificates = "", start, add = ""] = blocksOf("Grow to three", "docs/members.md");
+    const [certificates = "", start, add = ""] = blocksOf("Grow to three", "docs/operate/members.md");
     on("n1").run(certificates);
     for (const line of split(start).agents) {
       const name = /--node-name (\S+)/.exec(line)?.[1] ?? "";

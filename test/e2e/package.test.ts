@@ -113,7 +113,7 @@ describe("the packed package", () => {
       const links = textOf(page).match(/(?<=\]\()[^):#]+(?=[#)])/g) ?? [];
       return links.map((link) => join(dirname(page), link));
     });
-    expect(targets).toContain("docs/client.md");
+    expect(targets).toContain("docs/build/client.md");
     expect(targets.filter(isMissing)).toEqual([]);
   });
 

@@ -1,4 +1,4 @@
-// The three machines of docs/deploy.md, run as written, but with loopback addresses.
+// The three machines of docs/operate/deploy.md, run as written, but with loopback addresses.
 
 import { writeFileSync } from "node:fs";
 import path from "node:path";

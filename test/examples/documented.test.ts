@@ -13,13 +13,13 @@ import { cases, withSeed } from "../effort.ts";
 
 const pages = [
   "README.md",
-  "docs/client.md",
-  "docs/client-details.md",
-  "docs/client-api.md",
-  "docs/workers.md",
-  "docs/embedding.md",
-  "docs/transactions.md",
-  "docs/simulate-your-own.md",
+  "docs/build/client.md",
+  "docs/build/client.md",
+  "docs/reference/client-api.md",
+  "docs/build/workers.md",
+  "docs/interfaces/embedding.md",
+  "docs/build/transactions.md",
+  "docs/test/simulate-your-own.md",
 ];
 // Inside the repository, where "cairnlog/client" is this very package.
 const folder = useFolder(true);
@@ -99,7 +99,7 @@ test("the examples of the pages compile and run", { timeout: 120_000 }, async ()
 });
 
 test("the first worker continues where it stopped", { timeout: 60_000 }, async () => {
-  const text = readFileSync(path.join(repository, "docs/getting-started.md"), "utf8");
+  const text = readFileSync(path.join(repository, "docs/start/getting-started.md"), "utf8");
   const blocks = [...text.matchAll(/```(?:js|text)\n(.*?)```/gs)];
   const [order = "", worker = "", printed] = blocks.map(([, block]) => block);
   writeFileSync(path.join(folder, "order.mjs"), order);
@@ -130,7 +130,7 @@ test.each([
 
 // Each of those tests has a timeout of its own.
 test("the tests of the pages on testing pass", { timeout: 600_000 }, async () => {
-  const text = ["docs/testing.md", "docs/testing-examples.md"]
+  const text = ["docs/test/testing.md", "docs/test/testing-examples.md"]
     .map((page) => readFileSync(path.join(repository, page), "utf8"))
     .join("\n");
   for (const [at, [, block = ""]] of [...text.matchAll(/```ts\n([\s\S]*?)```/g)].entries()) {

@@ -1,4 +1,4 @@
-// The steps of docs/simulate-your-own.md: the first program fails as the page shows, and the
+// The steps of docs/test/simulate-your-own.md: the first program fails as the page shows, and the
 // corrected one passes.
 
 import { spawnSync } from "node:child_process";
@@ -9,7 +9,7 @@ import { expect, test } from "vitest";
 import { repository, useFolder } from "../e2e/program.ts";
 import { withSeed } from "../effort.ts";
 
-const page = readFileSync(path.join(repository, "docs/simulate-your-own.md"), "utf8");
+const page = readFileSync(path.join(repository, "docs/test/simulate-your-own.md"), "utf8");
 const [program = "", corrected = "", property = ""] = [
   ...page.matchAll(/```js\n([\s\S]*?)```/g),
 ].map((match) => match[1]);

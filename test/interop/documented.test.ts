@@ -1,4 +1,4 @@
-// The Go and the Python program of docs/rest-grpc.md: clients are generated as the page says,
+// The Go and the Python program of docs/interfaces/rest-grpc.md: clients are generated as the page says,
 // by the compilers of Debian, and run against a development cluster.
 
 import { spawnSync } from "node:child_process";
@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Running, repository, start, useFolder, useProgram } from "../e2e/program.ts";
 
 useProgram();
-const page = readFileSync(path.join(repository, "docs", "rest-grpc.md"), "utf8");
+const page = readFileSync(path.join(repository, "docs/interfaces/rest-grpc.md"), "utf8");
 const folder = useFolder();
 const goModule = path.join(folder, "go", "src", "example");
 const tools = `eval "$('${repository}scripts/ci-tools' env)"`;

@@ -157,7 +157,7 @@ test.each([
 
 test("the manual's command makes an ES module with esbuild", async () => {
   write("app.ts", MAIN);
-  const command = blocksOf("Packages", "docs/client-details.md").find((block) =>
+  const command = blocksOf("Packages", "docs/build/client.md").find((block) =>
     block.includes("esbuild"),
   );
   await run(project, "sh", "-ec", command ?? "false");

@@ -11,7 +11,7 @@ import { useGuest } from "./guest.ts";
 const guest = useGuest();
 const folder = useFolder();
 const [build = "", ...use] = blocksOf("Containers").join("").trim().split("\n");
-const kafkaPage = readFileSync("docs/kafka.md", "utf8");
+const kafkaPage = readFileSync("docs/build/kafka.md", "utf8");
 const THREE = "docker compose --file deploy/compose.yaml";
 const SINGLE = "export COMPOSE_FILE=deploy/compose.single.yaml";
 
@@ -63,7 +63,7 @@ test("one container without certificates replaces Kafka", async () => {
   expect(await roundTrip(`${kcatIn("deploy_default")} -b kafka:19092`, "inside")).toContain(
     "outside\ninside",
   );
-  expect(await guest.run(`${SINGLE}; ${blocksOf("In a container", "docs/kafka.md")[0]}`)).toMatch(
+  expect(await guest.run(`${SINGLE}; ${blocksOf("In a container", "docs/build/kafka.md")[0]}`)).toMatch(
     /^orders\s/m,
   );
   expect(await guest.run(`${SINGLE}; docker compose logs; docker compose down`)).toMatch(

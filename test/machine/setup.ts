@@ -66,7 +66,7 @@ function buildGuest(): string {
 /** By the lines of the production page, in a shell that still has the strict umask of its first step. */
 function installPackage(job: string): void {
   process.stderr.write("packing and installing the package\n");
-  const page = readFileSync(path.join(root, "docs/production.md"), "utf8");
+  const page = readFileSync(path.join(root, "docs/operate/production.md"), "utf8");
   const [, lines = "false"] = /```sh\n([^`]*npm install --global.*)/.exec(page) ?? [];
   const prefix = path.join(job, "prefix");
   mkdirSync(prefix);

@@ -1,4 +1,4 @@
-// The machine's steps of docs/production.md under systemd, for a single node: it has no peer that
+// The machine's steps of docs/operate/production.md under systemd, for a single node: it has no peer that
 // would hide a lost disk.
 
 import { readFileSync } from "node:fs";
@@ -7,8 +7,8 @@ import { blocksOf } from "../deploy/page.ts";
 import { useGuest } from "./guest.ts";
 
 const guest = useGuest();
-const [install = "", mount = "", ...start] = blocksOf("On each machine", "docs/production.md");
-const [, settings] = /```yaml\n(node-name[^`]*)/.exec(readFileSync("docs/deploy.md", "utf8")) ?? [];
+const [install = "", mount = "", ...start] = blocksOf("On each machine", "docs/operate/production.md");
+const [, settings] = /```yaml\n(node-name[^`]*)/.exec(readFileSync("docs/operate/deploy.md", "utf8")) ?? [];
 const AS_ROOT = "--addr 127.0.0.1:8400 --certs-dir certs";
 const read = () =>
   guest.run(`systemctl start cairn; cairn consume --topic orders ${AS_ROOT} 2> /dev/null`);

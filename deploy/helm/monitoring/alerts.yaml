@@ -44,7 +44,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is in a restored or recovered cluster, and members of the older one still run"
-          what_to_do: "They may acknowledge records that the newer cluster never gets. cairn doctor names them: stop and disable their agents (docs/runbooks.md)."
+          what_to_do: "They may acknowledge records that the newer cluster never gets. cairn doctor names them: stop and disable their agents (docs/operate/runbooks.md)."
       - alert: CairnLeaderChanges
         # By the term, which outlives a restart; the counters of events do not.
         expr: max by (cairn_cluster) (max_over_time(cairn_raft_term{job="cairn"}[15m]) - min_over_time(cairn_raft_term{job="cairn"}[15m])) > 3
@@ -87,7 +87,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses nearly all its memory"
-          what_to_do: "Give it more memory, or lower its limits (docs/configuration.md#memory)."
+          what_to_do: "Give it more memory, or lower its limits (docs/operate/configuration.md#memory)."
       - alert: CairnRestarting
         # The range keeps the alert on while the member is down again.
         expr: max_over_time(cairn_node_condition{job="cairn", condition="restarting"}[5m]) == 1
@@ -154,7 +154,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The cluster refuses calls because it is busy, or a limit is reached"
-          what_to_do: "Run cairn status. Batch appends, spread reads over the followers, or raise the limits (docs/reference.md)."
+          what_to_do: "Run cairn status. Batch appends, spread reads over the followers, or raise the limits (docs/reference/reference.md)."
       - alert: CairnLimitNear
         expr: max by (cairn_cluster, limit) (cairn_limit_in_use{job="cairn"} / cairn_limit_max{job="cairn"}) >= 0.8
         for: 5m

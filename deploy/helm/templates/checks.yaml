@@ -79,7 +79,7 @@
 {{- end }}
 {{- $isBareMajority := eq (sub $count (len $down)) (add1 (div $count 2)) }}
 {{- if and $down $isBareMajority (not (has (printf "%s-%d" $name (sub $count 1)) $down)) }}
-{{- fail (printf "this upgrade would stop the majority, because it restarts pods while these are not ready: %s. Bring them back first. If that needs this upgrade, see allowOutage in docs/deploy-details.md" (join ", " $down)) }}
+{{- fail (printf "this upgrade would stop the majority, because it restarts pods while these are not ready: %s. Bring them back first. If that needs this upgrade, see allowOutage in docs/operate/deploy.md" (join ", " $down)) }}
 {{- end }}
 {{- end }}
 {{- /* New pods could not join the old ones, and the update of the old ones would wait for them. */}}

@@ -15,7 +15,7 @@ import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { Checker } from "../checker.ts";
 
-/** docs/failure-model.md: clocks that differ by less than two seconds count as equal. */
+/** docs/reference/failure-model.md: clocks that differ by less than two seconds count as equal. */
 const AGREEMENT_MS = 2000;
 /** A clock that is a year behind may show a date that Cairn takes for a clock that was never set. */
 const UNSET_MS = 365 * 24 * 3_600_000;

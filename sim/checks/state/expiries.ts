@@ -1,5 +1,5 @@
 // Checks each committed entry that removes a producer, a transactional id or a group, against the
-// table in docs/failure-model.md: the living are not pushed out. It shares no code with src/state.
+// table in docs/reference/failure-model.md: the living are not pushed out. It shares no code with src/state.
 
 import { type SettingChanges, withStandards } from "../../../src/entries/cluster-settings.ts";
 import { type EntryHead, isMarker, partitionOf } from "../../../src/entries/entry.ts";

@@ -1,5 +1,5 @@
 // Runs the clocks of a node alone, with retention by age and the part that sets log time back
-// (docs/failure-model.md#clocks). In some runs a minority of the voters has any time. In the others all
+// (docs/reference/failure-model.md#clocks). In some runs a minority of the voters has any time. In the others all
 // clocks leap ahead together and are corrected. No record may be removed before its time.
 
 import {

@@ -88,7 +88,7 @@ export const LIBRARY = {
     const owner = { kind: "topic-owner", topic: s.topic(), atMs: 0, ...s.spread(8) } as const;
     const bytes = s.pick(10_000, 40_000);
     s.programs.push({ ...owner, bytes });
-    // On a filled disk, a trim can pass only a batch that fits the reserve (docs/failure-model.md).
+    // On a filled disk, a trim can pass only a batch that fits the reserve (docs/reference/failure-model.md).
     if (s.has("filled disk") && bytes > s.options.reserveEntriesBytes)
       s.tune({ reserveEntriesBytes: 2 * bytes });
     freezeLeader(s);

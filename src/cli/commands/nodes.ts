@@ -10,7 +10,7 @@ export function addAgent(root: Command, program: Program): void {
     .summary("run one node")
     .description("Run one node. Flag > environment (CAIRN_DATA_DIR) > --config-file > default.")
     .option("--check", "only check the settings and their files")
-    .notes(`Example, one of three machines (in full: docs/deploy.md):
+    .notes(`Example, one of three machines (in full: docs/operate/deploy.md):
   cairn agent --node-name n1 --data-dir /var/lib/cairn --certs-dir certs \\
     --peers n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400`);
   for (const [name, { argument, help, isEveryday }] of program.settings?.SETTINGS ?? []) {

@@ -73,7 +73,7 @@ export function addBackup(root: Command, version: string): void {
     .summary("back up the log of a running node")
     .description(
       "Copy the log of a running node, and verify the copy. It has every record acknowledged " +
-        "before the start. Needs the action `admin`. See docs/backups.md.",
+        "before the start. Needs the action `admin`. See docs/operate/backups.md.",
     )
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
@@ -180,7 +180,7 @@ export function addRecover(root: Command): void {
     .option("--json", "print one JSON object at the end")
     .notes(`Refuses if the given nodes and those that answer are a majority: start them
 instead. Corrupt entries are copied from the other directories. Read
-docs/backups.md first.
+docs/operate/backups.md first.
 
 Example:
   cairn recover /var/lib/cairn-n2`)

@@ -11,7 +11,7 @@ export function addTest(root: Command): void {
     .description(
       "Run a Kafka program under one fault after another, and check its work each time. " +
         "The commands get KAFKA_BOOTSTRAP_SERVERS, and an empty folder in CAIRN_RUN_DIR. " +
-        "See docs/crash-testing.md.",
+        "See docs/test/crash-testing.md.",
     )
     .requiredOption("--service <COMMAND>", "the program")
     .requiredOption("--check <COMMAND>", "exits with 0 if the work is complete and correct")

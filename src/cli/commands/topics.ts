@@ -71,7 +71,7 @@ export function addOffload(root: Command): void {
   const offload = root
     .command("offload")
     .summary("show and maintain the records in object storage")
-    .description("Show and maintain the records in object storage. See docs/offloading.md.")
+    .description("Show and maintain the records in object storage. See docs/operate/offloading.md.")
     .notes("Example:\n  cairn offload");
   const module = () => import("../offload.ts");
   adderTo(offload, true)("status", "Show what is local, offloaded and waiting.", "status").action(

@@ -20,7 +20,7 @@ export function describeNextSteps(node: NewNode): string[] {
   const settings =
     configFile === undefined ? `${place} --certs-dir certs` : `--config-file ${quoted(configFile)}`;
   return [
-    "Use it on one machine only. The next steps (in full: docs/runbooks.md):",
+    "Use it on one machine only. The next steps (in full: docs/operate/runbooks.md):",
     "- If this replaces the old cluster, make sure that none of its machines returns with its agent running.",
     "- If the agents have backup-to, give all a new path: the old one belongs to the old cluster.",
     "- Start this node first: with its usual unit or command, if that has this name and directory, or else with",

@@ -61,6 +61,6 @@ function describeWait(voters: string): string {
   return (
     `the data directory is a copy, and there is no leader: this node waits for ${voters}, which may ` +
     "have records that the copy lacks. If a member is gone for good, see " +
-    "docs/members.md#copied-and-moved-directories"
+    "docs/operate/members.md#copied-and-moved-directories"
   );
 }

@@ -43,7 +43,7 @@ export class ElectionWatch implements Duty {
     const state = this.#links.isUp(awaited) ? "" : "is down and ";
     const outlook = this.#context.replica.raft?.isWaitLimited
       ? `The wait ends by itself, twelve election timeouts after ${member} first connected`
-      : `They are committed, so the wait has no limit. If ${member} cannot lead, see docs/members.md#rolled-back-volumes`;
+      : `They are committed, so the wait has no limit. If ${member} cannot lead, see docs/operate/members.md#rolled-back-volumes`;
     return `the election waits for ${member}, which ${state}has entries that this node lacks. ${outlook}`;
   }
 }

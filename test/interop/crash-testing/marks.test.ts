@@ -10,7 +10,7 @@ import { requireDriver } from "../kafka/cluster.ts";
 
 useProgram();
 const cwd = useFolder();
-const page = readFileSync(path.join(repository, "docs/crash-testing-details.md"), "utf8");
+const page = readFileSync(path.join(repository, "docs/test/crash-testing.md"), "utf8");
 
 test.for([
   ["python", "python3", "mark.py", 'import os, urllib.request\nLINE\nprint("done")'],

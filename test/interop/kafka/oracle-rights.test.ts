@@ -16,7 +16,7 @@ import { overTls, rule } from "../../service/rules.ts";
 import { until } from "../../until.ts";
 import { requireDriver } from "./cluster.ts";
 
-/** By request: the users whom only one of the two serves. See docs/security-details.md. */
+/** By request: the users whom only one of the two serves. See docs/operate/security.md. */
 const DOCUMENTED = {
   "AlterUserScramCredentials, only Kafka": "cluster-alter cluster-all",
   "CreateAcls, only Kafka": "cluster-alter cluster-all",

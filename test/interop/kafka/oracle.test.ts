@@ -17,7 +17,7 @@ const hasStart = (topic: string) => [
   `responses.${topic}.partitionResponses.0.logStartOffset: -1, 0`,
 ];
 
-/** By request: "field: Kafka's value, Cairn's value". docs/kafka-differences.md names each. */
+/** By request: "field: Kafka's value, Cairn's value". docs/reference/kafka-differences.md names each. */
 const DOCUMENTED: Record<string, readonly string[]> = {
   'CreateTopics: the name "a_b"': ["topics.a_b.errorCode: 17, 0"],
   "CreateTopics: wrong": ["topics.nine-replicas.errorCode: 38, 0"],

@@ -27,7 +27,7 @@ const NO_LEADER = refused(ERROR.leaderNotAvailable, "the members are electing th
 const NOT_MOVING = refused(ERROR.noReassignmentInProgress, "the partition is not being reassigned");
 const NOT_MOVABLE = refused(
   ERROR.invalidReplicaAssignment,
-  "every member stores every partition, and the first one leads them all; for Terraform and kminion, see docs/kafka-differences.md#tools-that-manage-replicas",
+  "every member stores every partition, and the first one leads them all; for Terraform and kminion, see docs/reference/kafka-differences.md#tools-that-manage-replicas",
 );
 
 export const PLACEMENT_HANDLERS: readonly Handler[] = [

@@ -1,5 +1,5 @@
 // Moves topics and groups from Apache Kafka to Cairn and back. It runs the configuration and the
-// commands of docs/moving.md, and changes only addresses and paths.
+// commands of docs/build/moving.md, and changes only addresses and paths.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -19,7 +19,7 @@ import {
 } from "./programs.ts";
 
 const cluster = await usePrograms("java", "python", "broker-3.9", "broker-4.4");
-const manual = readFileSync(path.join(repository, "docs/moving.md"), "utf8");
+const manual = readFileSync(path.join(repository, "docs/build/moving.md"), "utf8");
 
 function python(...words: string[]) {
   return run("python3", words, { cwd: cluster.folder, env: { PYTHONPATH: driverFolder("python") } })
