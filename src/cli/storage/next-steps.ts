@@ -28,6 +28,8 @@ export function describeNextSteps(node: NewNode): string[] {
     `    ${settings}${storeFlags}`,
     "- Start each other member with an empty directory, and add it with `cairn admin add NAME ADDRESS`.",
     ...(node.isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
+    "- New records may get the offsets of lost ones. Check applications that store offsets, or use them",
+    "  as idempotency keys: they would skip those records (docs/build/workers.md#write-the-handler).",
     "- Restart the applications, and run `cairn doctor`.",
   ];
 }

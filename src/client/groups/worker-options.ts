@@ -14,8 +14,9 @@ import { strictOptions } from "../options.ts";
 import { CONSUME_OPTIONS, type ConsumeOptions } from "./group-consumer.ts";
 
 /**
- * The second argument of a handler. Topic, partition and offset identify a record through all its
- * retries.
+ * The second argument of a handler. Do not use the offset to recognize a repeat: a replayed dead
+ * letter gets a new one, and a restore or a re-created topic reuses old ones. Use an id that the
+ * producer puts into the record.
  */
 export interface Delivery {
   /** The record's original topic, also in a delayed retry. */
