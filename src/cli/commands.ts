@@ -45,13 +45,14 @@ const TASKS: Tasks = {
   "Run nodes": ["dev", "agent", "demo"],
   "Write and read": ["produce", "consume", "tail", "console"],
   "Manage topics": ["topics", "groups", "transactions", "settings"],
-  "Check health": ["doctor", "status", "members", "top", "version"],
+  "Check health": ["doctor", "status", "members", "top"],
   "Control access": ["access", "certs"],
   "Keep data": ["backup", "restore", "recover", "offload", "log", "mirror"],
   "Change members": ["admin", "upgrade"],
   "Test and measure": ["test", "sim", "bench"],
   "Edit access files": ["acl", "users"],
   "Use gossip": ["leave", "force-leave", "event", "query", "reachability", "rtt", "keys"],
+  "Look up": ["docs", "version"],
 };
 
 export function createProgram(program: Program): PlainCommand {
@@ -100,6 +101,7 @@ export function createProgram(program: Program): PlainCommand {
   addBench(root);
   addTest(root);
   addSim(root);
+  addDocs(root);
   addVersion(root, program);
   refuseIgnoredFlags(root);
   addHelpAllBelow(root);
@@ -108,6 +110,7 @@ export function createProgram(program: Program): PlainCommand {
   cairn dev                    # three nodes on this machine, until Ctrl-C
   cairn topics create lines    # in another terminal
   cairn produce --topic lines < README.md
+  cairn docs docs/operate/disks.md    # follow a link in a message
 
 ${EXIT_CODES}`);
 }
@@ -134,6 +137,20 @@ function addSim(root: Command): void {
       const { runSim } = await import("./sim.ts");
       await runSim(flags);
     });
+}
+
+function addDocs(root: Command): void {
+  root
+    .command("docs [PAGE]")
+    .summary("print a page of the manual, or its index")
+    .description(
+      "Print a page of the manual as Markdown, or its index. PAGE is a name, or a path as " +
+        "messages print it. With #SECTION, only that section is printed.",
+    )
+    .notes(`Example:
+  cairn docs backups | less
+  cairn docs docs/operate/runbooks.md#a-disk-has-failed`)
+    .action(async (page: string | undefined) => (await import("./docs.ts")).runDocs(page));
 }
 
 function addVersion(root: Command, { version }: Program): void {

@@ -3,6 +3,7 @@
 // setting and where its value came from.
 
 import { hostname } from "node:os";
+import { editDistance } from "../../base/edit-distance.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { parseConfigFile } from "./config-file.ts";
@@ -199,17 +200,4 @@ function nearestKey(unknown: string, known: Iterable<string>): string | null {
     if (distance < bestDistance) [best, bestDistance] = [key, distance];
   }
   return best;
-}
-
-function editDistance(a: string, b: string): number {
-  let before = Array.from({ length: b.length + 1 }, (_, at) => at);
-  for (let i = 1; i <= a.length; i++) {
-    const row = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const swap = (before[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      row.push(Math.min(swap, (before[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1));
-    }
-    before = row;
-  }
-  return before[b.length] ?? 0;
 }
