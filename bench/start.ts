@@ -3,7 +3,7 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -42,7 +42,11 @@ export async function runStartBench(isQuick: boolean, against?: string): Promise
 
 async function loneAgentMs(build: string): Promise<number> {
   const { bin } = JSON.parse(readFileSync(path.join(build, "package.json"), "utf8"));
-  const reference = readFileSync(path.join(build, "docs", "reference.md"), "utf8");
+  // COMPAT 0.5: its settings are on one page with the rest of the reference.
+  const pages = ["reference/settings.md", "reference.md"].map((page) =>
+    path.join(build, "docs", page),
+  );
+  const reference = readFileSync(pages.find((page) => existsSync(page)) ?? "", "utf8");
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
   const [port, kafkaPort] = await findFreePorts(2);
   const words = [

@@ -98,7 +98,8 @@ function refuseIgnoredFlags(command: Command): void {
   }
 }
 
-function makeCommand(): Command {
+/** The flags and the help. */
+export function makeCommand(): Command {
   const rare = (flags: string, what: string) => new Option(flags, what).hideHelp();
   const command = new Command(SIM_COMMAND)
     .description("Runs a simulated cluster with random faults, and checks it.")

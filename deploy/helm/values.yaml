@@ -14,7 +14,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Settings of docs/reference/reference.md, such as `topic-retention-ms: 7d` or `topic-partitions: 6`.
+# Settings of docs/reference/settings.md, such as `topic-retention-ms: 7d` or `topic-partitions: 6`.
 # Those of the cluster count at the first start; later use `cairn settings set`.
 settings: {}
 

@@ -20,7 +20,7 @@ const INTRODUCTION = `# Client API
 This page lists every export of \`cairnlog/client\` and \`cairnlog-client\`. Your editor shows the same comments.
 Read [Client](../build/client.md) first; the examples here continue those of that page.
 
-Besides the [errors](reference.md#error-codes) that a method names, any call can fail with "malformed" for an invalid argument,
+Besides the [errors](errors.md) that a method names, any call can fail with "malformed" for an invalid argument,
 "unauthenticated" or "permission-denied" for missing rights, "cancelled" after its \`signal\`, and "closed" after \`close\`.
 During an outage, it fails with a code such as "unreachable" or "deadline-exceeded". Names that end in \`Ms\` are milliseconds.`;
 

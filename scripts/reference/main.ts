@@ -1,28 +1,30 @@
-// `npm run docs` writes docs/reference/reference.md: template.md, filled with tables from the program's own
-// definitions. It also writes docs/reference/client-api.md from the comments of the client's types. With --check
-// it writes nothing, and fails if a page is stale.
+// `npm run docs` writes the generated pages of docs/reference: the templates, filled with tables from
+// the program's own definitions, and client-api.md from the comments of the client's types. With
+// --check it writes nothing, and fails if a page is stale.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import type { Command } from "commander";
 import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { PROBLEMS } from "../../src/base/problems.ts";
-import { createProgram } from "../../src/cli/commands.ts";
 import { CLUSTER_SETTINGS } from "../../src/entries/cluster-settings.ts";
 import { ACCESS } from "../../src/service/access.ts";
 import { HTTP_STATUS } from "../../src/service/fault-status.ts";
 import { EXIT } from "../../src/terminal/exit.ts";
 import { clientApi } from "./client-api.ts";
+import { commandParts } from "./commands.ts";
 import { exportsOf, missingComments } from "./declarations.ts";
 import { ERRORS } from "./errors.ts";
 import { loggedEvents } from "./events.ts";
-import { code, GENERATED, type Row, table } from "./markdown.ts";
+import { code, GENERATED, type Row, table, withLinks } from "./markdown.ts";
 import { SETTING_GROUPS } from "./setting-groups.ts";
 
-const TEMPLATE = "scripts/reference/template.md";
+const TEMPLATED_PAGES = ["settings", "commands", "metrics", "problems", "events", "errors"];
+
+const templateFile = (page: string): string => `scripts/reference/templates/${page}.template.md`;
+const templateOf = (page: string): string => readFileSync(templateFile(page), "utf8");
 
 const KAFKA_NAMES = new Map(
   Object.entries(CLUSTER_SETTINGS).map(([name, { kafka }]) => [name, kafka]),
@@ -38,7 +40,7 @@ function settingRow(name: string): Row {
   const values = range?.replace(`to ${Number.MAX_SAFE_INTEGER}`, "or more");
   const kafka = KAFKA_NAMES.get(name);
   const meaning = [
-    help,
+    withLinks(help),
     values,
     option && `in \`createNode\`: ${code(option)}`,
     kafka && `in Kafka: ${code(kafka)}`,
@@ -63,14 +65,6 @@ function limits(): Row[] {
     const comment = new RegExp(`/\\*\\*((?:(?!\\*/)[^])*)\\*/\\s+"?${name}"?:`).exec(source)?.[1];
     if (comment === undefined) throw new Error(`the limit ${name} has no doc comment`);
     return [code(name), `${standard} (${low}–${high})`, comment.replace(/\n\s*\*?/g, "").trim()];
-  });
-}
-
-function commands(root: Command): Row[] {
-  return root.commands.map((command) => {
-    const below = command.commands.map((each) => code(each.name())).join(", ");
-    const summary = command.summary() || command.description();
-    return [code(command.name()), below === "" ? summary : `${summary} (${below})`];
   });
 }
 
@@ -115,17 +109,17 @@ function eventMismatches(template: string): string[] {
       .filter((name) => !listed.includes(name))
       .map((name) => `describe the event ${name}`),
     ...listed.filter((name) => !logged.has(name)).map((name) => `nothing logs the event ${name}`),
-  ].map((problem) => `${TEMPLATE}: ${problem}`);
+  ].map((problem) => `${templateFile("events")}: ${problem}`);
 }
 
-function render(template: string): string {
-  const program = createProgram({ version: "0", mainFile: "", settings: null });
+/** The text of each placeholder in the templates. */
+function placeholders(): Record<string, string> {
   const parts: Record<string, string> = {
     limits: table(["limit", "default (range)", "meaning"], limits()),
     exits: Object.entries(EXIT)
       .map(([name, value]) => `${value} (${name})`)
       .join(", "),
-    commands: table(["command", "purpose"], commands(program)),
+    ...commandParts(),
     access: table(["action", "methods"], access()),
     metrics: table(["metric", "meaning"], metrics()),
     problems: table(
@@ -134,27 +128,33 @@ function render(template: string): string {
         code(name),
         level,
         meaning,
-        remedy,
+        withLinks(remedy),
       ]),
     ),
     errors: table(["code", "HTTP", "meaning"], errors()),
   };
   for (const [group, names] of Object.entries(SETTING_GROUPS))
     parts[group] = table(["setting", "meaning"], names.map(settingRow));
+  return parts;
+}
+
+function render(template: string, parts: Record<string, string>): string {
   const body = template.replace(/\{\{(\w+)\}\}/g, (all, name: string) => parts[name] ?? all);
   return `${GENERATED}\n${body}`;
 }
 
 const { values } = parseArgs({ options: { check: { type: "boolean" } } });
-const template = readFileSync(TEMPLATE, "utf8");
 const client = exportsOf("src/exports/client.ts");
 const problems = [
-  ...eventMismatches(template),
-  ...settingMismatches(template),
+  ...eventMismatches(templateOf("events")),
+  ...settingMismatches(templateOf("settings")),
   ...missingComments(client),
 ];
-const pages = { "docs/reference/reference.md": render(template), "docs/reference/client-api.md": clientApi(client) };
-for (const [file, page] of Object.entries(pages)) {
+const parts = placeholders();
+const pages = new Map(TEMPLATED_PAGES.map((name) => [name, render(templateOf(name), parts)]));
+pages.set("client-api", clientApi(client));
+for (const [name, page] of pages) {
+  const file = `docs/reference/${name}.md`;
   if (values.check !== true) writeFileSync(file, page);
   else if (readFileSync(file, "utf8") !== page) problems.push(`${file} is stale: run npm run docs`);
 }

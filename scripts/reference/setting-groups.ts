@@ -1,4 +1,4 @@
-// The tables of settings in the reference, by their placeholder in template.md. `npm run docs` fails
+// The tables of settings, by their placeholder in settings.template.md. `npm run docs` fails
 // unless each setting is in exactly one.
 
 import { CLUSTER_SETTING_NAMES } from "../../src/entries/cluster-settings.ts";

@@ -55,7 +55,8 @@ export async function shrinkMain(args: readonly string[], print: Print): Promise
   });
 }
 
-function makeCommand(): Command {
+/** The flags and the help. */
+export function makeCommand(): Command {
   const command = new Command(`${SIM_COMMAND} shrink`)
     .description("Makes the plan of a failing run as small as possible.")
     .option("--seed <name>", "shrink the plan of this seed", parseSeed)

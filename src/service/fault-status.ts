@@ -278,7 +278,7 @@ function factsOf(fault: Fault): Record<string, string> {
   return facts;
 }
 
-/** docs/reference/reference.md#error-codes lists them, too. */
+/** docs/reference/errors.md lists them, too. */
 export const HTTP_STATUS: Readonly<Record<FaultCode, number>> = {
   // Misdirected Request: the body names the leader.
   "not-leader": 421,

@@ -154,7 +154,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The cluster refuses calls because it is busy, or a limit is reached"
-          what_to_do: "Run cairn status. Batch appends, spread reads over the followers, or raise the limits (docs/reference/reference.md)."
+          what_to_do: "Run cairn status. Batch appends, spread reads over the followers, or raise the limits (docs/reference/settings.md#limits)."
       - alert: CairnLimitNear
         expr: max by (cairn_cluster, limit) (cairn_limit_in_use{job="cairn"} / cairn_limit_max{job="cairn"}) >= 0.8
         for: 5m

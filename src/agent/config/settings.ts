@@ -171,7 +171,7 @@ const TABLE = {
     amount("BYTES", MEMORY_BYTES_MIN),
     "sizes all pools [the container's limit]",
   ),
-  limits: setting(kind("LIST", limits), "connections=100,... (docs/reference/reference.md)"),
+  limits: setting(kind("LIST", limits), "connections=100,... (docs/reference/settings.md#limits)"),
   index: choice("KIND", ["auto", "mmap", "file"], "auto"),
   "direct-writes": setting(BOOL, "small disk I/O on the main thread [if sole voter]"),
   // COMPAT 0.1b: its configuration files may have this setting.
