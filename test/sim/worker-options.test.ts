@@ -96,6 +96,48 @@ test("an outage in which every call kills makes no dead letter before the delays
     expect(await deadLetters(client)).toEqual([]);
   }));
 
+test.each([
+  [2500, [8000]],
+  [7500, [15_000]],
+  [25_000, []],
+])("the search's pause has a limit, if the record kills after %i ms", (afterMs, pausesMs) =>
+  simulateApp(
+    { seed: "1", faults: [] },
+    async ({ connect, spawn, crash }) => {
+      const client = connect();
+      await fill(client, 1, 1);
+      const warned: string[][] = [];
+      void spawn("worker", () => {
+        warned.push(warnings("message"));
+        const options = { deadLetter: "dead", instance: "a" };
+        return connect()
+          .group("g")
+          .work("jobs", () => sleep(afterMs).then(crash), options);
+      });
+      do await sleep(5000);
+      while ((await deadLetters(client)).length === 0);
+      const pauses = warned.flat().flatMap((text) => /waits for (\d+) ms/.exec(text)?.[1] ?? []);
+      expect(pauses.map((ms) => 1000 * Math.floor(Number(ms) / 1000))).toEqual(pausesMs);
+    },
+    { runsTwice: false, limitMs: 200_000 },
+  ).then(() => undefined),
+);
+
+test("a process that dies of something else during each long call makes no dead letter", () =>
+  run(async ({ connect, spawn, crash }) => {
+    const client = connect();
+    await fill(client, 1, 1);
+    let lives = 0;
+    let isDone = false;
+    void spawn("worker", () => {
+      if (lives++ < 8) setTimeout(crash, 3000);
+      const handle = () => sleep(4000).then(() => (isDone = true));
+      return connect().group("g").work("jobs", handle, { deadLetter: "dead", instance: "a" });
+    });
+    await until(() => isDone);
+    expect([lives, await deadLetters(client)]).toEqual([9, []]);
+  }));
+
 test("a crash counts although the partition was being handed over", () =>
   run(async ({ connect, spawn, crash }) => {
     const client = connect();
