@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { findDifference } from "../../sim/checks/answers/joined-batches.ts";
+import { findBrokenBound, findDifference } from "../../sim/checks/answers/joined-batches.ts";
+import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { splitJoined } from "../../sim/cluster/requests.ts";
 import { concat, freeze } from "../../src/base/encoding/bytes.ts";
 import { crc32c } from "../../src/base/encoding/crc32c.ts";
@@ -16,7 +17,7 @@ import type {
   JoinedBatch,
   JoinFormat,
 } from "../../src/entries/joining/joined-batch.ts";
-import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
+import { encodeKafkaBody, readKafkaRecords } from "../../src/entries/kafka-batch.ts";
 import { CREATED_MS_MAX, encodeBatch } from "../../src/entries/record-batch.ts";
 import {
   compactedFrame,
@@ -93,22 +94,27 @@ function read({ rows, bytes }: { rows: Row[]; bytes: Uint8Array }, format?: Join
 const sizesOf = (batches: readonly FetchedBatch[]) =>
   batches.map((each) => (each.kind === "joined" ? each.entryCount : 1));
 
-/** Joins in both formats, from the disk and from memory. Returns the entries in each batch. */
-function joinAll(batches: readonly Batch[]): number[] {
+/** Joins from the disk and from memory. Returns the entries in each batch. */
+function joinAs(format: JoinFormat, batches: readonly Batch[]): number[] {
   const file = fileOf(batches);
-  const results = FORMATS.flatMap((format) => [
-    read(file, format),
-    joinEntries(file.entries, format),
-  ]);
+  const results = [read(file, format), joinEntries(file.entries, format)];
   for (const result of results) {
     expect(splitJoined(result).map(({ index }) => index)).toEqual(
       file.rows.map(({ index }) => index),
     );
     expect(sizesOf(result)).toEqual(sizesOf(results[0] ?? []));
     for (const batch of result)
-      if (batch.kind === "joined") expect(findDifference(batch)).toBeNull();
+      if (batch.kind === "joined")
+        expect(findDifference(batch) ?? findBrokenBound(batch)).toBeNull();
   }
   return sizesOf(results[0] ?? []);
+}
+
+/** For batches that both formats join alike. */
+function joinAll(batches: readonly Batch[]): number[] {
+  const sizes = joinAs("kafka", batches);
+  expect(joinAs("cairn", batches)).toEqual(sizes);
+  return sizes;
 }
 
 type Fields = {
@@ -170,11 +176,42 @@ describe("joined reads", () => {
       .tuple(fc.constantFrom(ofKafka, ofCairn), records, fc.constantFrom(0, 1, 3, 4, 7, 103))
       .map(([encode, some, gap]) => ({ ...encode(some), gap }));
     fc.assert(
-      fc.property(
-        fc.array(batch, { minLength: 4 }),
-        (all) => void expect(joinAll(all)).toEqual([all.length]),
-      ),
+      fc.property(fc.array(batch, { minLength: 4 }), (all) => {
+        expect(joinAs("cairn", all)).toEqual([all.length]);
+        // Kafka's format has a time delta for each record, so these times end its batches.
+        joinAs("kafka", all);
+      }),
     );
+  });
+
+  it("end a Kafka batch before a time delta that needs more than 32 bits", () => {
+    const at = (...times: number[]) => times.map((time) => ofKafka([record({ time })]));
+    const daily = Array.from({ length: 61 }, (_, day) => NOW + day * 86_400_000);
+    expect(joinAs("kafka", at(...daily))).toEqual([25, 25, 11]);
+    expect(joinAs("kafka", [...usual(5), ...at(5000), ...usual(4)])).toEqual([5, 1, 4]);
+    for (const sign of [1, -1]) {
+      expect(joinAs("kafka", [...usual(4), ...at(NOW + sign * (2 ** 31 - 1))])).toEqual([5]);
+      expect(joinAs("kafka", [...usual(4), ...at(NOW + sign * 2 ** 31)])).toEqual([4, 1]);
+    }
+  });
+
+  it("end a batch of either format where the log was quiet for weeks", () => {
+    const late = { ...ofCairn([record()]), head: { timestamp: NOW + 2 ** 31 } };
+    expect(joinAll([...usual(4), ...Array(5).fill(late)])).toEqual([4, 5]);
+  });
+
+  it("leave batches of many short records alone, which joining would enlarge", () => {
+    const hundred = ofKafka(Array(100).fill(record()));
+    const { body } = hundred;
+    // Each batch is a minute later, and its records have no delta of their own.
+    const batches = Array.from({ length: 20 }, (_, nth) => ({
+      ...hundred,
+      body: encodeKafkaBody(
+        readKafkaRecords(body, NOW, SIM_PACKING, body.length) ?? [],
+        NOW + nth * 60_000,
+      ),
+    }));
+    expect(joinAll(batches)).toEqual(Array(20).fill(1));
   });
 
   it.each<[string, Partial<Batch>]>([
@@ -205,8 +242,9 @@ describe("joined reads", () => {
     ["a name outside ASCII", ofKafka([record({ headers: [{ name: "ä", value: null }] })])],
     ["an unknown field", { body: Uint8Array.of(0x0a, 2, 0x78, 1, 0x12, 0), count: 1, codec: 0 }],
     ["a wrong count", { ...ofCairn([record()]), count: 2 }],
-  ])("do not join a run in which a record has %s", (_, other) => {
+  ])("end before a record that has %s", (_, other) => {
     expect(joinAll([...usual(3), other])).toEqual([1, 1, 1, 1]);
+    expect(joinAll([...usual(4), other, ...usual(5)])).toEqual([4, 1, 5]);
   });
 
   it("are never wrong about a malformed body whose checksum matches", () => {
@@ -217,22 +255,17 @@ describe("joined reads", () => {
     for (const batch of [ofKafka([rich, rich]), ofCairn([rich, rich])])
       for (let at = 0; at < batch.body.length; at++)
         for (const byte of [0, 1, 3, 0x7f, 0xff])
-          joinAll([...usual(3), { ...batch, body: batch.body.with(at, byte) }]);
+          for (const format of FORMATS)
+            joinAs(format, [...usual(3), { ...batch, body: batch.body.with(at, byte) }]);
   });
 
   it("have room for the records that grow most", () => {
     const empty = Array.from({ length: 220 }, () => record({ value: EMPTY }));
     const headers = Array.from({ length: 900 }, () => ({ name: "", value: null }));
     for (const batch of [ofKafka(empty), ofCairn(empty), ofKafka([record({ headers })])]) {
-      const { entries } = fileOf([
-        ofKafka([record({ time: CREATED_MS_MAX })]),
-        ...Array(120).fill(batch),
-      ]);
-      for (const format of FORMATS) {
-        const [first, ...others] = joinEntries(entries, format);
-        expect(others).not.toHaveLength(0);
-        expect(findDifference(first as JoinedBatch)).toBeNull();
-      }
+      // Single records save bytes, which the others then use up.
+      const batches = [...usual(500), ...Array(60).fill(batch)];
+      for (const format of FORMATS) expect(joinAs(format, batches)[0]).toBeGreaterThan(500);
     }
   });
 
@@ -290,5 +323,19 @@ describe("joined reads", () => {
     expect(findDifference({ ...batch, body: batch.body.with(-2, 77) })).toMatch(
       /record at offset \d+ differs/,
     );
+  });
+
+  it("have a checker that notices each broken bound", () => {
+    const [batch] = read(fileOf(usual(4)), "kafka") as [JoinedBatch];
+    const brokenBy = (records: Fields[], head = {}) =>
+      findBrokenBound({ ...batch, body: ofKafka(records, head).body });
+    expect(brokenBy([record()])).toBeNull();
+    expect(brokenBy([record({ value: new Uint8Array(900) })])).toMatch(/but its entries have/);
+    expect(brokenBy([record(), record({ time: NOW - 2 ** 31 })])).toMatch(/32 bits/);
+    expect(brokenBy([record({ time: NOW + 1 })])).toMatch(/base time/);
+    expect(brokenBy([record()], { isTransactional: true })).toMatch(/attributes/);
+    expect(brokenBy([record()], { producerId: 5 })).toMatch(/producer/);
+    const body = encodeBatch([{ value: EMPTY, timestampDelta: 2 ** 31 }]);
+    expect(findBrokenBound({ ...batch, format: "cairn", body })).toMatch(/32 bits/);
   });
 });

@@ -1,11 +1,17 @@
-// Checks that a joined batch gives its reader the same records as its entries would have, one by one.
+// Checks that a joined batch gives its reader the same records as its entries would have, one by one,
+// and that it stays within the bounds that clients rely on.
 // All other checkers see those entries (sim/cluster/requests.ts), and compare them with the log.
 
 import { equalBytes } from "../../../src/base/encoding/bytes.ts";
 import { type Entry, spanOf } from "../../../src/entries/entry.ts";
 import { cairnBatchOf, kafkaBatchOf } from "../../../src/entries/entry-records.ts";
 import type { JoinedBatch, JoinFormat } from "../../../src/entries/joining/joined-batch.ts";
-import { type Codecs, readKafkaHead, readKafkaRecords } from "../../../src/entries/kafka-batch.ts";
+import {
+  type Codecs,
+  KAFKA_PREFIX_BYTES,
+  readKafkaHead,
+  readKafkaRecords,
+} from "../../../src/entries/kafka-batch.ts";
 import { decodeBatch, timeOf } from "../../../src/entries/record-batch.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { type Answer, splitJoined } from "../../cluster/requests.ts";
@@ -23,7 +29,7 @@ export class JoinedBatches extends Checker {
         if (batch.kind !== "joined") continue;
         const { id, offset } = batch.partition;
         const says = `${node.name} joins ${batch.entryCount} entries of partition ${id} from offset ${offset}`;
-        const difference = findDifference(batch);
+        const difference = findDifference(batch) ?? findBrokenBound(batch);
         if (difference !== null) this.fail("records-unaltered", node, says, difference);
       }
     }
@@ -48,6 +54,30 @@ export function findDifference(batch: JoinedBatch): string | null {
   const latest = got.reduce((time, record) => Math.max(time, record[1] as number), 0);
   const isRight = lastOffsetDelta === count - 1 && maxTimestamp === latest;
   return isRight ? null : "the batch's head does not describe its records";
+}
+
+/** Returns a property of the batch that could break a client which reads its entries well. */
+export function findBrokenBound(batch: JoinedBatch): string | null {
+  const { format, body, timestamp } = batch;
+  const isKafka = format === "kafka";
+  // A fetch's limits have counted the frames.
+  const bytesMax = splitJoined([batch]).reduce((sum, { frame }) => sum + frame.length, 0);
+  const bytes = body.length + (isKafka ? KAFKA_PREFIX_BYTES : 0);
+  if (bytes > bytesMax) return `the batch has ${bytes} bytes, but its entries have ${bytesMax}`;
+  const head = isKafka ? readKafkaHead(body) : null;
+  const deltas =
+    head === null
+      ? (decodeBatch(body) ?? []).map((record) =>
+          record.createdMs === undefined ? timeOf(record, timestamp) - timestamp : 0,
+        )
+      : seenOfKafka(body, 0).map(([, time]) => (time as number) - head.baseTimestamp);
+  const wide = deltas.find((delta) => Math.abs(delta) >= 2 ** 31);
+  if (wide !== undefined) return `a time delta of ${wide} ms needs more than 32 bits`;
+  if (head === null) return null;
+  if (deltas[0] !== 0) return "the batch's base time is not that of its first record";
+  if (body[0] !== 0 || body[1] !== 0) return "the batch has attributes";
+  const hasProducer = head.producerId !== -1 || head.epoch !== -1 || head.sequence !== -1;
+  return hasProducer ? "the batch names a producer" : null;
 }
 
 function seenOfEntry(entry: Entry, format: JoinFormat, codecs: Codecs): Seen[] {

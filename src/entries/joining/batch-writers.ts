@@ -2,7 +2,12 @@
 
 import { allocateInSlab } from "../../base/encoding/slab.ts";
 import { varintLength } from "../../base/encoding/varint.ts";
-import { KAFKA_HEAD_BYTES, PLAIN_HEAD, writeKafkaHead } from "../kafka-batch.ts";
+import {
+  KAFKA_HEAD_BYTES,
+  KAFKA_PREFIX_BYTES,
+  PLAIN_HEAD,
+  writeKafkaHead,
+} from "../kafka-batch.ts";
 import { BATCH_TAGS } from "../record-batch.ts";
 import type { RecordSink, RecordWalker } from "./record-walker.ts";
 import { OUTPUT_AT, ROWS_AT, WORKSPACE } from "./workspace.ts";
@@ -13,23 +18,38 @@ const TAGS = BATCH_TAGS;
 /** A loop copies fewer bytes faster than a call. */
 const LOOP_BYTES_MAX = 16;
 const FOUR_GROUPS = 1 << 28;
+/** The tag and the length in front of the values of Cairn's format. */
+const VALUES_FIELD_BYTES_MAX = 4;
 
 export interface BatchWriter extends RecordSink {
   readonly count: number;
-  /** Returns a copy of the batch. */
+  /** The size of the batch as it is sent, or slightly more. */
+  readonly bytes: number;
+  /** The largest distance between a record's time and the batch's. */
+  readonly timeDeltaMsMax: number;
+  /** Keeps the records that were added so far. */
+  keep(): void;
+  /** Returns a copy of the batch, with only the records that were kept. */
   finish(): Uint8Array;
 }
 
 export class KafkaWriter implements BatchWriter {
   count = 0;
+  timeDeltaMsMax = 0;
   #at: number = OUTPUT_AT + KAFKA_HEAD_BYTES;
   #baseTime = Number.NaN;
   #maxTime = Number.NEGATIVE_INFINITY;
+  readonly #kept = { count: 0, at: 0, maxTime: Number.NaN };
+
+  get bytes(): number {
+    return KAFKA_PREFIX_BYTES + this.#at - OUTPUT_AT;
+  }
 
   add(record: Readonly<RecordWalker>): void {
     const { time, keyLength, headers, headerCount } = record;
     if (this.count === 0) this.#baseTime = time;
     if (time > this.#maxTime) this.#maxTime = time;
+    this.timeDeltaMsMax = Math.max(this.timeDeltaMsMax, Math.abs(time - this.#baseTime));
     const timeDelta = zigzag(time - this.#baseTime);
     const offsetDelta = 2 * this.count++;
     const valueLength = record.isNull === true ? -1 : record.valueLength;
@@ -49,14 +69,21 @@ export class KafkaWriter implements BatchWriter {
     this.#at = at;
   }
 
+  keep(): void {
+    this.#kept.count = this.count;
+    this.#kept.at = this.#at;
+    this.#kept.maxTime = this.#maxTime;
+  }
+
   finish(): Uint8Array {
-    const body = copyOut(OUTPUT_AT, this.#at);
+    const { count, at, maxTime } = this.#kept;
+    const body = copyOut(OUTPUT_AT, at);
     writeKafkaHead(body, {
       ...PLAIN_HEAD,
-      lastOffsetDelta: this.count - 1,
+      lastOffsetDelta: count - 1,
       baseTimestamp: this.#baseTime,
-      maxTimestamp: this.#maxTime,
-      count: this.count,
+      maxTimestamp: maxTime,
+      count,
     });
     return body;
   }
@@ -64,20 +91,29 @@ export class KafkaWriter implements BatchWriter {
 
 export class CairnWriter implements BatchWriter {
   count = 0;
+  timeDeltaMsMax = 0;
   readonly #batchTime: number;
   #rowsEnd: number = ROWS_AT;
   #valuesEnd: number = OUTPUT_AT;
+  readonly #kept = { rowsEnd: 0, valuesEnd: 0 };
 
   /** No record's log time may be before `batchTime`. */
   constructor(batchTime: number) {
     this.#batchTime = batchTime;
   }
 
+  get bytes(): number {
+    return this.#rowsEnd - ROWS_AT + VALUES_FIELD_BYTES_MAX + this.#valuesEnd - OUTPUT_AT;
+  }
+
   add(record: Readonly<RecordWalker>): void {
     const { time, hasOwnTime, keyLength, valueLength, isNull, headers } = record;
     const row = beginMessage(this.#rowsEnd, TAGS.row);
     let at = putTagged(row, TAGS.offsetDelta, this.count++);
-    if (!hasOwnTime) at = putTagged(at, TAGS.timestampDelta, time - this.#batchTime);
+    if (!hasOwnTime) {
+      this.timeDeltaMsMax = Math.max(this.timeDeltaMsMax, time - this.#batchTime);
+      at = putTagged(at, TAGS.timestampDelta, time - this.#batchTime);
+    }
     if (keyLength >= 0) at = putBytes(at, TAGS.key, record.keyAt, keyLength);
     at = putTagged(at, TAGS.length, valueLength);
     for (let slot = 0; slot < 4 * record.headerCount; slot += 4) at = putHeader(at, headers, slot);
@@ -87,10 +123,16 @@ export class CairnWriter implements BatchWriter {
     this.#valuesEnd = copy(this.#valuesEnd, record.valueAt, valueLength);
   }
 
+  keep(): void {
+    this.#kept.rowsEnd = this.#rowsEnd;
+    this.#kept.valuesEnd = this.#valuesEnd;
+  }
+
   finish(): Uint8Array {
-    const length = putTagged(this.#rowsEnd, TAGS.values, this.#valuesEnd - OUTPUT_AT) - ROWS_AT;
+    const { rowsEnd, valuesEnd } = this.#kept;
+    const length = putTagged(rowsEnd, TAGS.values, valuesEnd - OUTPUT_AT) - ROWS_AT;
     copy(OUTPUT_AT - length, ROWS_AT, length);
-    return copyOut(OUTPUT_AT - length, this.#valuesEnd);
+    return copyOut(OUTPUT_AT - length, valuesEnd);
   }
 }
 

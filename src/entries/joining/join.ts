@@ -13,6 +13,7 @@ import {
   type FetchedBatch,
   JOINED_ENTRIES_MIN,
   JOINED_FRAME_BYTES_MAX,
+  JOINED_TIME_DELTA_MS_MAX,
   type JoinedBatch,
   type JoinFormat,
 } from "./joined-batch.ts";
@@ -23,20 +24,34 @@ const WALKER = new RecordWalker();
 
 /** Builds one batch. Only one joiner can be in use at a time, because all share the workspace. */
 export class Joiner {
+  /** The frames that the batch has taken, their size, and their records. */
+  entryCount = 0;
+  frameBytes = 0;
+  count = 0;
   readonly #writer: BatchWriter;
 
   constructor(format: JoinFormat, firstLogTime: number) {
     this.#writer = format === "kafka" ? new KafkaWriter() : new CairnWriter(firstLogTime);
   }
 
-  /** Adds a body in the workspace that has `count` records. After false, the joiner is of no use. */
-  add(isKafka: boolean, start: number, end: number, logTime: number, count: number): boolean {
+  /**
+   * Adds the frame at `at` in the workspace, which has `count` records. Refuses a frame that is unusual,
+   * or that would make a batch which breaks a client. The batch must then end before that frame.
+   */
+  add(isKafka: boolean, at: number, length: number, logTime: number, count: number): boolean {
     const writer = this.#writer;
-    const expected = writer.count + count;
     const isUsual = isKafka
-      ? WALKER.walkKafka(start, end, writer)
-      : WALKER.walkCairn(start, end, logTime, writer);
-    return isUsual && writer.count === expected;
+      ? WALKER.walkKafka(at + FRAME_HEADER_BYTES, at + length, writer)
+      : WALKER.walkCairn(at + FRAME_HEADER_BYTES, at + length, logTime, writer);
+    if (!isUsual || writer.count !== this.count + count) return false;
+    if (writer.timeDeltaMsMax > JOINED_TIME_DELTA_MS_MAX) return false;
+    // Each record's deltas grow, which in a batch of many short records outweighs the saved header.
+    if (writer.bytes > this.frameBytes + length) return false;
+    writer.keep();
+    this.entryCount++;
+    this.frameBytes += length;
+    this.count += count;
+    return true;
   }
 
   finish(): Uint8Array {
@@ -57,25 +72,34 @@ export function joinEntries(
   if (batches.length < JOINED_ENTRIES_MIN) return batches;
   const result: FetchedBatch[] = [];
   for (let first = 0, end = 0; first < batches.length; first = end) {
-    end = Math.max(first + 1, runEnd(batches, first));
-    const isLong = end - first >= JOINED_ENTRIES_MIN;
-    const joined = isLong ? joinRun(batches.slice(first, end) as Entry[], format) : null;
-    if (joined !== null) result.push(joined);
+    const joiner = joinRun(batches, first, format);
+    end = first + Math.max(1, joiner?.entryCount ?? 0);
+    if (joiner !== null && joiner.entryCount >= JOINED_ENTRIES_MIN)
+      result.push(batchOf(joiner, batches.slice(first, end) as Entry[], format));
     else for (let nth = first; nth < end; nth++) result.push(batches[nth] as FetchedBatch);
   }
   return result;
 }
 
-function runEnd(batches: readonly FetchedBatch[], first: number): number {
-  let end = first;
-  for (let bytes = 0; end < batches.length; end++) {
-    const entry = batches[end] as FetchedBatch;
+/** Joins as many entries from `first` on as possible. Null if the first cannot be joined. */
+function joinRun(
+  batches: readonly FetchedBatch[],
+  first: number,
+  format: JoinFormat,
+): Joiner | null {
+  let joiner: Joiner | null = null;
+  for (let nth = first; nth < batches.length; nth++) {
+    const entry = batches[nth] as FetchedBatch;
     if (entry.kind === "joined" || !isJoinable(entry)) break;
-    bytes += entry.frame.length;
-    if (bytes > INPUT_BYTES_MAX || (end > first && !follows(entry, batches[end - 1] as Entry)))
-      break;
+    if (nth > first && !follows(entry, batches[nth - 1] as Entry)) break;
+    const { frame, codec, timestamp } = entry;
+    joiner ??= new Joiner(format, timestamp);
+    if (joiner.frameBytes + frame.length > INPUT_BYTES_MAX) break;
+    WORKSPACE.set(frame);
+    const { count } = entry.partition ?? entry;
+    if (!joiner.add(codec === KAFKA_CODEC, 0, frame.length, timestamp, count)) break;
   }
-  return end;
+  return joiner;
 }
 
 function isJoinable({ kind, codec, frame, transaction, isCompacted }: Entry): boolean {
@@ -91,30 +115,19 @@ function follows(entry: Entry, before: Entry): boolean {
   return isNext && entry.term === before.term && entry.timestamp >= before.timestamp;
 }
 
-function joinRun(run: readonly Entry[], format: JoinFormat): JoinedBatch | null {
+function batchOf(joiner: Joiner, run: readonly Entry[], format: JoinFormat): JoinedBatch {
   const { term, timestamp } = run[0] as Entry;
-  const partition = { ...(spanOf(run[0] as Entry) as PartitionSpan), count: 0 };
-  const joiner = new Joiner(format, timestamp);
-  let frameBytes = 0;
-  for (const entry of run) {
-    const { frame, codec } = entry;
-    const { count } = entry.partition ?? entry;
-    WORKSPACE.set(frame);
-    if (
-      !joiner.add(codec === KAFKA_CODEC, FRAME_HEADER_BYTES, frame.length, entry.timestamp, count)
-    )
-      return null;
-    partition.count += count;
-    frameBytes += frame.length;
-  }
+  const { count, entryCount, frameBytes } = joiner;
+  const partition = { ...(spanOf(run[0] as Entry) as PartitionSpan), count };
+  const body = joiner.finish();
   return {
     kind: "joined",
     format,
     partition,
     term,
     timestamp,
-    body: joiner.finish(),
-    entryCount: run.length,
+    body,
+    entryCount,
     frameBytes,
     source: run,
   };

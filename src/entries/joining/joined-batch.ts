@@ -13,6 +13,8 @@ export type JoinFormat = "kafka" | "cairn";
 export const JOINED_FRAME_BYTES_MAX = 2048;
 /** Fewer entries cost less one by one. */
 export const JOINED_ENTRIES_MIN = 4;
+/** About 25 days. Some of Kafka's clients read a time delta as 32 bits, and lose records otherwise. */
+export const JOINED_TIME_DELTA_MS_MAX = 0x7fff_ffff;
 
 /**
  * The entries have one partition, one term, consecutive offsets, and log times that do not fall. None
@@ -29,7 +31,7 @@ export interface JoinedBatch {
   /** It names no producer. */
   readonly body: Uint8Array;
   readonly entryCount: number;
-  /** The size of the entries. Limits and pools count this, so joining never enlarges a read. */
+  /** The size of the entries, which limits and pools count. The batch is never larger when it is sent. */
   readonly frameBytes: number;
   /** The entries, or their frames as they were read. The simulator's observers get these. */
   readonly source:

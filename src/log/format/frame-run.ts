@@ -8,6 +8,7 @@ import type { Offset, PartitionId, Term, WallMs } from "../../base/ids.ts";
 import { FRAME_HEADER_BYTES } from "../../entries/entry.ts";
 import { hasNoAttributes, Joiner } from "../../entries/joining/join.ts";
 import {
+  JOINED_ENTRIES_MIN,
   JOINED_FRAME_BYTES_MAX,
   type JoinedBatch,
   type JoinFormat,
@@ -74,45 +75,54 @@ export function runEnd(
   return nth;
 }
 
-/** Joins the frames that `runEnd` has found. Null if one of them is corrupt or unusual. */
+/**
+ * Joins the frames that `runEnd` has found, and returns each batch by the number of its first frame.
+ * The caller decodes the frames that are in no batch. If one frame is corrupt, those are all.
+ */
 export function joinFrames(
   bytes: Uint8Array,
   frames: FramePlaces,
   first: number,
   end: number,
   format: JoinFormat,
-): JoinedBatch | null {
+): Map<number, JoinedBatch> {
+  const batches = new Map<number, JoinedBatch>();
   const start = frames.placeOf(first);
   const run = bytes.subarray(start, frames.placeOf(end - 1) + frames.lengthOf(end - 1));
-  if (!areIntact(run, frames, first, end)) return null;
+  if (!areIntact(run, frames, first, end)) return batches;
   WORKSPACE.set(run);
-  const timestamp = getU64(COPY, TIMESTAMP) as WallMs;
-  const joiner = new Joiner(format, timestamp);
-  const places = new Array<number>(end - first);
-  let frameBytes = 0;
-  for (let nth = first; nth < end; nth++) {
-    const at = frames.placeOf(nth) - start;
-    const length = frames.lengthOf(nth);
-    const isKafka = COPY.getInt32(at) === KAFKA_WORD;
-    const logTime = isKafka ? 0 : getU64(COPY, at + TIMESTAMP);
-    if (!joiner.add(isKafka, at + BODY, at + length, logTime, COPY.getUint32(at + COUNT)))
-      return null;
-    places[nth - first] = at;
-    frameBytes += length;
+  for (let from = first; from < end; ) {
+    const head = frames.placeOf(from) - start;
+    const timestamp = getU64(COPY, head + TIMESTAMP) as WallMs;
+    const joiner = new Joiner(format, timestamp);
+    const places: number[] = [];
+    for (let nth = from; nth < end; nth++) {
+      const at = frames.placeOf(nth) - start;
+      const isKafka = COPY.getInt32(at) === KAFKA_WORD;
+      const logTime = isKafka ? 0 : getU64(COPY, at + TIMESTAMP);
+      if (!joiner.add(isKafka, at, frames.lengthOf(nth), logTime, COPY.getUint32(at + COUNT)))
+        break;
+      places.push(at);
+    }
+    const { count, entryCount, frameBytes } = joiner;
+    if (entryCount >= JOINED_ENTRIES_MIN) {
+      const id = COPY.getUint32(head + PARTITION) as PartitionId;
+      const offset = getU64(COPY, head + PARTITION_OFFSET) as Offset;
+      batches.set(from, {
+        kind: "joined",
+        format,
+        partition: { id, offset, count },
+        term: getU64(COPY, head + TERM) as Term,
+        timestamp,
+        body: joiner.finish(),
+        entryCount,
+        frameBytes,
+        source: { bytes: run, places },
+      });
+    }
+    from += Math.max(1, entryCount);
   }
-  const id = COPY.getUint32(PARTITION) as PartitionId;
-  const offset = getU64(COPY, PARTITION_OFFSET) as Offset;
-  return {
-    kind: "joined",
-    format,
-    partition: { id, offset, count: frames.endOffsetOf(end - 1) - offset },
-    term: getU64(COPY, TERM) as Term,
-    timestamp,
-    body: joiner.finish(),
-    entryCount: end - first,
-    frameBytes,
-    source: { bytes: run, places },
-  };
+  return batches;
 }
 
 /**

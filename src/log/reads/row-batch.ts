@@ -108,17 +108,17 @@ export class RowBatch<File> implements FramePlaces {
     const joins = this.#joins;
     const batches: FetchedBatch[] = [];
     let nth = 0;
-    // The frames before `end` belong to a run that could not be joined.
+    let joined: ReadonlyMap<number, FetchedBatch> | undefined;
+    // `end` is that of the current run of frames.
     for (let end = 0; nth < this.count; ) {
-      let batch: FetchedBatch | null = null;
       if (joins !== undefined && nth >= end) {
         end = runEnd(bytes, view, this, nth);
-        if (end - nth >= JOINED_ENTRIES_MIN) batch = joinFrames(bytes, this, nth, end, joins);
+        if (end - nth >= JOINED_ENTRIES_MIN) joined = joinFrames(bytes, this, nth, end, joins);
       }
-      batch ??= this.#entryOf(nth, bytes, view, limits);
+      const batch = joined?.get(nth) ?? this.#entryOf(nth, bytes, view, limits);
       if (batch === null) break;
       batches.push(batch);
-      nth = batch.kind === "joined" ? end : nth + 1;
+      nth += batch.kind === "joined" ? batch.entryCount : 1;
     }
     this.intactCount = nth;
     return batches;
