@@ -1,5 +1,5 @@
 // Finds the options of a worker that weaken each other, or that do not suit its topics. Earlier
-// releases accepted all of them, so the worker only warns. docs/build/workers.md has the table.
+// releases accepted all of them, so the worker only warns.
 
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import type { TopicDescription } from "../../proto/rpc-messages.ts";
