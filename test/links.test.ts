@@ -1,9 +1,9 @@
 // Links lead to existing files and headings: those in Markdown, and the pages of the manual that
-// source, messages, help and deployment files name.
+// source, messages, help and deployment files name. The manual has an index, and a limit on its size.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 
 const FOLDERS = ["bench", "deploy", "docs", "examples", "proto", "scripts", "sim", "src", "test"];
 const files = FOLDERS.flatMap((folder) =>
@@ -24,6 +24,8 @@ function anchorOf(heading: string): string {
     .replace(/[^\p{L}\p{N}_ -]/gu, "")
     .replaceAll(" ", "-");
 }
+
+const firstLine = (text: string): string => text.slice(0, text.indexOf("\n"));
 
 function anchorsIn(file: string): string[] {
   const text = readFileSync(file, "utf8").replace(/^```[\s\S]*?^```/gm, "");
@@ -49,7 +51,8 @@ test("the pages that other files name exist", () => {
     .filter((file) => !/^test\b.*\.json$/.test(file))
     .flatMap((file) => {
       const links =
-        readFileSync(file, "utf8").match(/\bdocs\/(?:[\w-]+\/)*[\w-]+\.md(?:#[\w-]+)?/g) ?? [];
+        readFileSync(file, "utf8").match(/(?<![\w.])docs\/(?:[\w-]+\/)*[\w-]+\.md(?:#[\w-]+)?/g) ??
+        [];
       return links.map((link) => ({ file, link }));
     });
   expect(named).not.toEqual([]);
@@ -66,10 +69,34 @@ test.each(["CONTRIBUTING.md", "sim/README.md", "src/kafka/README.md"])(
   },
 );
 
-test("the README leads to every page of the manual", () => {
-  const readme = readFileSync("README.md", "utf8");
-  const manual = pages.filter((page) => page.startsWith("docs/"));
-  expect(manual.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+describe("the manual", () => {
+  const folders = readdirSync("docs", { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) => name)
+    .filter((folder) => pages.some((page) => page.startsWith(`docs/${folder}/`)));
+  // Beside the index, the top of docs has only stubs for links that installed alerts print.
+  const manual = pages.filter((page) => /^docs\/.+\//.test(page));
+
+  test("the index leads to every page, under the heading of its folder", () => {
+    const sections = readFileSync("docs/README.md", "utf8").split(/^## /m);
+    const isListed = (page: string): boolean => {
+      const link = path.relative("docs", page);
+      const section = sections.find((each) => link.startsWith(`${anchorOf(firstLine(each))}/`));
+      return section?.includes(`](${link})`) ?? false;
+    };
+    expect(manual).toContain("docs/start/getting-started.md");
+    expect(manual.filter((page) => !isListed(page))).toEqual([]);
+  });
+
+  test("the README leads to every folder", () => {
+    const readme = readFileSync("README.md", "utf8");
+    const linked = [...readme.matchAll(/\]\(docs\/README\.md#(\w+)\)/g)].map(([, name]) => name);
+    expect(linked.sort()).toEqual(folders.sort());
+  });
+
+  test("no page has a twin for its details", () => {
+    expect(pages.filter((page) => page.endsWith("-details.md"))).toEqual([]);
+  });
 });
 
 test("other files name a section by its anchor, which can be checked", () => {

@@ -14,9 +14,9 @@ import { cases, withSeed } from "../effort.ts";
 const pages = [
   "README.md",
   "docs/build/client.md",
-  "docs/build/client.md",
   "docs/reference/client-api.md",
   "docs/build/workers.md",
+  "docs/build/retries.md",
   "docs/interfaces/embedding.md",
   "docs/build/transactions.md",
   "docs/test/simulate-your-own.md",
@@ -98,6 +98,18 @@ test("the examples of the pages compile and run", { timeout: 120_000 }, async ()
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
 });
 
+test("the property tests of the README pass", { timeout: 300_000 }, async () => {
+  const text = readFileSync(path.join(repository, "README.md"), "utf8");
+  const blocks = [...text.matchAll(/```js\n(.*?)```/gs)];
+  expect(blocks).toHaveLength(2);
+  for (const [, block = ""] of blocks) {
+    writeFileSync(path.join(folder, "property.mjs"), withSeed(block));
+    const running = new Running(process.execPath, ["property.mjs"], { cwd: folder });
+    const { code, stdout, stderr } = await running.ended;
+    expect(code, stdout + stderr).toBe(0);
+  }
+});
+
 test("the first worker continues where it stopped", { timeout: 60_000 }, async () => {
   const text = readFileSync(path.join(repository, "docs/start/getting-started.md"), "utf8");
   const blocks = [...text.matchAll(/```(?:js|text)\n(.*?)```/gs)];
@@ -117,9 +129,9 @@ test("the first worker continues where it stopped", { timeout: 60_000 }, async (
 });
 
 test.each([
-  ["getting-started", "Try it", /home.*checkout/s],
-  ["offloading", "Switch it on", /6h/],
-  ["configuration", "Settings of the cluster", /topic-retention-ms\W+7d/],
+  ["start/getting-started", "Try it", /home.*checkout/s],
+  ["operate/offloading", "Switch it on", /6h/],
+  ["operate/configuration", "Settings of the cluster", /topic-retention-ms\W+7d/],
 ])("the commands of %s under '%s' run", { timeout: 60_000 }, async (page, heading, printed) => {
   const cairn = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }`;
   const script = [cairn, ...blocksOf(heading, `docs/${page}.md`)].join("\n");
