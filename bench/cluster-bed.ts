@@ -9,10 +9,10 @@ import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 import type { Client } from "@grpc/grpc-js";
+import { Malformed } from "../src/api/proto/fields.ts";
+import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/api/proto/log-v1.ts";
+import { RPC } from "../src/api/proto/rpcs.ts";
 import { certificateFolder, LocalCluster } from "../src/cli/dev/local-cluster.ts";
-import { Malformed } from "../src/proto/fields.ts";
-import { EMPTY_MESSAGE, encodeProduceRequest } from "../src/proto/log-v1.ts";
-import { RPC } from "../src/proto/rpcs.ts";
 import { EtcdCluster, findEtcd } from "./etcd.ts";
 import { call, openChannel, type Pems } from "./load.ts";
 

@@ -3,10 +3,10 @@
 // part.
 
 import type { Client } from "@grpc/grpc-js";
-import { decodeReadResponse, encodeReadRequest } from "../src/proto/cairn-read.ts";
-import { Malformed } from "../src/proto/fields.ts";
-import { EMPTY_MESSAGE } from "../src/proto/log-v1.ts";
-import { RPC } from "../src/proto/rpcs.ts";
+import { decodeReadResponse, encodeReadRequest } from "../src/api/proto/cairn-read.ts";
+import { Malformed } from "../src/api/proto/fields.ts";
+import { EMPTY_MESSAGE } from "../src/api/proto/log-v1.ts";
+import { RPC } from "../src/api/proto/rpcs.ts";
 import { type Bed, CHECK_TAIL } from "./cluster-bed.ts";
 import {
   APPEND,

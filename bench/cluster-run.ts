@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 
 import type { Client } from "@grpc/grpc-js";
 
-import { encodeAppendRequest } from "../src/proto/cairn-append.ts";
+import { encodeAppendRequest } from "../src/api/proto/cairn-append.ts";
 import { type Bed, cpuMsOf } from "./cluster-bed.ts";
 import { quantile } from "./elections.ts";
 import { EtcdCluster } from "./etcd.ts";

@@ -8,7 +8,7 @@ import { closeSync, existsSync, fdatasyncSync, openSync, writeSync } from "node:
 import path from "node:path";
 
 import type { Client } from "@grpc/grpc-js";
-import { encodeProduceRequest } from "../src/proto/log-v1.ts";
+import { encodeProduceRequest } from "../src/api/proto/log-v1.ts";
 import { Progress } from "../src/terminal/terminal.ts";
 import { measureLibrary } from "./client-library.ts";
 import {

@@ -11,9 +11,9 @@ import {
   type Micros,
   type Term,
   type WallMs,
-} from "../src/base/ids.ts";
-import type { Prng } from "../src/base/prng.ts";
-import { membershipOf } from "../src/entries/cluster-members.ts";
+} from "../src/core/base/ids.ts";
+import type { Prng } from "../src/core/base/prng.ts";
+import { membershipOf } from "../src/core/entries/cluster-members.ts";
 import {
   type Draft,
   type Entry,
@@ -22,10 +22,10 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../src/entries/entry.ts";
-import { sealFrame } from "../src/log/format/frame.ts";
-import type { RaftMessage } from "../src/raft/protocol.ts";
-import { Raft } from "../src/raft/raft.ts";
+} from "../src/core/entries/entry.ts";
+import { sealFrame } from "../src/core/log/format/frame.ts";
+import type { RaftMessage } from "../src/core/raft/protocol.ts";
+import { Raft } from "../src/core/raft/raft.ts";
 
 export interface Timing {
   readonly electionTimeoutMin: Micros;

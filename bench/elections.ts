@@ -2,8 +2,8 @@
 // how long five servers are without a leader after a crash, for different timeouts. Has the
 // settings, the published results and the statistics; election-trial.ts is one trial.
 
-import { type Micros, millis } from "../src/base/ids.ts";
-import { Prng } from "../src/base/prng.ts";
+import { type Micros, millis } from "../src/core/base/ids.ts";
+import { Prng } from "../src/core/base/prng.ts";
 import { broadcastTime, withoutLeader } from "./election-trial.ts";
 import { type Row, row } from "./row.ts";
 

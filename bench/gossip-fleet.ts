@@ -2,19 +2,19 @@
 // crashes, restarts and slow members. No packet is lost. The measurements are in gossip-trials.ts.
 
 import { Timeline } from "../sim/world/timeline.ts";
-import { type Address, describeAddress } from "../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../src/base/encoding/bytes.ts";
-import type { Instant, Micros, NodeId, StreamId } from "../src/base/ids.ts";
-import type { Prng } from "../src/base/prng.ts";
-import { Gossip } from "../src/gossip/gossip.ts";
-import type { Incarnation } from "../src/gossip/messages.ts";
+import { type Address, describeAddress } from "../src/core/base/address.ts";
+import { type FrozenBytes, freeze } from "../src/core/base/encoding/bytes.ts";
+import type { Instant, Micros, NodeId, StreamId } from "../src/core/base/ids.ts";
+import type { Prng } from "../src/core/base/prng.ts";
+import { Gossip } from "../src/core/gossip/gossip.ts";
+import type { Incarnation } from "../src/core/gossip/messages.ts";
 import type {
   GossipEvent,
   GossipOutput,
   GossipProfile,
   GossipRequestId,
   MemberEvent,
-} from "../src/gossip/protocol.ts";
+} from "../src/core/gossip/protocol.ts";
 
 /** Latency in one direction, random for each packet: the network of one data centre. */
 const ONE_WAY_MIN = 200;

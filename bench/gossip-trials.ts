@@ -2,10 +2,10 @@
 // by all, how fast changes spread, what that costs, and which members are wrongly declared failed
 // when some are slow. gossip.ts runs them and prints the tables.
 
-import { type Instant, type Micros, millis } from "../src/base/ids.ts";
-import { Prng } from "../src/base/prng.ts";
-import { LAN_PROFILE } from "../src/gossip/profiles.ts";
-import type { GossipProfile, MemberEvent } from "../src/gossip/protocol.ts";
+import { type Instant, type Micros, millis } from "../src/core/base/ids.ts";
+import { Prng } from "../src/core/base/prng.ts";
+import { LAN_PROFILE } from "../src/core/gossip/profiles.ts";
+import type { GossipProfile, MemberEvent } from "../src/core/gossip/protocol.ts";
 import { type FleetMember, type FleetOptions, GossipFleet } from "./gossip-fleet.ts";
 
 /** The interval at which suspicions are looked for, because they cause no event. */

@@ -3,8 +3,8 @@
 // often members are wrongly declared failed while some are slow, with and without Lifeguard (the
 // experiment of its paper).
 
-import { millis } from "../src/base/ids.ts";
-import { LAN_PROFILE } from "../src/gossip/profiles.ts";
+import { millis } from "../src/core/base/ids.ts";
+import { LAN_PROFILE } from "../src/core/gossip/profiles.ts";
 import { Progress } from "../src/terminal/terminal.ts";
 import {
   type Detection,

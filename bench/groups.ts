@@ -9,16 +9,16 @@ import type {
   RequestId,
   Term,
   WallMs,
-} from "../src/base/ids.ts";
-import { CLUSTER_SETTINGS } from "../src/entries/cluster-settings.ts";
-import { controlDraft } from "../src/entries/control.ts";
-import { type Control, headOf } from "../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../src/entries/topics.ts";
-import { assignPartitions } from "../src/groups/assignment.ts";
-import { Groups } from "../src/groups/groups.ts";
-import { groupsAnswer } from "../src/node/requests/group-reads.ts";
-import { topicMetrics } from "../src/node/topic-metrics.ts";
-import { State } from "../src/state/state.ts";
+} from "../src/core/base/ids.ts";
+import { CLUSTER_SETTINGS } from "../src/core/entries/cluster-settings.ts";
+import { controlDraft } from "../src/core/entries/control.ts";
+import { type Control, headOf } from "../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../src/core/entries/topics.ts";
+import { assignPartitions } from "../src/core/groups/assignment.ts";
+import { Groups } from "../src/core/groups/groups.ts";
+import { groupsAnswer } from "../src/core/node/requests/group-reads.ts";
+import { topicMetrics } from "../src/core/node/topic-metrics.ts";
+import { State } from "../src/core/state/state.ts";
 import { type Row, row } from "./row.ts";
 import { checkpointStepMs, StepTimer } from "./steps.ts";
 

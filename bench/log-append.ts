@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import path from "node:path";
 
-import type { LogOptions } from "../src/log/protocol.ts";
+import type { LogOptions } from "../src/core/log/protocol.ts";
 import {
   BenchLog,
   copyOf,

@@ -5,8 +5,8 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import path from "node:path";
-import { Prng } from "../src/base/prng.ts";
-import { FRAME_HEADER_BYTES } from "../src/entries/entry.ts";
+import { Prng } from "../src/core/base/prng.ts";
+import { FRAME_HEADER_BYTES } from "../src/core/entries/entry.ts";
 import { BenchLog, KIB, MIB, made, median, optionsWith, rate } from "./log-subject.ts";
 import { type Row, row } from "./row.ts";
 

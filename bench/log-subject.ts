@@ -6,9 +6,17 @@ import { constants } from "node:fs";
 import { open } from "node:fs/promises";
 import { FileDisk } from "../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../src/adapters/disk/index-maps.ts";
-import { freeze } from "../src/base/encoding/bytes.ts";
-import { crc32c } from "../src/base/encoding/crc32c.ts";
-import type { Instant, LogIndex, NodeId, Offset, Term, WallMs, WriteId } from "../src/base/ids.ts";
+import { freeze } from "../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../src/core/base/encoding/crc32c.ts";
+import type {
+  Instant,
+  LogIndex,
+  NodeId,
+  Offset,
+  Term,
+  WallMs,
+  WriteId,
+} from "../src/core/base/ids.ts";
 import {
   type Entry,
   type EntryHead,
@@ -16,11 +24,11 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../src/entries/entry.ts";
-import { sealFrame } from "../src/log/format/frame.ts";
-import { Log } from "../src/log/log.ts";
-import type { LogEvent, LogOpened, LogOptions, LogRead } from "../src/log/protocol.ts";
-import type { Disk } from "../src/ports/disk.ts";
+} from "../src/core/entries/entry.ts";
+import { sealFrame } from "../src/core/log/format/frame.ts";
+import { Log } from "../src/core/log/log.ts";
+import type { LogEvent, LogOpened, LogOptions, LogRead } from "../src/core/log/protocol.ts";
+import type { Disk } from "../src/core/ports/disk.ts";
 
 export const KIB = 1024;
 export const MIB = 1024 * KIB;

@@ -1,8 +1,8 @@
 // The messages of proto/log/v1/log.proto as clients read and write them, for benchmarks and tests.
 // The product's own client uses cairn.v1.
 
-import { Malformed } from "../src/proto/fields.ts";
-import { message, uint } from "../src/proto/message.ts";
+import { Malformed } from "../src/api/proto/fields.ts";
+import { message, uint } from "../src/api/proto/message.ts";
 
 /** Both ProduceResponse and ConsumeRequest have this form. */
 const PLACE = message<{ readonly offset: number }>("Offset", { offset: uint(1) });

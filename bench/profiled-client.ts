@@ -5,9 +5,9 @@ import { randomBytes } from "node:crypto";
 import { fileURLToPath } from "node:url";
 
 import type { Client } from "@grpc/grpc-js";
+import { encodeProduceRequest } from "../src/api/proto/log-v1.ts";
 import type { CairnClient } from "../src/client/client.ts";
 import { connect } from "../src/exports/cairn.ts";
-import { encodeProduceRequest } from "../src/proto/log-v1.ts";
 import { appendLoop } from "./client-library.ts";
 import { PRODUCE, readPems } from "./cluster-bed.ts";
 import { APPEND, BATCH_RECORDS, batchRequest, checked, VALUE_BYTES } from "./cluster-run.ts";

@@ -9,13 +9,18 @@ import {
   type Term,
   type WallMs,
   type WriteId,
-} from "../src/base/ids.ts";
-import { Prng } from "../src/base/prng.ts";
-import { membershipOf } from "../src/entries/cluster-members.ts";
-import { type Draft, type Entry, FRAME_HEADER_BYTES, LOG_START } from "../src/entries/entry.ts";
-import { sealFrame } from "../src/log/format/frame.ts";
-import type { RaftEvent, RaftMessage, RaftOutput, Send } from "../src/raft/protocol.ts";
-import { Raft } from "../src/raft/raft.ts";
+} from "../src/core/base/ids.ts";
+import { Prng } from "../src/core/base/prng.ts";
+import { membershipOf } from "../src/core/entries/cluster-members.ts";
+import {
+  type Draft,
+  type Entry,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+} from "../src/core/entries/entry.ts";
+import { sealFrame } from "../src/core/log/format/frame.ts";
+import type { RaftEvent, RaftMessage, RaftOutput, Send } from "../src/core/raft/protocol.ts";
+import { Raft } from "../src/core/raft/raft.ts";
 import { type Row, row } from "./row.ts";
 
 const NAMES = ["a", "b", "c"] as MemberId[];

@@ -7,11 +7,11 @@ import { type Profiler, Session } from "node:inspector";
 const PARTS: readonly (readonly [string, string])[] = [
   ["/dist/sim/checks/", "checkers (sim/checks)"],
   ["/dist/sim/", "world, ports, clients (sim)"],
-  ["/dist/src/node/", "turns, links, wire (src/node)"],
-  ["/dist/src/raft/", "consensus (src/raft)"],
-  ["/dist/src/log/", "log (src/log)"],
-  ["/dist/src/state/", "state (src/state)"],
-  ["/dist/src/base/", "bytes, chance (src/base)"],
+  ["/dist/src/node/", "turns, links, wire (src/core/node)"],
+  ["/dist/src/raft/", "consensus (src/core/raft)"],
+  ["/dist/src/log/", "log (src/core/log)"],
+  ["/dist/src/state/", "state (src/core/state)"],
+  ["/dist/src/base/", "bytes, chance (src/core/base)"],
   ["/node_modules/", "libraries"],
 ];
 const COLLECTION = "garbage collection";

@@ -2,10 +2,10 @@
 // logs fit into little space. Only for measurements: syncs do nothing.
 
 import type { FileDisk } from "../src/adapters/disk/file-disk.ts";
-import type { DiskOperation } from "../src/base/disk.ts";
-import type { OpId, Position } from "../src/base/ids.ts";
-import { FRAME_HEADER_BYTES } from "../src/entries/entry.ts";
-import type { Disk, DiskInbox } from "../src/ports/disk.ts";
+import type { DiskOperation } from "../src/core/base/disk.ts";
+import type { OpId, Position } from "../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES } from "../src/core/entries/entry.ts";
+import type { Disk, DiskInbox } from "../src/core/ports/disk.ts";
 
 /** Longer parts are zeros, or a frame whose body is zeros. */
 const WHOLE_BYTES = 4096;

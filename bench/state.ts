@@ -1,28 +1,28 @@
 // `npm run bench -- state`: how the state ages (bench/ageing), and the steps that grow with topics and
 // partitions, at their limits. Nothing else runs during a step, so each must stay well below an election timeout.
 
-import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../src/base/ids.ts";
-import { controlDraft, draftIn, trimOf } from "../src/entries/control.ts";
-import { type Draft, headOf } from "../src/entries/entry.ts";
-import { draftOf } from "../src/entries/record-batch.ts";
+import type { Call } from "../src/api/kafka/broker/handler.ts";
+import { METADATA_HANDLERS } from "../src/api/kafka/broker/metadata.ts";
+import { StatusHistory } from "../src/api/kafka/broker/status-history.ts";
+import { Metadata } from "../src/api/kafka/protocol/cluster-apis.ts";
+import { encodeResponse } from "../src/api/kafka/protocol/messages.ts";
+import { type Api, NO_UUID } from "../src/api/kafka/protocol/schema.ts";
+import { TopicRequests } from "../src/api/service/requests/topics.ts";
+import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../src/core/base/ids.ts";
+import { controlDraft, draftIn, trimOf } from "../src/core/entries/control.ts";
+import { type Draft, headOf } from "../src/core/entries/entry.ts";
+import { draftOf } from "../src/core/entries/record-batch.ts";
 import {
   ALL_PARTITIONS_MAX,
   PARTITIONS_MAX,
   TOPIC_SETTINGS,
   type TopicChange,
-} from "../src/entries/topics.ts";
-import type { Call } from "../src/kafka/broker/handler.ts";
-import { METADATA_HANDLERS } from "../src/kafka/broker/metadata.ts";
-import { StatusHistory } from "../src/kafka/broker/status-history.ts";
-import { Metadata } from "../src/kafka/protocol/cluster-apis.ts";
-import { encodeResponse } from "../src/kafka/protocol/messages.ts";
-import { type Api, NO_UUID } from "../src/kafka/protocol/schema.ts";
-import { TopicRetention } from "../src/node/duties/topic-retention.ts";
-import { topicsAnswer } from "../src/node/requests/group-reads.ts";
-import type { ClientRequest } from "../src/ports/client-requests.ts";
-import { TopicRequests } from "../src/service/requests/topics.ts";
-import { PRODUCER_IDLE_MS, TOPIC_PRODUCERS_MAX } from "../src/state/producers.ts";
-import { State } from "../src/state/state.ts";
+} from "../src/core/entries/topics.ts";
+import { TopicRetention } from "../src/core/node/duties/topic-retention.ts";
+import { topicsAnswer } from "../src/core/node/requests/group-reads.ts";
+import type { ClientRequest } from "../src/core/ports/client-requests.ts";
+import { PRODUCER_IDLE_MS, TOPIC_PRODUCERS_MAX } from "../src/core/state/producers.ts";
+import { State } from "../src/core/state/state.ts";
 import { runFullTables } from "./ageing/full-tables.ts";
 import { runMonth } from "./ageing/month.ts";
 import { type Row, row, type Size } from "./row.ts";

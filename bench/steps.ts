@@ -1,11 +1,11 @@
 // Measures the longest step of work that pauses, in CPU time.
 
 import { existsSync, readFileSync } from "node:fs";
-import { EMPTY_BYTES } from "../src/base/encoding/bytes.ts";
-import { STEP_BYTES } from "../src/node/replica/checkpoints.ts";
-import { encodeInSteps } from "../src/state/checkpoint.ts";
-import type { State } from "../src/state/state.ts";
-import type { Steps } from "../src/state/steps.ts";
+import { EMPTY_BYTES } from "../src/core/base/encoding/bytes.ts";
+import { STEP_BYTES } from "../src/core/node/replica/checkpoints.ts";
+import { encodeInSteps } from "../src/core/state/checkpoint.ts";
+import type { State } from "../src/core/state/state.ts";
+import type { Steps } from "../src/core/state/steps.ts";
 
 const THREAD_TIMES = "/proc/thread-self/schedstat";
 

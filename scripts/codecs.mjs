@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// `npm run codecs` writes src/proto/generated from the .proto files: a type and a codec for each
+// `npm run codecs` writes src/api/proto/generated from the .proto files: a type and a codec for each
 // message, and the table of RPCs. With --check it writes nothing, and fails if a file is stale.
 //
 // It needs no build, because the build may fail while these files are stale. It reads the tags in
@@ -22,7 +22,7 @@ const HAND_WRITTEN = new Set([
   ...["ReadRequest", "ReadResponse", "FetchResponse", "FetchResult"],
 ]);
 
-/** The TypeScript type, and the function of src/proto/message.ts. */
+/** The TypeScript type, and the function of src/api/proto/message.ts. */
 const SCALARS = {
   uint64: ["number", "uint"],
   uint32: ["number", "uint32"],
@@ -147,7 +147,7 @@ function shapeOf(field) {
   const { type, codec } = singleOf(field, tags);
   if (field.repeated) {
     const isPacked = !isMessage && field.type !== "string" && field.type !== "bytes";
-    if (isPacked) fail(field, "src/proto/message.ts has no packed lists");
+    if (isPacked) fail(field, "src/api/proto/message.ts has no packed lists");
     return { key, type: `readonly ${type}[]`, codec: `wire.repeated(${codec}${max})` };
   }
   if ("omit" in tags) return { key: `${key}?`, type, codec: `wire.omissible(${codec})` };
@@ -217,7 +217,7 @@ function main(isCheck) {
     .filter((name) => name.endsWith(".proto"))
     .toSorted()
     .map((name) => readFileSync(path.join(root, "proto", name), "utf8"));
-  const folder = "src/proto/generated";
+  const folder = "src/api/proto/generated";
   mkdirSync(path.join(root, folder), { recursive: true });
   for (const [name, text] of Object.entries(generate(sources))) {
     const file = path.join(root, folder, name);

@@ -3,7 +3,7 @@
 
 import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
-import { quoted } from "../src/base/encoding/shell-word.ts";
+import { quoted } from "../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
 import { printRows, profileOf, runSeeds } from "./commands/batch-main.ts";
 import {

@@ -1,9 +1,9 @@
 // Runs any plan, also one with programs. Unlike sim/run.ts it needs Node.js, as the client library
 // does.
 
-import { assert } from "../src/base/assert.ts";
-import { type Instant, NEVER } from "../src/base/ids.ts";
-import type { StateMachine } from "../src/state/state-machine.ts";
+import { assert } from "../src/core/base/assert.ts";
+import { type Instant, NEVER } from "../src/core/base/ids.ts";
+import type { StateMachine } from "../src/core/state/state-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { OwnMachine } from "./observe/machine-watch.ts";

@@ -1,7 +1,7 @@
 // Runs one plan with all checkers, and reports what happened as plain data.
 
-import type { NodeId } from "../src/base/ids.ts";
-import type { StateMachine } from "../src/state/state-machine.ts";
+import type { NodeId } from "../src/core/base/ids.ts";
+import type { StateMachine } from "../src/core/state/state-machine.ts";
 import { checkersFor } from "./checks/checkers.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
 import { CountingMachines } from "./checks/state/counting-machine.ts";

@@ -1,10 +1,10 @@
 // The simulator as a library, `cairnlog/sim`: write or draw a plan, run it, and read the report.
 // Your own observers and state machines can take part in the run.
 
-export type { FrozenBytes } from "../src/base/encoding/bytes.ts";
-export type { EntryHead } from "../src/entries/entry.ts";
-export { decodeBatch } from "../src/entries/record-batch.ts";
-export type { StateMachine } from "../src/state/state-machine.ts";
+export type { FrozenBytes } from "../src/core/base/encoding/bytes.ts";
+export type { EntryHead } from "../src/core/entries/entry.ts";
+export { decodeBatch } from "../src/core/entries/record-batch.ts";
+export type { StateMachine } from "../src/core/state/state-machine.ts";
 export type { Call, Facts, History, Outcome, Question, SeenRecord } from "./clients/history.ts";
 export { originalOf, type RecordValues } from "./clients/sim-record.ts";
 export {

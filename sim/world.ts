@@ -10,9 +10,9 @@
 // This file decides the verdict. In sim/cluster, datacenter.ts builds the computers, faults.ts
 // strikes them, and recovery.ts lists what they must achieve afterwards.
 
-import { assert } from "../src/base/assert.ts";
-import { type Instant, NEVER, type NodeId } from "../src/base/ids.ts";
-import type { Stopped } from "../src/node/protocol.ts";
+import { assert } from "../src/core/base/assert.ts";
+import { type Instant, NEVER, type NodeId } from "../src/core/base/ids.ts";
+import type { Stopped } from "../src/core/node/protocol.ts";
 import type { FoundingTracker } from "./checks/clusters/foundings.ts";
 import { History } from "./clients/history.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";

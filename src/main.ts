@@ -5,9 +5,8 @@
 
 import { readFileSync } from "node:fs";
 import { CommanderError } from "commander";
-import { describeError, Failure } from "./base/failure.ts";
-
 import { createProgram } from "./cli/commands.ts";
+import { describeError, Failure } from "./core/base/failure.ts";
 import { EXIT, exitCodeOfFailure, OutputClosed } from "./terminal/exit.ts";
 import { exitOnSignalsAsFirstProcess, surviveClosedTerminal } from "./terminal/signals.ts";
 import { paint } from "./terminal/terminal.ts";

@@ -1,5 +1,5 @@
 // Imports point downwards only (docs/internals/design.md). Biome checks cycles and purity; its import rule
-// sees only specifiers, and so cannot tell src/gossip from src/adapters/gossip.
+// sees only specifiers, and so cannot tell src/core/gossip from src/adapters/gossip.
 
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
@@ -66,9 +66,17 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   src: ["base", "terminal", "agent", "cli"],
 };
 
+/** The folders of src. Each imports only from those before it. */
+const FOLDERS = [
+  ...["core", "api", "client", "terminal", "adapters", "backup"],
+  ...["agent", "mirror", "console", "testing", "cli", "exports"],
+];
+const NESTED = /^src\/(?:(?:core|api)\/([^/]+)|terminal\/(notation)|backup\/(offline))\//;
+
 function layerOf(file: string): string {
   const [top = "", folder] = path.dirname(file).split(path.sep);
-  return top === "src" ? (folder ?? top) : top;
+  const nested = NESTED.exec(file)?.slice(1).find(Boolean);
+  return nested ?? (top === "src" ? (folder ?? top) : top);
 }
 
 function importsOf(file: string) {
@@ -85,6 +93,15 @@ function importsIn(folder: string) {
     .flatMap((name) => importsOf(path.join(folder, name)));
 }
 
+test("each folder of src imports only from the folders before it", () => {
+  const entries = readdirSync(path.join(root, "src"), { withFileTypes: true });
+  const folders = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name);
+  expect(folders.toSorted()).toEqual(FOLDERS.toSorted());
+  const heightOf = (file: string) => FOLDERS.indexOf(file.split(path.sep)[1] ?? "");
+  const imports = FOLDERS.flatMap((folder) => importsIn(path.join("src", folder)));
+  expect(imports.filter(({ file, target }) => heightOf(target) > heightOf(file))).toEqual([]);
+});
+
 test("no layer may import a higher one, so folders form no cycle", () => {
   const layers = Object.keys(MAY_IMPORT);
   const upwards = Object.entries(MAY_IMPORT).flatMap(([from, allowed], height) =>
@@ -95,7 +112,7 @@ test("no layer may import a higher one, so folders form no cycle", () => {
   expect(upwards).toEqual([]);
 });
 
-test.each(["src/backup", "src/offline", "sim"])("%s knows no exit code of a command", (folder) => {
+test.each(["src/backup", "sim"])("%s knows no exit code of a command", (folder) => {
   const exit = path.join("src", "terminal", "exit.ts");
   expect(importsIn(folder).filter(({ target }) => target === exit)).toEqual([]);
 });

@@ -59,7 +59,7 @@ test("the pages that other files name exist", () => {
   expect(named.filter(({ link }) => isBroken("README.md", link))).toEqual([]);
 });
 
-test.each(["CONTRIBUTING.md", "sim/README.md", "src/kafka/README.md"])(
+test.each(["CONTRIBUTING.md", "sim/README.md", "src/api/kafka/README.md"])(
   "the paths in %s exist",
   (page) => {
     const paths = readFileSync(page, "utf8").match(

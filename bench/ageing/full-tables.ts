@@ -1,12 +1,12 @@
 // The longest steps of a leader whose producers, transactional ids, groups and offsets are all at
 // their limits, and how much its checkpoints write under load.
 
-import { withStandards } from "../../src/entries/cluster-settings.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import type { LogEvent } from "../../src/log/protocol.ts";
-import { Checkpoints } from "../../src/node/replica/checkpoints.ts";
-import type { Storage } from "../../src/node/replica/storage.ts";
-import { LIMIT_NAMES, largestUsers, usageOf } from "../../src/state/limits.ts";
+import { withStandards } from "../../src/core/entries/cluster-settings.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import type { LogEvent } from "../../src/core/log/protocol.ts";
+import { Checkpoints } from "../../src/core/node/replica/checkpoints.ts";
+import type { Storage } from "../../src/core/node/replica/storage.ts";
+import { LIMIT_NAMES, largestUsers, usageOf } from "../../src/core/state/limits.ts";
 import { type Row, row } from "../row.ts";
 import { checkpointStepMs, StepTimer } from "../steps.ts";
 import { KAFKA_IDS, Leader } from "./leader.ts";

@@ -1,15 +1,22 @@
 // A leader's state with its duty of expiry, in virtual time. Every entry is committed at once.
 
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import type { Instant, LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import type { SettingChanges } from "../../src/entries/cluster-settings.ts";
-import { controlDraft, draftIn } from "../../src/entries/control.ts";
-import { type Control, type Draft, headOf } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { markerDraft } from "../../src/entries/transaction-marker.ts";
-import { Expiry, type ExpiryParts } from "../../src/node/duties/expiry.ts";
-import { type Conditions, State } from "../../src/state/state.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import type {
+  Instant,
+  LogIndex,
+  Offset,
+  PartitionId,
+  Term,
+  WallMs,
+} from "../../src/core/base/ids.ts";
+import type { SettingChanges } from "../../src/core/entries/cluster-settings.ts";
+import { controlDraft, draftIn } from "../../src/core/entries/control.ts";
+import { type Control, type Draft, headOf } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import { markerDraft } from "../../src/core/entries/transaction-marker.ts";
+import { Expiry, type ExpiryParts } from "../../src/core/node/duties/expiry.ts";
+import { type Conditions, State } from "../../src/core/state/state.ts";
 
 export const KAFKA_IDS: number = 2 ** 52;
 const START_MS = 1_800_000_000_000;

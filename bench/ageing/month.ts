@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { withStandards } from "../../src/entries/cluster-settings.ts";
+import { withStandards } from "../../src/core/entries/cluster-settings.ts";
 import { plot } from "../archive/plot.ts";
 import { type Row, row } from "../row.ts";
 import { KAFKA_IDS, Leader } from "./leader.ts";

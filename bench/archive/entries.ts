@@ -2,13 +2,13 @@
 // 200 bytes, and six topics take turns.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { CairnClient } from "../../src/client/client.ts";
 import {
   appendBatchesRequest,
   decodeAppendBatchesResponse,
   encodeAppendRequest,
-} from "../../src/proto/cairn-append.ts";
-import { Malformed } from "../../src/proto/fields.ts";
+} from "../../src/api/proto/cairn-append.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import type { CairnClient } from "../../src/client/client.ts";
 import { Progress } from "../../src/terminal/terminal.ts";
 import { type Bed, cpuMsOf, residentMiB } from "../cluster-bed.ts";
 import { call, openChannel } from "../load.ts";

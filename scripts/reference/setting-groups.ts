@@ -1,7 +1,7 @@
 // The tables of settings, by their placeholder in settings.template.md. `npm run docs` fails
 // unless each setting is in exactly one.
 
-import { CLUSTER_SETTING_NAMES } from "../../src/entries/cluster-settings.ts";
+import { CLUSTER_SETTING_NAMES } from "../../src/core/entries/cluster-settings.ts";
 
 export const SETTING_GROUPS: Readonly<Record<string, readonly string[]>> = {
   productionSettings: [

@@ -1,6 +1,6 @@
 // The base of all checkers: an observer that keeps its stage and reports violations to it.
 
-import { assert } from "../../src/base/assert.ts";
+import { assert } from "../../src/core/base/assert.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import { type Finding, type Property, violated } from "./violation.ts";
 

@@ -1,6 +1,6 @@
 // The checkers of a run. Each one states something that a client, a peer or a disk can observe;
 // violation.ts names the properties. What only a node can know is an assertion in the node
-// (src/node/invariants.ts).
+// (src/core/node/invariants.ts).
 
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Observer } from "../observe/observer.ts";

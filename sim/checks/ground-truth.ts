@@ -3,15 +3,15 @@
 // entry counts as committed only if its commit was allowed. It sees each event before the checkers
 // that read it.
 
-import { assert } from "../../src/base/assert.ts";
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { type LogIndex, NO_INDEX, type NodeId, type Term } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { BATCH_BYTES_MAX } from "../../src/entries/topics.ts";
-import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, type NodeId, type Term } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { BATCH_BYTES_MAX } from "../../src/core/entries/topics.ts";
+import { HARD_STATE_FILE } from "../../src/core/log/format/file-names.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { LoggedRecord } from "../clients/history.ts";
 import type { ClientRequest } from "../cluster/requests.ts";
 import type { Computer, Stage } from "../observe/observer.ts";

@@ -1,6 +1,6 @@
 // The properties that checkers verify, each with a name and a sentence.
 
-import type { NodeId } from "../../src/base/ids.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 
 /** Numbers in brackets are sections of the Raft paper. */
 export const PROPERTIES = {

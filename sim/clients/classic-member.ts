@@ -2,11 +2,15 @@
 // It joins, gets its assignment, and then sends heartbeats and commits. It processes no records:
 // the server passes assignments on without reading them.
 
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { GroupCommit } from "../../src/entries/groups.ts";
-import type { GroupAnswer, GroupRequest, JoinedMember } from "../../src/groups/group-requests.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { GroupCommit } from "../../src/core/entries/groups.ts";
+import type {
+  GroupAnswer,
+  GroupRequest,
+  JoinedMember,
+} from "../../src/core/groups/group-requests.ts";
 import type { Answer } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import type { PlannedMember } from "./group-member.ts";

@@ -1,15 +1,19 @@
 // Takes a backup as a simulated client: requests it part by part from one node, writes the same
 // files as the service, and checks them as `cairn backup` does.
 
+import {
+  type BackupPiece,
+  BackupWriter,
+  NOTHING_KNOWN,
+} from "../../src/api/backup-format/files.ts";
+import { headOf, joined } from "../../src/api/service/requests/backups.ts";
 import { type ArchivedFile, BackupCheck } from "../../src/backup/check.ts";
 import { BackupCopy } from "../../src/backup/take.ts";
-import { type BackupPiece, BackupWriter, NOTHING_KNOWN } from "../../src/backup-format/files.ts";
-import { Failure } from "../../src/base/failure.ts";
-import type { LogIndex, Micros, RequestId } from "../../src/base/ids.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
-import type { BackupBegun, BackupPart } from "../../src/ports/client-requests.ts";
-import { headOf, joined } from "../../src/service/requests/backups.ts";
+import { Failure } from "../../src/core/base/failure.ts";
+import type { LogIndex, Micros, RequestId } from "../../src/core/base/ids.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import type { Checkpoint } from "../../src/core/log/format/checkpoint.ts";
+import type { BackupBegun, BackupPart } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { hashOf } from "../cluster/restored-disk.ts";
 import type { PlannedOperation } from "../plan/plan.ts";

@@ -1,11 +1,11 @@
 // Moves and reads cursors and fences the log as a simulated client. Each commit has a unique time
 // to live and each fence a unique token, so that checkers can identify them in the log.
 
-import type { Fault } from "../../src/base/faults.ts";
-import type { Offset } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
-import type { AppendConditions } from "../../src/service/node-requests.ts";
+import type { AppendConditions } from "../../src/api/service/node-requests.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { Reply, RequestMaker } from "./client-path.ts";

@@ -1,10 +1,10 @@
 // Carries requests and answers between clients and nodes. They take time, get lost or arrive late,
 // and a connection breaks when its node goes down.
 
-import type { Fault } from "../../src/base/faults.ts";
-import type { RequestId, WallMs } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { NodeStatus } from "../../src/ports/client-requests.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { RequestId, WallMs } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { NodeStatus } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { NetworkProfile } from "../plan/plan.ts";

@@ -1,11 +1,11 @@
 // Reads as a simulated client: one fetch from one node, starting at an offset, a time, or a number
-// of records before the end, with a consistency level. It follows src/service/reads/batch-reads.ts.
+// of records before the end, with a consistency level. It follows src/api/service/reads/batch-reads.ts.
 
-import type { Fault } from "../../src/base/faults.ts";
-import type { Micros, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { notLeaderOf } from "../../src/service/node-requests.ts";
-import { offsetOf } from "../../src/service/reads/batch-reads.ts";
+import { notLeaderOf } from "../../src/api/service/node-requests.ts";
+import { offsetOf } from "../../src/api/service/reads/batch-reads.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Micros, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { Reply, RequestMaker } from "./client-path.ts";

@@ -2,7 +2,7 @@
 // failure those without an answer are sent again, in the same order and with the same sequences.
 // After a refusal the client first finds a node that accepts a few of them.
 
-import { draftOf } from "../../src/entries/record-batch.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 import type { Answer } from "../cluster/requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { Reply, RequestMaker } from "./client-path.ts";

@@ -2,19 +2,19 @@
 // they create, delete and trim what others write and read. Appends are in the history; all other
 // answers are checked when a node gives them (sim/checks/answers).
 
-import type { Fault, FaultCode } from "../../src/base/faults.ts";
-import { KAFKA_LEVEL } from "../../src/base/features.ts";
-import type { Micros, Offset, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control, Entry } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
+import type { Fault, FaultCode } from "../../src/core/base/faults.ts";
+import { KAFKA_LEVEL } from "../../src/core/base/features.ts";
+import type { Micros, Offset, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control, Entry } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 import {
   OFFLOAD_NAMES,
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicPlace,
   type TopicSettings,
-} from "../../src/entries/topics.ts";
+} from "../../src/core/entries/topics.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import { WORKERS_PREFIX } from "../plan/programs.ts";

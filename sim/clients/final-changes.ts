@@ -2,9 +2,9 @@
 // member the leader; or lets it begin again with an empty disk, so that it has to get the whole
 // log. While faults last any of these may be refused; now each has to succeed.
 
-import type { NodeId } from "../../src/base/ids.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
-import type { MembershipChange } from "../../src/ports/client-requests.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
+import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { voterNames } from "../cluster/quorums.ts";
 import type { Plan } from "../plan/plan.ts";

@@ -1,10 +1,10 @@
 // An operator of a consumer group. It reads the group from one node, and then sends one request,
 // whether the group has members or not. The answers are checked in sim/checks/answers.
 
-import type { Offset } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { GroupChange } from "../../src/entries/groups.ts";
-import type { GroupInfo } from "../../src/ports/client-requests.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { GroupChange } from "../../src/core/entries/groups.ts";
+import type { GroupInfo } from "../../src/core/ports/client-requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import type { RequestMaker } from "./client-path.ts";
 import { ATTEMPT_MICROS, type Caller } from "./sim-caller.ts";

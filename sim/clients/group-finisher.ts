@@ -1,7 +1,7 @@
 // After healing, one more member of each consumer group processes what the others have left. It
 // ends once it owns all partitions, everything in them is committed, and it is alone in the group.
 
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { RequestMaker } from "./client-path.ts";
 import { freshnessOf } from "./client-reads.ts";

@@ -1,12 +1,12 @@
 // An operator of a recovered cluster asks for any changes of members, and repeats each. A model
 // says which are legal and what they lead to. While faults last, any answer may be right.
 
-import type { Fault } from "../../src/base/faults.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { type Membership, nameOf } from "../../src/entries/cluster-members.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
-import { UNKNOWN_NAME } from "../../src/node/membership/change-plan.ts";
-import type { MembershipChange } from "../../src/ports/client-requests.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { type Membership, nameOf } from "../../src/core/entries/cluster-members.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
+import { UNKNOWN_NAME } from "../../src/core/node/membership/change-plan.ts";
+import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Plan } from "../plan/plan.ts";

@@ -2,12 +2,12 @@
 // one until its outcome is known. It never asks for members that would leave the cluster without a
 // quorum of working nodes.
 
-import type { FaultCode } from "../../src/base/faults.ts";
-import type { NodeId, Offset } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { isJoint } from "../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { MembershipChange } from "../../src/ports/client-requests.ts";
+import type { FaultCode } from "../../src/core/base/faults.ts";
+import type { NodeId, Offset } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { isJoint } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { takesPart, voterNames } from "../cluster/quorums.ts";
 import type { Answer } from "../cluster/requests.ts";

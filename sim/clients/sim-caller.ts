@@ -2,11 +2,11 @@
 // client knows about the cluster: the likely leader, offsets, and log times. It knows no more than
 // a real client.
 
-import { assert } from "../../src/base/assert.ts";
-import type { Fault, FaultCode } from "../../src/base/faults.ts";
-import type { Instant, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { Entry } from "../../src/entries/entry.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { Fault, FaultCode } from "../../src/core/base/faults.ts";
+import type { Instant, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Quorums } from "../cluster/quorums.ts";
 import type { Answer } from "../cluster/requests.ts";

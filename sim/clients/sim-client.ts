@@ -1,10 +1,10 @@
 // A simulated client. It follows the script in the plan, one call at a time, and records each call
 // in the history. Appends are here; reads, cursors, fences and streams have files of their own.
 
-import type { Fault } from "../../src/base/faults.ts";
-import type { Micros, Offset } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Micros, Offset } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer } from "../cluster/requests.ts";
 import type { PlannedOperation } from "../plan/plan.ts";

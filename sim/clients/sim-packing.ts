@@ -1,21 +1,21 @@
 // Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
 // can read. Real compression would differ between versions of zlib, and the page has none.
 
-import { concat } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { concatInSlab } from "../../src/base/encoding/slab.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { concatInSlab } from "../../src/core/base/encoding/slab.ts";
 import {
   type Draft,
   type EntryHead,
   FRAME_HEADER_BYTES,
   GZIP_CODEC,
   KAFKA_CODEC,
-} from "../../src/entries/entry.ts";
-import { recordsOfBody } from "../../src/entries/entry-records.ts";
-import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/entries/kafka-batch.ts";
-import type { RecordView } from "../../src/entries/record-batch.ts";
-import { crc32 } from "../../src/gossip/codec/packet-codec.ts";
-import type { Packing } from "../../src/ports/packing.ts";
+} from "../../src/core/entries/entry.ts";
+import { recordsOfBody } from "../../src/core/entries/entry-records.ts";
+import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/core/entries/kafka-batch.ts";
+import type { RecordView } from "../../src/core/entries/record-batch.ts";
+import { crc32 } from "../../src/core/gossip/codec/packet-codec.ts";
+import type { Packing } from "../../src/core/ports/packing.ts";
 
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 const BLOCK_HEADER_BYTES = 5;

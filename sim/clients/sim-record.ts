@@ -1,10 +1,10 @@
 // The records of a run. The value of each one is unique, and a checksum tells whether it was
 // changed.
 
-import { readU32, readU64, writeU32, writeU64 } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { allocateInSlab } from "../../src/base/encoding/slab.ts";
-import type { NewRecord, RecordView } from "../../src/entries/record-batch.ts";
+import { readU32, readU64, writeU32, writeU64 } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { allocateInSlab } from "../../src/core/base/encoding/slab.ts";
+import type { NewRecord, RecordView } from "../../src/core/entries/record-batch.ts";
 import type { RecordId } from "./history.ts";
 
 const ID_BYTES = 8;

@@ -1,8 +1,8 @@
 // Reads every partition of every topic on one node after healing, from its start to its end. The
 // answers are checked in sim/checks/answers; this class makes sure that they come.
 
-import type { Offset } from "../../src/base/ids.ts";
-import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
+import type { TopicInfo, TopicPlace } from "../../src/core/entries/topics.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Answer } from "../cluster/requests.ts";
 import { type ClientTopics, endOf } from "./client-topics.ts";

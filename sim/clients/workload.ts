@@ -1,8 +1,8 @@
 // All clients of a cluster: those with scripts, readers that follow a node, and at the end an
 // auditor for each node, which reads its whole log.
 
-import type { Micros, NodeId, Offset } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import type { Micros, NodeId, Offset } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { PlannedOperation } from "../plan/plan.ts";
 import { isTopicTask } from "../plan/topic-operations.ts";

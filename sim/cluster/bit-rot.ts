@@ -1,10 +1,10 @@
 // Chooses the bytes of a file in which bit rot is worth testing: in an entry, in what surrounds it
 // in a store, or in a sector of the hard state or the manifest.
 
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { decodeCopy } from "../../src/log/archive/manifest.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { decodeCopy } from "../../src/core/log/archive/manifest.ts";
 import {
   ARCHIVE_MANIFESTS,
   baseOfIndex,
@@ -12,10 +12,10 @@ import {
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
-} from "../../src/log/format/file-names.ts";
-import { SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
-import { SECTOR_BYTES } from "../../src/log/format/sector.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
+} from "../../src/core/log/format/file-names.ts";
+import { SLOT_POSITIONS } from "../../src/core/log/format/hard-state.ts";
+import { SECTOR_BYTES } from "../../src/core/log/format/sector.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/core/log/format/segment-header.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import { type ScannedEntry, scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlaceOfRot, ReadFile } from "../world/sim-disk.ts";

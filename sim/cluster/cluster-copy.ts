@@ -1,10 +1,10 @@
 // A staging cluster that runs on snapshots of all disks. It has a network of its own and the store of
 // the original, and its nodes cannot tell that they are copies. Checkers see only what it deletes.
 
-import type { RequestId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
+import type { RequestId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
 import { Digest } from "../observe/digest.ts";
 import { Observers } from "../observe/observers.ts";
 import type { PlannedFault } from "../plan/plan.ts";

@@ -1,11 +1,11 @@
 // One cluster of a run: its computers, its clients, and the question whether it has recovered. Most
 // plans have one cluster. recovery.ts decides when the question is asked.
 
-import type { Offset } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { isJoint, nameOf } from "../../src/entries/cluster-members.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { isJoint, nameOf } from "../../src/core/entries/cluster-members.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/clusters/discovery-watch.ts";
 import type { FoundingTracker } from "../checks/clusters/foundings.ts";
 import type { ClientPath } from "../clients/client-path.ts";

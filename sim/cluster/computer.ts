@@ -1,29 +1,29 @@
 // One computer of a simulated cluster, with the node that runs on it. createNode makes the node
 // anew at each start. sim/cluster/faults.ts decides when a node dies.
 
-import { assert } from "../../src/base/assert.ts";
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { RequestId } from "../../src/base/ids.ts";
-import { type Micros, millis, type NodeId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { nameOf as nameOfMember } from "../../src/entries/cluster-members.ts";
-import type { SettingChanges } from "../../src/entries/cluster-settings.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import type { GossipStatus } from "../../src/gossip/protocol.ts";
-import { OLD_LOG_REMEDY } from "../../src/node/before-archive/old-logs.ts";
-import { createNode } from "../../src/node/create-node.ts";
-import type { NodeHost, NodePorts, Recorder } from "../../src/node/ports.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { RequestId } from "../../src/core/base/ids.ts";
+import { type Micros, millis, type NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { nameOf as nameOfMember } from "../../src/core/entries/cluster-members.ts";
+import type { SettingChanges } from "../../src/core/entries/cluster-settings.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import type { GossipStatus } from "../../src/core/gossip/protocol.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
+import { createNode } from "../../src/core/node/create-node.ts";
+import type { NodeHost, NodePorts, Recorder } from "../../src/core/node/ports.ts";
 import type {
   BackupFinding,
   MemberAddress,
   NodeOptions,
   Stopped,
-} from "../../src/node/protocol.ts";
-import type { Answer as NodeAnswer } from "../../src/ports/client-requests.ts";
-import type { CrashPoint, CrashPoints } from "../../src/ports/crash-points.ts";
-import type { ObjectStorePort } from "../../src/ports/object-store.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+} from "../../src/core/node/protocol.ts";
+import type { Answer as NodeAnswer } from "../../src/core/ports/client-requests.ts";
+import type { CrashPoint, CrashPoints } from "../../src/core/ports/crash-points.ts";
+import type { ObjectStorePort } from "../../src/core/ports/object-store.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { BackupFacts } from "../clients/history.ts";
 import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";

@@ -1,10 +1,10 @@
 // Builds the computers, networks and clients of a plan, and connects them to its faults and observers.
 
-import type { NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { BATCH_BYTES_MAX } from "../../src/entries/topics.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../src/core/entries/topics.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { FoundingTracker } from "../checks/clusters/foundings.ts";
 import { ClientPath } from "../clients/client-path.ts";
 import type { RecordValues } from "../clients/sim-record.ts";

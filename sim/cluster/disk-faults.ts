@@ -1,8 +1,8 @@
 // Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
 
-import { RESERVE_FILE } from "../../src/log/format/file-names.ts";
-import { INDEX_SLOT_BYTES } from "../../src/log/format/index-file.ts";
-import { reserveBytesOf } from "../../src/node/replica/reserve.ts";
+import { RESERVE_FILE } from "../../src/core/log/format/file-names.ts";
+import { INDEX_SLOT_BYTES } from "../../src/core/log/format/index-file.ts";
+import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Plan, PlannedFault } from "../plan/plan.ts";
 import type { CommonFaults } from "../world/common-faults.ts";

@@ -1,8 +1,8 @@
 // The one excuse for a cluster that does not recover: the disks that are left cannot form a quorum.
 // It is computed from those disks and the plan. No node is asked.
 
-import type { MemberId } from "../../src/base/ids.ts";
-import { isVoterIn, type Membership, nameOf } from "../../src/entries/cluster-members.ts";
+import type { MemberId } from "../../src/core/base/ids.ts";
+import { isVoterIn, type Membership, nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { DiskLog } from "./node-files.ts";
 
 /** The disk of a computer that has not failed for good. */

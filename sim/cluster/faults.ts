@@ -1,9 +1,9 @@
 // Executes the faults of a plan: starts each at its time or moment, ends it, and heals everything
 // at the end. How a crash or a partition works is up to the simulated computers and networks.
 
-import type { DiskOperation } from "../../src/base/disk.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { CrashPoint } from "../../src/ports/crash-points.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { CrashPoint } from "../../src/core/ports/crash-points.ts";
 import { MomentDetector } from "../observe/moment-detector.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Moment, PlannedFault, PlannedOutsider, Target } from "../plan/plan.ts";

@@ -1,11 +1,11 @@
 // Changes an entry on a disk and gives it valid checksums, as wrong memory would before they are
 // computed. The entry is a digest: no client reads it, and no state depends on it.
 
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { Computer } from "../observe/observer.ts";
 import { fileOf } from "./named-files.ts";

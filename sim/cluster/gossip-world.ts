@@ -1,13 +1,13 @@
 // Runs many members that only gossip, without a log, on one virtual network. For tests of
 // membership and of failure detection.
 
-import { type Address, parseIp, splitHostPort } from "../../src/base/address.ts";
-import { assert } from "../../src/base/assert.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Micros } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { MembershipPorts } from "../../src/gossip-host/membership-api.ts";
+import type { MembershipPorts } from "../../src/api/gossip-host/membership-api.ts";
+import { type Address, parseIp, splitHostPort } from "../../src/core/base/address.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Micros } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { SimClock, SimWall } from "../world/sim-clock.ts";
 import {
   type GossipNetworkProfile,

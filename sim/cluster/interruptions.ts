@@ -2,8 +2,8 @@
 // so faults at fixed times hardly ever meet the rare kinds. The same holds for a node that handles
 // an earlier failure.
 
-import type { RequestId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { RequestId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import type { Computer, Observer, Stage } from "../observe/observer.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import type { Answer, ClientRequest } from "./requests.ts";

@@ -2,8 +2,8 @@
 // survive, and each kind of loss explains only the violations that it can cause. Nothing explains a
 // failed assertion, or a record that no client wrote.
 
-import type { LogIndex, NodeId } from "../../src/base/ids.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { LogIndex, NodeId } from "../../src/core/base/ids.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import type { Computer, Observer, Stage, Violation } from "../observe/observer.ts";
 import { describeSilentLoss, type SilentLoss } from "./silent-loss.ts";
 

@@ -1,8 +1,8 @@
 // Finds the file that an operator means, such as the oldest store or the newest checkpoint, and
 // what is lost with it.
 
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
 import {
   baseOfIndex,
   baseOfSeal,
@@ -10,7 +10,7 @@ import {
   CATALOGUE_FILE,
   HARD_STATE_FILE,
   indexOfCheckpoint,
-} from "../../src/log/format/file-names.ts";
+} from "../../src/core/log/format/file-names.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import type { DiskImage } from "../world/disk-view.ts";

@@ -1,23 +1,23 @@
 // What the simulator knows about the files of a node: which of them matter, and which log they hold.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { MemberId } from "../../src/base/ids.ts";
-import { type Membership, memberId, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START } from "../../src/entries/entry.ts";
-import { decodeCopy } from "../../src/log/archive/manifest.ts";
-import { type Checkpoint, decodeCheckpoint } from "../../src/log/format/checkpoint.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { MemberId } from "../../src/core/base/ids.ts";
+import { type Membership, memberId, NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START } from "../../src/core/entries/entry.ts";
+import { decodeCopy } from "../../src/core/log/archive/manifest.ts";
+import { type Checkpoint, decodeCheckpoint } from "../../src/core/log/format/checkpoint.ts";
 import {
   ARCHIVE_MANIFESTS,
   baseOfStore,
   HARD_STATE_FILE,
   indexOfCheckpoint,
   MANIFEST_FILE,
-} from "../../src/log/format/file-names.ts";
-import { decodeHardState, type HardStateSlot } from "../../src/log/format/hard-state.ts";
-import { decodeManifest } from "../../src/log/format/manifest.ts";
-import { knownTrim, mayDrop } from "../../src/log/retention/trimmed.ts";
-import { keptFromIn, startOffsetIn } from "../../src/state/checkpoint.ts";
-import { State } from "../../src/state/state.ts";
+} from "../../src/core/log/format/file-names.ts";
+import { decodeHardState, type HardStateSlot } from "../../src/core/log/format/hard-state.ts";
+import { decodeManifest } from "../../src/core/log/format/manifest.ts";
+import { knownTrim, mayDrop } from "../../src/core/log/retention/trimmed.ts";
+import { keptFromIn, startOffsetIn } from "../../src/core/state/checkpoint.ts";
+import { State } from "../../src/core/state/state.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import type { CopiedDamage, FileRules } from "../world/sim-disk.ts";

@@ -1,11 +1,11 @@
 // What the simulated network knows of the frames between nodes of Cairn.
 
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { peerIdentity } from "../../src/entries/cluster-members.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
-import type { Network } from "../../src/ports/network.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { peerIdentity } from "../../src/core/entries/cluster-members.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import type { Network } from "../../src/core/ports/network.ts";
 import type { FrameForms } from "../world/sim-network.ts";
 
 /** The sender has already limited the body; rules only read the head. */

@@ -1,9 +1,9 @@
 // Decides which nodes are a quorum, with knowledge of all nodes. Every membership counts that is in
 // force or committed on any node, or that an operator is about to request.
 
-import type { NodeId } from "../../src/base/ids.ts";
-import { type Membership, nameOf } from "../../src/entries/cluster-members.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { type Membership, nameOf } from "../../src/core/entries/cluster-members.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { SimComputer } from "./computer.ts";
 
 /** Selects computers. */

@@ -1,6 +1,6 @@
 // What a cluster must achieve once all faults are over, in order, and how long each step may take.
 
-import { crashKnownWithinMs } from "../../src/gossip-host/membership-api.ts";
+import { crashKnownWithinMs } from "../../src/api/gossip-host/membership-api.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Datacenter } from "./datacenter.ts";
 import { strikeFinalFault } from "./final-faults.ts";

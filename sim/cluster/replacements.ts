@@ -3,10 +3,10 @@
 // committed entry. A copy that its node detects does not wait.
 
 import { DamagedObjectsError } from "../../src/backup/objects.ts";
+import type { ObjectStore } from "../../src/backup/offline/stored-objects.ts";
 import type { RestoredLog } from "../../src/backup/restore.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { ObjectStore } from "../../src/offline/stored-objects.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { BackupFacts, Call } from "../clients/history.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { PlannedFault } from "../plan/plan.ts";

@@ -1,14 +1,14 @@
 // The node's requests and answers as the simulator's clients and observers see them. They have a
 // short form for a fetch of one partition, which the computer translates for its node.
 
-import { assert } from "../../src/base/assert.ts";
-import type { RequestId } from "../../src/base/ids.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import type { FetchedBatch } from "../../src/entries/joining/joined-batch.ts";
-import type { TopicPlace } from "../../src/entries/topics.ts";
-import { decodeFrame, FRAME_LIMITS } from "../../src/log/format/frame.ts";
-import type * as node from "../../src/ports/client-requests.ts";
-import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { RequestId } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import type { FetchedBatch } from "../../src/core/entries/joining/joined-batch.ts";
+import type { TopicPlace } from "../../src/core/entries/topics.ts";
+import { decodeFrame, FRAME_LIMITS } from "../../src/core/log/format/frame.ts";
+import type * as node from "../../src/core/ports/client-requests.ts";
+import { DEFAULT_PLACE } from "../../src/core/ports/client-requests.ts";
 
 /** Without `topic`: the default one. A fault of the partition is the answer. */
 export interface ShortFetch extends Omit<node.FetchPart, "topic"> {

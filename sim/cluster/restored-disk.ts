@@ -1,19 +1,19 @@
 // Runs the code of `cairn restore`, and that of an agent which loads a backup, on a disk that takes
 // no time.
 
+import { makesCompacted } from "../../src/api/backup-format/files.ts";
+import { hexOfCrc } from "../../src/api/backup-format/manifest.ts";
 import { BackupCheck, type BackupSource } from "../../src/backup/check.ts";
+import { NewLog } from "../../src/backup/offline/new-log.ts";
+import { offlineOptions } from "../../src/backup/offline/offline-log.ts";
+import { awaited } from "../../src/backup/offline/procedure.ts";
+import type { ObjectStore } from "../../src/backup/offline/stored-objects.ts";
 import { loadInto, type RestoredLog, restoreInto } from "../../src/backup/restore.ts";
-import { makesCompacted } from "../../src/backup-format/files.ts";
-import { hexOfCrc } from "../../src/backup-format/manifest.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import type { Identity, LogOptions } from "../../src/log/protocol.ts";
-import { NewLog } from "../../src/offline/new-log.ts";
-import { offlineOptions } from "../../src/offline/offline-log.ts";
-import { awaited } from "../../src/offline/procedure.ts";
-import type { ObjectStore } from "../../src/offline/stored-objects.ts";
-import { decodeCheckpoint } from "../../src/state/checkpoint.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import type { Identity, LogOptions } from "../../src/core/log/protocol.ts";
+import { decodeCheckpoint } from "../../src/core/state/checkpoint.ts";
 import { onQuickDisk } from "../checks/disk/quick-log.ts";
 import type { BackupFacts } from "../clients/history.ts";
 import type { DiskImage } from "../world/disk-view.ts";

@@ -8,12 +8,12 @@
 //
 // This file compares what was written with what can be read. It does not know how a node recovers.
 
-import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { HARD_STATE_FILE, MANIFEST_FILE } from "../../src/log/format/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/log/format/frame.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
+import { equalBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { HARD_STATE_FILE, MANIFEST_FILE } from "../../src/core/log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../src/core/log/format/frame.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/core/log/format/segment-header.ts";
 import { scanStore } from "../checks/disk/scanned-store.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 import { hardStateIn, storesIn } from "./node-files.ts";

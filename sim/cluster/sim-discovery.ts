@@ -1,29 +1,33 @@
 // Runs gossip and discovery for one life of a simulated node. It connects the same parts as
-// src/gossip-host/membership-api.ts and src/gossip-host/discovery-loop.ts, but without promises.
+// src/api/gossip-host/membership-api.ts and src/api/gossip-host/discovery-loop.ts, but without promises.
 
-import { type Address, describeAddress } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Instant, Micros, NodeId, RequestId } from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { Incarnation } from "../../src/gossip/messages.ts";
-import type { GossipAnswer, GossipRequestId, GossipStatus } from "../../src/gossip/protocol.ts";
-import { GossipHost } from "../../src/gossip-host/gossip-host.ts";
+import { GossipHost } from "../../src/api/gossip-host/gossip-host.ts";
 import {
   type Remembered,
   rememberedMembers,
   toRemember,
-} from "../../src/gossip-host/gossip-memory.ts";
-import { profileOf } from "../../src/gossip-host/membership-api.ts";
+} from "../../src/api/gossip-host/gossip-memory.ts";
+import { profileOf } from "../../src/api/gossip-host/membership-api.ts";
+import { type Address, describeAddress } from "../../src/core/base/address.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, Micros, NodeId, RequestId } from "../../src/core/base/ids.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { Incarnation } from "../../src/core/gossip/messages.ts";
+import type {
+  GossipAnswer,
+  GossipRequestId,
+  GossipStatus,
+} from "../../src/core/gossip/protocol.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryView,
   ownTags,
-} from "../../src/node/membership/discovery.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import type { MembershipChange } from "../../src/ports/client-requests.ts";
-import type { Telemetry } from "../../src/ports/telemetry.ts";
+} from "../../src/core/node/membership/discovery.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
+import type { Telemetry } from "../../src/core/ports/telemetry.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { ClusterPlan, Plan } from "../plan/plan.ts";
 import type { SimClock } from "../world/sim-clock.ts";

@@ -2,12 +2,12 @@
 // milliseconds, so faults at fixed times hardly ever meet one.
 
 import type { NeededObject } from "../../src/backup/objects.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import type { PlannedFault } from "../plan/plan.ts";

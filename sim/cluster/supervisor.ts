@@ -1,9 +1,9 @@
 // Does for stopped nodes what an agent, systemd and an operator do in production. A node may fail
 // only for a reason that a fault on its own computer can cause.
 
-import type { Instant } from "../../src/base/ids.ts";
-import { RESERVE_FILE } from "../../src/log/format/file-names.ts";
-import type { Stopped, StopReason } from "../../src/node/protocol.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import { RESERVE_FILE } from "../../src/core/log/format/file-names.ts";
+import type { Stopped, StopReason } from "../../src/core/node/protocol.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { SimComputer } from "./computer.ts";
 

@@ -2,8 +2,8 @@
 // first; then both run again and record every event after that checkpoint, to name the first one
 // that differs.
 
-import type { Instant, NodeId } from "../../src/base/ids.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { Instant, NodeId } from "../../src/core/base/ids.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import {
   CHECKPOINT_EVENTS,
   DigestTape,

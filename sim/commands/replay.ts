@@ -1,20 +1,20 @@
 // Replays a recording of a production node: the same options, seed and inputs at the same times
-// must give the same outputs. src/service/recording.ts has the format.
+// must give the same outputs. src/api/service/recording.ts has the format.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { equalBytes } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { Node } from "../../src/node/node.ts";
 import {
   decodeRecording,
   encodeOutput,
   RECORDING_SUFFIX,
   type Recording,
-} from "../../src/service/recording.ts";
+} from "../../src/api/service/recording.ts";
+import { equalBytes } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { Node } from "../../src/core/node/node.ts";
 
 export interface Replayed {
   readonly turns: number;

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
-import { quoted } from "../../src/base/encoding/shell-word.ts";
+import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../../src/terminal/help.ts";
 import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";

@@ -1,7 +1,7 @@
 // A log in memory for the solo runs of retention, compaction and transactions: its state, the role of
 // its node, and the verdicts about proposals. The solo run of the state checks what the state answers.
 
-import { freeze } from "../../src/base/encoding/bytes.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
 import type {
   Instant,
   LogIndex,
@@ -10,20 +10,20 @@ import type {
   PartitionId,
   Term,
   WallMs,
-} from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { memberId } from "../../src/entries/cluster-members.ts";
-import { controlDraft, draftIn } from "../../src/entries/control.ts";
+} from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { memberId } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft, draftIn } from "../../src/core/entries/control.ts";
 import {
   type Control,
   clockDraft,
   type Draft,
   type Entry,
   headOf,
-} from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import type { Verdict } from "../../src/raft/protocol.ts";
-import { State } from "../../src/state/state.ts";
+} from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import type { Verdict } from "../../src/core/raft/protocol.ts";
+import { State } from "../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 
 export const MEMBERS: readonly MemberId[] = ["a", "b", "c"].map((name) =>

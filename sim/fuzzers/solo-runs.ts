@@ -2,7 +2,7 @@
 // passed. There is no network and only the log has a disk, so a step is short and a week can pass
 // in one. They reach limits and coincidences that a cluster would need hours for.
 
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";

@@ -1,6 +1,6 @@
 // Draws a fuzzer's next input from a table that names each input and its weight.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 /** The weights are whole numbers. A name is drawn with a probability in proportion to its weight. */
 export function drawWeighted<Name extends string>(

@@ -2,8 +2,8 @@
 // there finds no bugs there. Each has a name, its coverage mark. sim/checks/non-vacuity.ts says how
 // many runs must reach each.
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
 import {
   type LogIndex,
   type MemberId,
@@ -11,13 +11,18 @@ import {
   type NodeId,
   type RequestId,
   type Term,
-} from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { isJoint, isVoterIn, type Membership, nameOf } from "../../src/entries/cluster-members.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import {
+  isJoint,
+  isVoterIn,
+  type Membership,
+  nameOf,
+} from "../../src/core/entries/cluster-members.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";
 import { copyOf } from "../clients/sim-record.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
@@ -109,7 +114,7 @@ const CONTROL_MARKS: ReadonlyMap<EntryHead["kind"], Mark> = new Map([
 /** A follower with so many entries to write has been away. */
 const CATCH_UP_ENTRIES = 8;
 
-/** The second byte of a receiver's answer (src/node/peers/wire/snapshot-wire.ts). */
+/** The second byte of a receiver's answer (src/core/node/peers/wire/snapshot-wire.ts). */
 const SNAPSHOT_REPLY = 10;
 
 const STORE_SUFFIX = ".store";

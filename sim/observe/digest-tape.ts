@@ -2,7 +2,7 @@
 // within one window after each event, with a description of the event. sim/commands/determinism.ts
 // compares them.
 
-import type { Instant, NodeId } from "../../src/base/ids.ts";
+import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import type { Digest } from "./digest.ts";
 import { describeFormatted, EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 

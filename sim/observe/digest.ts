@@ -1,7 +1,7 @@
 // A digest of all events and outputs of a run. Runs with equal digests did the same. It uses only
 // integers, allocates nothing, and is not meant to be safe against attacks.
 
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 
 export class Digest {
   #a = 0x243f6a88;

@@ -1,7 +1,7 @@
 // Collects what a drawing of a run shows (sim/observe/drawing.ts).
 
-import type { Instant, LogIndex, NodeId, Term } from "../../src/base/ids.ts";
-import type { RaftStatus, Role } from "../../src/raft/protocol.ts";
+import type { Instant, LogIndex, NodeId, Term } from "../../src/core/base/ids.ts";
+import type { RaftStatus, Role } from "../../src/core/raft/protocol.ts";
 import type { Call, Outcome } from "../clients/history.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";

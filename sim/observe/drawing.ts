@@ -2,7 +2,7 @@
 // them the growth of the logs and the outcomes of appends. Tooltips explain the shapes. Equal plans
 // give equal drawings.
 
-import type { Instant, NodeId } from "../../src/base/ids.ts";
+import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import type { RunReport } from "../run.ts";
 import type { Cut, DrawingRecorder, Extent, LaneRole, Stretch, Track } from "./drawing-recorder.ts";
 import { describeOutcome } from "./report.ts";

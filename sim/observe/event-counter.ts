@@ -1,9 +1,9 @@
 // Counts what happens in a run. The counts appear in reports, and show whether a run did enough to
 // prove anything (sim/checks/non-vacuity.ts).
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { NodeId, Term } from "../../src/base/ids.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { NodeId, Term } from "../../src/core/base/ids.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";
 import { AUDITOR_BASE } from "../clients/workload.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";

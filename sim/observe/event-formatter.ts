@@ -1,13 +1,13 @@
 // Describes every event of a run in one line. Comparisons of runs and trace files use these lines;
 // sim/observe/trace.ts has a shorter form for people.
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { Instant, NodeId } from "../../src/base/ids.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import { describeMessage } from "../../src/raft/describe.ts";
-import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, NodeId } from "../../src/core/base/ids.ts";
+import type { Stopped } from "../../src/core/node/protocol.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import { describeMessage } from "../../src/core/raft/describe.ts";
+import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";

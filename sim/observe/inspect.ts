@@ -1,9 +1,9 @@
 // Stops a run at an instant and shows its nodes, logs, queues and disks in tables of at most 80
 // columns.
 
-import { type Instant, type LogIndex, type MemberId, millis } from "../../src/base/ids.ts";
-import { nameOf } from "../../src/entries/cluster-members.ts";
-import { MAIL_CLASSES } from "../../src/node/mailbox.ts";
+import { type Instant, type LogIndex, type MemberId, millis } from "../../src/core/base/ids.ts";
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
+import { MAIL_CLASSES } from "../../src/core/node/mailbox.ts";
 import { checkersFor } from "../checks/checkers.ts";
 import { DiskWatch } from "../checks/disk/disk-watch.ts";
 import { CountingMachines } from "../checks/state/counting-machine.ts";

@@ -1,12 +1,12 @@
 // Runs a user's state machine on every node, and checks the user's invariant after each turn that
 // changed one of them.
 
-import type { NodeId } from "../../src/base/ids.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import {
   checkNothing,
   checkStateMachine,
   type StateMachine,
-} from "../../src/state/state-machine.ts";
+} from "../../src/core/state/state-machine.ts";
 import type { RecordValues } from "../clients/sim-record.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 

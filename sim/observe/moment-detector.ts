@@ -1,13 +1,13 @@
 // Recognises the most dangerous moments for a crash from outside a node: a vote is durable but not
 // sent, the first commit of a term, a new segment, or a truncation.
 
-import { type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
-import type { LogIndex, Term } from "../../src/base/ids.ts";
-import { isJoint, nameOf } from "../../src/entries/cluster-members.ts";
+import { type DiskOperation, isReadOnly } from "../../src/core/base/disk.ts";
+import type { LogIndex, Term } from "../../src/core/base/ids.ts";
+import { isJoint, nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { Moment } from "../plan/plan.ts";
 import type { Computer } from "./observer.ts";
 
-/** Names of files that show what an operation is for (src/log/format/file-names.ts). */
+/** Names of files that show what an operation is for (src/core/log/format/file-names.ts). */
 const HARD_STATE_FILE = "hard-state";
 const STORE_SUFFIX = ".store";
 const TEMPORARY_SUFFIX = ".tmp";

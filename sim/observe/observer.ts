@@ -1,19 +1,19 @@
 // What a run shows to its checkers, and to observers that you pass to `runPlan`. Observers see
 // everything and change nothing: the digest of a run is the same with and without them.
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex, NodeId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { GossipStatus } from "../../src/gossip/protocol.ts";
-import type { Api } from "../../src/kafka/protocol/schema.ts";
-import type { DiscoveryView } from "../../src/node/membership/discovery.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
-import type { MembershipChange } from "../../src/ports/client-requests.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
-import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { Api } from "../../src/api/kafka/protocol/schema.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, LogIndex, NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { GossipStatus } from "../../src/core/gossip/protocol.ts";
+import type { DiscoveryView } from "../../src/core/node/membership/discovery.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import type { Stopped } from "../../src/core/node/protocol.ts";
+import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
+import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History } from "../clients/history.ts";
 import type { LostStore } from "../cluster/named-files.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";

@@ -1,13 +1,13 @@
 // Calls all observers of a run. A hook that no observer has costs nothing.
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { isRaftType } from "../../src/node/peers/wire/raft-wire.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import type { Lane } from "../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { isRaftType } from "../../src/core/node/peers/wire/raft-wire.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import type { Lane } from "../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
 import type { Computer, Observer, Violation } from "./observer.ts";
 

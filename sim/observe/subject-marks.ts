@@ -1,16 +1,16 @@
 // The coverage marks of what lies above Raft and the log: the archive, compaction, offloading, the three
 // group protocols, transactions and Kafka's handlers. coverage-marks.ts counts them with its own.
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import type { GroupAnswer } from "../../src/groups/group-requests.ts";
-import { decodeCopy } from "../../src/log/archive/manifest.ts";
-import { ARCHIVE_MANIFESTS } from "../../src/log/format/file-names.ts";
-import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import type { GroupAnswer } from "../../src/core/groups/group-requests.ts";
+import { decodeCopy } from "../../src/core/log/archive/manifest.ts";
+import { ARCHIVE_MANIFESTS } from "../../src/core/log/format/file-names.ts";
+import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import type { Answer } from "../cluster/requests.ts";
 import { isClaim } from "../world/sim-store.ts";

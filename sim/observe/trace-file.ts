@@ -2,8 +2,8 @@
 // show how events depend on each other, or as NDJSON. Each event has the vector clock of its node
 // (Fidge, Mattern 1988).
 
-import type { NodeId } from "../../src/base/ids.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 
 type VectorClock = ReadonlyMap<string, number>;

@@ -1,10 +1,10 @@
 // Tells the events of a run, as a short story or as a table with a column for each node. If there are
 // too many, the story leaves out its middle, and the table its least important rows.
 
-import type { MemberId, NodeId, Term } from "../../src/base/ids.ts";
-import { type Membership, NO_MEMBERS, nameOf } from "../../src/entries/cluster-members.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import type { MemberId, NodeId, Term } from "../../src/core/base/ids.ts";
+import { type Membership, NO_MEMBERS, nameOf } from "../../src/core/entries/cluster-members.ts";
+import type { Stopped } from "../../src/core/node/protocol.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { Moment, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";

@@ -1,9 +1,9 @@
 // Draws the options of the nodes, and the speeds of their network and disks. Most limits are far
 // smaller than those of a real node, so that a short run reaches them.
 
-import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
-import type { LogSizes } from "../../src/base/log-sizes.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import { FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
+import type { LogSizes } from "../../src/core/base/log-sizes.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { PlanDraft } from "./plan.ts";
 import type { Options } from "./script.ts";
 

@@ -4,8 +4,8 @@
 // milliseconds unless a name says otherwise.
 
 import { z } from "zod";
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import { LOG_SIZE_NAMES } from "../../src/base/log-sizes.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
+import { LOG_SIZE_NAMES } from "../../src/core/base/log-sizes.ts";
 import { describeIssue, describeSyntax } from "./plan-errors.ts";
 import { count, operation, perMille, target, targets } from "./plan-operations.ts";
 import { program } from "./programs.ts";
@@ -31,7 +31,7 @@ const options = z
     indexEntriesMax: z.int().min(4).default(1024),
     preallocateBytes: count.default(16_384),
     cacheBytesMax: count.default(65_536),
-    /** The pieces in which the log works (src/base/log-sizes.ts). Absent: those of a real node. */
+    /** The pieces in which the log works (src/core/base/log-sizes.ts). Absent: those of a real node. */
     logSizes: z.partialRecord(z.enum(LOG_SIZE_NAMES), count).optional(),
     backlogBytesMax: z.int().min(1).optional(),
     refillBytesMax: z.int().min(1).optional(),
@@ -357,7 +357,7 @@ const fault = z.discriminatedUnion("kind", [
   /**
    * Crashes the node that reaches the nth such moment after `atMs`. "outside" recognises the moment
    * by operations on disks and by turns (sim/observe/moment-detector.ts). "inside" crashes at a
-   * crash point in the node, before any output of that turn (src/ports/crash-points.ts).
+   * crash point in the node, before any output of that turn (src/core/ports/crash-points.ts).
    * "election-won" exists only inside, "trim" and "joint" only outside.
    */
   z.strictObject({

@@ -1,7 +1,7 @@
 // What one row of the table adds to a plan: requests, faults and options. Rows do not know each
 // other. A row is left out of a plan if its traits conflict with those of an earlier row.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { Plan, PlanDraft, Target } from "./plan.ts";
 import { conflictsOf, type Trait, traitsOf } from "./traits.ts";
 

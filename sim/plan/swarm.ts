@@ -5,7 +5,7 @@
 //   | bootstrap | scene | scene | random faults | ending | healing, audits, fuzzers
 //               : . . . . . . . |   workloads   |
 
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { drawConfiguration, drawLogSizes } from "./configuration.ts";
 import { type FaultKind, type PlanChoices, ROWS_BY_KIND, validateChoices } from "./fault-kinds.ts";
 import { FUZZER_NAMES, type Plan, type PlanDraft, planOf } from "./plan.ts";

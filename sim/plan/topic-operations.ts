@@ -2,7 +2,7 @@
 // them. Clients share topics by their numbers: number 3 is the topic "topic-3".
 
 import { z } from "zod";
-import { CLUSTER_SETTING_NAMES } from "../../src/entries/cluster-settings.ts";
+import { CLUSTER_SETTING_NAMES } from "../../src/core/entries/cluster-settings.ts";
 
 const count = z.int().min(0);
 const perMille = z.int().min(0).max(1000);

@@ -6,9 +6,9 @@
 // - once the faults are over, all records are processed and all finished work is committed, even
 //   if a handler never returns.
 
-import { AGEING_LEVEL } from "../../src/base/features.ts";
 import { type CairnClient, CairnError, type GroupBatch } from "../../src/client/client.ts";
-import { GROUP_IDLE_MS } from "../../src/state/groups.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import { GROUP_IDLE_MS } from "../../src/core/state/groups.ts";
 import { OBJECT_PREFIX } from "../checks/retention/stored-objects.ts";
 import { type ProgramOf, program } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";

@@ -5,7 +5,7 @@
 // Promises settle only after an event that has called such code, so other events cost nothing.
 // Control never returns to the event loop of Node.js, so no other code sees the replaced globals.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import { outOfReach, poisonGlobals, replaceGlobal } from "../observe/determinism-guard.ts";
 import type { Timeline } from "../world/timeline.ts";
 

@@ -7,8 +7,6 @@
 
 import { setImmediate } from "node:timers/promises";
 import type { Client } from "@grpc/grpc-js";
-import { type Instant, NEVER } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
 import {
   type CairnClient,
   CairnError,
@@ -16,7 +14,9 @@ import {
   connect,
 } from "../../src/client/client.ts";
 import { ProgramTime } from "../../src/client/client-time.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import { type Instant, NEVER } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import { type Finding, firstOf, violated } from "../checks/violation.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { SimComputer } from "../cluster/computer.ts";

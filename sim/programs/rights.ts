@@ -1,10 +1,10 @@
 // An operator grants and revokes the right to read, at any member, while each subject keeps reading at
 // every member. A subject gets its right once and loses it once, so its history says what is true.
 
-import { millis } from "../../src/base/ids.ts";
-import type { AccessChange, AccessRule } from "../../src/entries/access.ts";
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import type { AccessChange, AccessRule } from "../../src/core/entries/access.ts";
+import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { takesPart } from "../cluster/quorums.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";

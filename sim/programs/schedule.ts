@@ -1,6 +1,6 @@
 // What the programs of a plan have in common: their topic, their times, and how they report.
 
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
+import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import type { Finding, Property } from "../checks/violation.ts";
 import { nameOf } from "../clients/client-topics.ts";
 import type { PlannedProgram } from "../plan/programs.ts";

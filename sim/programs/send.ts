@@ -1,9 +1,13 @@
 // One append of a program: its new records, and its call in the history.
 
-import type { Offset } from "../../src/base/ids.ts";
-import { encodeKafkaBody, type KafkaHead, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import type { NewRecord } from "../../src/entries/record-batch.ts";
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
+import {
+  encodeKafkaBody,
+  type KafkaHead,
+  kafkaPrefix,
+} from "../../src/core/entries/kafka-batch.ts";
+import type { NewRecord } from "../../src/core/entries/record-batch.ts";
+import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { isCompacted } from "../clients/client-topics.ts";
 import type { Call, Facts, Outcome, RecordId } from "../clients/history.ts";
 import { keyedRecordOf, newRecordOf } from "../clients/sim-record.ts";

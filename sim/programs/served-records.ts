@@ -1,10 +1,10 @@
 // What nodes have answered to the services behind the client library. sim/checks compares those
 // answers with the committed log; here they are the truth for what the library gives to programs.
 
-import type { RequestId } from "../../src/base/ids.ts";
 import type { ReadRecord } from "../../src/client/client.ts";
-import { recordCount } from "../../src/entries/entry.ts";
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
+import type { RequestId } from "../../src/core/base/ids.ts";
+import { recordCount } from "../../src/core/entries/entry.ts";
+import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { byPartition } from "../checks/answers/fetch-parts.ts";
 import type { Finding } from "../checks/violation.ts";
 import type { RecordId } from "../clients/history.ts";

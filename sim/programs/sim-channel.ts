@@ -8,7 +8,7 @@ import {
   status as Status,
   type StatusObject,
 } from "@grpc/grpc-js";
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { ClientContext } from "../clients/sim-caller.ts";
 import type { EventLoop } from "./event-loop.ts";
 import type { NodeService, Responses } from "./node-service.ts";

@@ -1,9 +1,9 @@
 // Callers of the book's Produce. The service joins the records that arrive together into one entry,
 // and some of their callers have gone by then. The history has each record as an append of its own.
 
-import type { Fault } from "../../src/base/faults.ts";
-import { DEFAULT_TOPIC } from "../../src/entries/topics.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import type { NodeService } from "./node-service.ts";
 import type { Environment } from "./program-host.ts";

@@ -1,8 +1,8 @@
 // Stands for clients that read their responses slowly. They hold all memory for responses for a while,
 // so that the other programs' reads wait for it. One more reader leaves while it waits.
 
-import { Share } from "../../src/service/memory/budget.ts";
-import { SMALL_BYTES_MAX } from "../../src/service/memory/responses.ts";
+import { Share } from "../../src/api/service/memory/budget.ts";
+import { SMALL_BYTES_MAX } from "../../src/api/service/memory/responses.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import { type Environment, outcomeOf, sleep } from "./program-host.ts";
 import { repeat, servicesOf, topicOf } from "./schedule.ts";

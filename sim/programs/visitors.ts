@@ -4,18 +4,18 @@
 // After the faults, a newcomer of each kind must be served, and what the visitors have left must be
 // gone in time. sim/checks/state/expiries.ts checks that nothing goes too early.
 
-import { CairnError } from "../../src/client/client.ts";
-import { nameOf } from "../../src/entries/cluster-members.ts";
-import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   JoinGroup,
   LeaveGroup,
   OffsetCommit,
   SyncGroup,
-} from "../../src/kafka/protocol/group-apis.ts";
-import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import { AddPartitionsToTxn } from "../../src/kafka/protocol/transaction-apis.ts";
+} from "../../src/api/kafka/protocol/group-apis.ts";
+import { InitProducerId, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { AddPartitionsToTxn } from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { CairnError } from "../../src/client/client.ts";
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
+import { encodeTopicLists } from "../../src/core/entries/consumer-protocol.ts";
 import type { ProgramOf } from "../plan/programs.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
 import { KafkaClient } from "./kafka/kafka-client.ts";

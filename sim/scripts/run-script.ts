@@ -2,9 +2,9 @@
 // clients are those of a plan, so all checkers apply. When the script returns, all faults end, and the
 // cluster must recover as in any other run.
 
-import { assert } from "../../src/base/assert.ts";
-import { NEVER } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { NEVER } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { PLAIN_VALUES } from "../clients/sim-record.ts";
 import type { Computer, Observer } from "../observe/observer.ts";
 import { describeViolation } from "../observe/report.ts";

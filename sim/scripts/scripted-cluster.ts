@@ -2,9 +2,9 @@
 // so a test moves between real and virtual time with little change. A scripted fault lasts until the
 // script ends it, whatever the faults of the plan do meanwhile.
 
-import type { NodeId } from "../../src/base/ids.ts";
-import { nameOf } from "../../src/entries/cluster-members.ts";
-import type { Role } from "../../src/raft/protocol.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
+import type { Role } from "../../src/core/raft/protocol.ts";
 import { isQuorumOf } from "../checks/raft/majorities.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import type { Datacenter } from "../cluster/datacenter.ts";

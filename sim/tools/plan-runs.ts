@@ -2,7 +2,7 @@
 // runs prove something. A user's test has no batch, so these functions check each run.
 
 import { warnOfUnknown } from "../../src/client/options.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import type { DigestTape } from "../observe/digest-tape.ts";
 import type { Counts } from "../observe/event-counter.ts";

@@ -1,6 +1,6 @@
 // Crashes that wait for an operation on a disk, to strike just before or after it takes effect.
 
-import type { DiskOperation } from "../../src/base/disk.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
 import type { PlannedEffect } from "../plan/plan.ts";
 import { isOnFiles } from "./disk-errors.ts";
 import type { CrashKind } from "./disk-view.ts";

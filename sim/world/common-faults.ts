@@ -1,7 +1,7 @@
 // Faults that can strike every program: of processes, clocks, links, and slow disks. Starts each,
 // and ends it after its time. sim/cluster/faults.ts adds those that need a node of Cairn.
 
-import type { NodeId } from "../../src/base/ids.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import type { PlannedFault, Target } from "../plan/plan.ts";
 import type { SimServer } from "./server.ts";
 import type { SimNetwork } from "./sim-network.ts";

@@ -1,8 +1,8 @@
 // Makes operations of a simulated disk fail for a while: reads, writes or syncs return errors, the
 // disk is full, or a read returns a wrong byte although the medium is intact.
 
-import type { DiskErrorCode, DiskOperation } from "../../src/base/disk.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import type { DiskErrorCode, DiskOperation } from "../../src/core/base/disk.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 /** The operations that fail. "misread" returns wrong bytes instead of an error. */
 export type DiskErrorKind = "read" | "write" | "sync" | "full" | "misread";

@@ -1,7 +1,7 @@
 // The queue of events of a run, ordered by instant. Events of the same instant happen in the order
 // in which they were added.
 
-import { assert } from "../../src/base/assert.ts";
+import { assert } from "../../src/core/base/assert.ts";
 
 /** Runs when the event is due. */
 export type Callback = () => void;

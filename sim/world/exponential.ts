@@ -1,7 +1,7 @@
 // Draws exponentially distributed times from a table of integers. `Math.log` may differ between
 // machines, and runs have to be the same on all of them.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 /** 64 quantiles of the exponential distribution, in thousandths of its mean. */
 const QUANTILES: readonly number[] = [

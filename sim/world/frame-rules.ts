@@ -2,8 +2,8 @@
 // decides. Without one the frame is subject to the random faults of its path
 // (sim/world/sim-path.ts).
 
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { Instant, NodeId } from "../../src/base/ids.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 
 export type PlannedRule = Extract<PlannedFault, { kind: "rule" }>;

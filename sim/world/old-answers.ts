@@ -3,12 +3,12 @@
 // duplicate at a random time would hardly ever meet the few milliseconds in which it matters. Parts
 // of an old snapshot come again while the log that it replaced goes on.
 
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 /**
- * The second byte of a message between peers (src/node/peers/wire/wire.ts). The type of a reply is one higher
+ * The second byte of a message between peers (src/core/node/peers/wire/wire.ts). The type of a reply is one higher
  * than that of its request.
  */
 const VOTE_REQUEST = 2;

@@ -2,9 +2,9 @@
 // its power. It runs one program at a time, a new one after each start. Nodes of Cairn run on it
 // (sim/cluster/computer.ts), and so do protocols of other people (sim/tools/protocol/process-host.ts).
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { NodeId, WallMs } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { NodeId, WallMs } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { CrashKind } from "./disk-view.ts";
 import { type ClockTurn, SimClock, SimWall } from "./sim-clock.ts";

@@ -1,10 +1,10 @@
-// The clock of one life of a node, as src/ports/clock.ts describes it: a monotonic clock with a
+// The clock of one life of a node, as src/core/ports/clock.ts describes it: a monotonic clock with a
 // drift, a wall clock that may be wrong, and two alarms.
 
-import { assert } from "../../src/base/assert.ts";
-import { type Instant, NEVER, type WallMs } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { Clock, ClockInbox } from "../../src/ports/clock.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { type Instant, NEVER, type WallMs } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { Clock, ClockInbox } from "../../src/core/ports/clock.ts";
 import { drawExponential } from "./exponential.ts";
 import type { Timeline } from "./timeline.ts";
 

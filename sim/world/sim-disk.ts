@@ -1,20 +1,20 @@
-// The disk of one computer, as src/base/disk.ts and src/ports/disk.ts describe it. It keeps its
+// The disk of one computer, as src/core/base/disk.ts and src/core/ports/disk.ts describe it. It keeps its
 // data when the node restarts. Operations take a random time and complete in order on each file; a
 // crash leaves what a real disk could leave. sim/world/sim-file.ts holds the bytes of each file.
 // Where the disk lied, it keeps both what can be read and what was written.
 
-import { assert } from "../../src/base/assert.ts";
+import { assert } from "../../src/core/base/assert.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
   type DiskResult,
   rangesOf,
   readRanges,
-} from "../../src/base/disk.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { Disk, DiskInbox } from "../../src/ports/disk.ts";
+} from "../../src/core/base/disk.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { Disk, DiskInbox } from "../../src/core/ports/disk.ts";
 import type { DiskProfile } from "../plan/plan.ts";
 import { DiskErrors, isOnFiles } from "./disk-errors.ts";
 import type { CrashKind, CrashLoss, DiskImage, DiskView } from "./disk-view.ts";

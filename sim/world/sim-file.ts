@@ -1,10 +1,10 @@
 // The bytes of one simulated file in three layers: what a read returns, what the last sync made
 // durable, and the writes in between, of which a power loss may keep any part.
 
-import { assert } from "../../src/base/assert.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import { allocateInSlab, concatInSlab } from "../../src/base/encoding/slab.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import { allocateInSlab, concatInSlab } from "../../src/core/base/encoding/slab.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 /** A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512;

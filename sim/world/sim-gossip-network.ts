@@ -1,12 +1,12 @@
-// The network of gossip members in virtual time, as src/ports/gossip.ts describes it: datagrams
+// The network of gossip members in virtual time, as src/core/ports/gossip.ts describes it: datagrams
 // that are delayed, lost and duplicated, ordered streams, and partitions.
 
-import { type Address, describeAddress } from "../../src/base/address.ts";
-import { assert } from "../../src/base/assert.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { StreamId } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { GossipInbox, GossipNetwork } from "../../src/ports/gossip.ts";
+import { type Address, describeAddress } from "../../src/core/base/address.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { StreamId } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { GossipInbox, GossipNetwork } from "../../src/core/ports/gossip.ts";
 import { drawExponential } from "./exponential.ts";
 import type { Timeline } from "./timeline.ts";
 

@@ -2,7 +2,7 @@
 // the names as a process sees them, the names that a power loss would leave, and the changes in
 // between. It also keeps changes that were reported as durable and are not.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { SimFile } from "./sim-file.ts";
 
 /** A change that no sync of the directory has covered. */

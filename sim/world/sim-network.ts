@@ -1,14 +1,14 @@
-// The network between the nodes of a run, as src/ports/network.ts describes it. Its links delay,
+// The network between the nodes of a run, as src/core/ports/network.ts describes it. Its links delay,
 // lose, drop, repeat and reorder frames. sim/world/sim-path.ts has the random faults of each path.
 // The first frame of each direction, the hello, is part of connecting: it is never lost by chance,
 // and if the path is cut, the connection fails.
 
-import { assert } from "../../src/base/assert.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { concatInSlab } from "../../src/base/encoding/slab.ts";
-import type { LinkId, NodeId } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import type { Lane, Network, NetworkInbox } from "../../src/ports/network.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { concatInSlab } from "../../src/core/base/encoding/slab.ts";
+import type { LinkId, NodeId } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import type { Lane, Network, NetworkInbox } from "../../src/core/ports/network.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import type { CrashKind } from "./disk-view.ts";
 import { FrameRules, type FrameVerdict } from "./frame-rules.ts";

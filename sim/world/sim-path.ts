@@ -1,7 +1,7 @@
 // One direction between two nodes: its length, its random faults, and the faults that affect it
 // now.
 
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type { NetworkProfile } from "../plan/plan.ts";
 import { drawExponential } from "./exponential.ts";
 import type { Timeline } from "./timeline.ts";

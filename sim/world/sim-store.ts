@@ -1,16 +1,16 @@
-// The object store of a run, as src/ports/object-store.ts describes it. All nodes share it, and it
+// The object store of a run, as src/core/ports/object-store.ts describes it. All nodes share it, and it
 // outlives them. Operations take a random time and overtake each other. With faults an answer is
 // lost, a write or a deletion happens long after it was reported as failed, or a read is short.
 
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import type {
   ObjectStorePort,
   StoreInbox,
   StoreOperation,
   StoreResult,
-} from "../../src/ports/object-store.ts";
+} from "../../src/core/ports/object-store.ts";
 import { Digest } from "../observe/digest.ts";
 import type { StoreProfile } from "../plan/plan.ts";
 import { drawExponential } from "./exponential.ts";

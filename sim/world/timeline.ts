@@ -1,8 +1,8 @@
 // Virtual time and the events of a run. Time stands still during an event and then jumps to the
 // next one.
 
-import { assert } from "../../src/base/assert.ts";
-import type { Instant } from "../../src/base/ids.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 import { type Callback, EventQueue } from "./event-queue.ts";
 
 export class Timeline {

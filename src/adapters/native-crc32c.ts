@@ -1,8 +1,8 @@
 // CRC-32C with the processor's own instruction, from the optional package @node-rs/crc32. It is four
-// times as fast as the tables in src/base/encoding/crc32c.ts, which are used without it.
+// times as fast as the tables in src/core/base/encoding/crc32c.ts, which are used without it.
 
 import { createRequire } from "node:module";
-import { type Crc32c, useForLongInputs } from "../base/encoding/crc32c.ts";
+import { type Crc32c, useForLongInputs } from "../core/base/encoding/crc32c.ts";
 
 /** The checksum of "123456789", by which catalogues tell the CRC variants apart. */
 const CHECK_VALUE = 0xe306_9283;

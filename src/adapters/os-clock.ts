@@ -11,9 +11,9 @@
 // many messages share one turn, one write and one sync. A message that arrives alone is handled at
 // once, and the response leaves in the same round of the loop.
 
-import { assert } from "../base/assert.ts";
-import { type Instant, NEVER, type WallMs } from "../base/ids.ts";
-import type { Clock, ClockInbox } from "../ports/clock.ts";
+import { assert } from "../core/base/assert.ts";
+import { type Instant, NEVER, type WallMs } from "../core/base/ids.ts";
+import type { Clock, ClockInbox } from "../core/ports/clock.ts";
 
 /** setTimeout turns a longer delay into 1 ms (Node's TIMEOUT_MAX). */
 const TIMER_MS_MAX = 2 ** 31 - 1;

@@ -2,8 +2,8 @@
 // exceed the limit before they use the memory.
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import { viewOf } from "../base/encoding/bytes.ts";
-import type { Packing } from "../ports/packing.ts";
+import { viewOf } from "../core/base/encoding/bytes.ts";
+import type { Packing } from "../core/ports/packing.ts";
 import { decodeZstdFrame } from "./zstd.ts";
 
 export const REAL_PACKING: Packing = {

@@ -4,8 +4,8 @@
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import zlib from "node:zlib";
-import { assert } from "../base/assert.ts";
-import type { FrameDecoder } from "../entries/compression/zstd.ts";
+import { assert } from "../core/base/assert.ts";
+import type { FrameDecoder } from "../core/entries/compression/zstd.ts";
 
 /** The library's C interface. */
 interface Library {

@@ -2,21 +2,21 @@
 // log, and the newest backup for a node that joins its cluster with an empty log.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import type { KnownBackup } from "../api/backup-format/files.ts";
+import { Caller } from "../api/service/caller.ts";
+import type { BackupMessage, BackupRequests } from "../api/service/requests/backups.ts";
 import { BackupBucket } from "../backup/bucket/bucket.ts";
 import { BackupKeys } from "../backup/bucket/keys.ts";
 import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
 import { openBucket, randomSuffix } from "../backup/bucket/open.ts";
 import { ScheduledBackups } from "../backup/bucket/schedule.ts";
 import { takeBackup } from "../backup/bucket/upload.ts";
-import type { KnownBackup } from "../backup-format/files.ts";
-import type { Fault } from "../base/faults.ts";
-import type { LogIndex, NodeId } from "../base/ids.ts";
-import type { Founding } from "../entries/founding.ts";
-import type { BackupFinding } from "../node/protocol.ts";
-import type { NodeStatus } from "../ports/client-requests.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
-import { Caller } from "../service/caller.ts";
-import type { BackupMessage, BackupRequests } from "../service/requests/backups.ts";
+import type { Fault } from "../core/base/faults.ts";
+import type { LogIndex, NodeId } from "../core/base/ids.ts";
+import type { Founding } from "../core/entries/founding.ts";
+import type { BackupFinding } from "../core/node/protocol.ts";
+import type { NodeStatus } from "../core/ports/client-requests.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 import { describeError } from "../terminal/exit.ts";
 import type { AgentConfig, BackupConfig } from "./config/config.ts";
 

@@ -1,21 +1,21 @@
 // An agent's gossip: a member on real sockets that reports to the node's discovery.
-// src/node/membership/discovery.ts makes the decisions.
+// src/core/node/membership/discovery.ts makes the decisions.
 
 import path from "node:path";
 
 import { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
-import type { Fault } from "../base/faults.ts";
-import { millis } from "../base/ids.ts";
-import { DiscoveryLoop, firstTags } from "../gossip-host/discovery-loop.ts";
-import { GossipFeed } from "../gossip-host/gossip-feed.ts";
-import type { Membership } from "../gossip-host/membership-api.ts";
-import { tagsMismatch } from "../node/membership/candidates.ts";
-import type { DiscoveryOptions } from "../node/membership/discovery.ts";
-import type { NodeHost } from "../node/ports.ts";
-import type { MembershipChange, NodeStatus } from "../ports/client-requests.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import { DiscoveryLoop, firstTags } from "../api/gossip-host/discovery-loop.ts";
+import { GossipFeed } from "../api/gossip-host/gossip-feed.ts";
+import type { Membership } from "../api/gossip-host/membership-api.ts";
+import type { Fault } from "../core/base/faults.ts";
+import { millis } from "../core/base/ids.ts";
+import { tagsMismatch } from "../core/node/membership/candidates.ts";
+import type { DiscoveryOptions } from "../core/node/membership/discovery.ts";
+import type { NodeHost } from "../core/node/ports.ts";
+import type { MembershipChange, NodeStatus } from "../core/ports/client-requests.ts";
+import type { Clock } from "../core/ports/clock.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import type { AgentConfig, GossipConfig } from "./config/config.ts";
 import { checkCanListen, createMembership } from "./gossip-member.ts";

@@ -5,8 +5,8 @@ import pino, { type DestinationStream, type Logger } from "pino";
 import { FILE_BULKHEADS } from "../adapters/bulkhead.ts";
 import { standardOutlet } from "../adapters/telemetry/line-outlet.ts";
 import { LineWriter } from "../adapters/telemetry/line-writer.ts";
-import type { Recorder } from "../node/ports.ts";
-import type { NodeEvent, NodeOutput } from "../node/protocol.ts";
+import type { Recorder } from "../core/node/ports.ts";
+import type { NodeEvent, NodeOutput } from "../core/node/protocol.ts";
 import { isJournalOutput, JOURNAL_PREFIXES } from "./systemd.ts";
 
 export interface AgentLog {

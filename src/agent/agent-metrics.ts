@@ -11,8 +11,8 @@ import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
 import { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";
 import { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
 import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metrics.ts";
-import type { Disk } from "../ports/disk.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import type { Disk } from "../core/ports/disk.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 

@@ -1,16 +1,16 @@
 // Wraps a user's state machine and counts the records that it has applied. The offset is part of
 // the snapshots.
 
-import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../base/encoding/bytes.ts";
-import { DEFAULT_PARTITION } from "../base/ids.ts";
-import { type EntryHead, partitionOf } from "../entries/entry.ts";
+import { concat, type FrozenBytes, getU64, putU64, viewOf } from "../core/base/encoding/bytes.ts";
+import { DEFAULT_PARTITION } from "../core/base/ids.ts";
+import { type EntryHead, partitionOf } from "../core/entries/entry.ts";
 import {
   checkBytes,
   checkNothing,
   checkStateMachine,
   type StateMachine,
-} from "../state/state-machine.ts";
-import type { Place } from "../state/topic-state.ts";
+} from "../core/state/state-machine.ts";
+import type { Place } from "../core/state/topic-state.ts";
 
 const OFFSET_BYTES = 8;
 

@@ -2,7 +2,7 @@
 // too low for the configured connections, the agent accepts fewer and logs a warning.
 
 import { readdirSync, readFileSync } from "node:fs";
-import type { Telemetry } from "../ports/telemetry.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 import type { LimitName, Limits } from "./config/limits.ts";
 
 export interface DescriptorShare {

@@ -7,16 +7,16 @@ import type { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { GossipSockets } from "../adapters/gossip/gossip-sockets.ts";
 import { OsClock } from "../adapters/os-clock.ts";
 import { addressesOf } from "../adapters/sockets/name-lookups.ts";
-import { type Address, parseIp, splitHostPort } from "../base/address.ts";
-import type { Notice } from "../base/notice.ts";
-import { Prng } from "../base/prng.ts";
-import type { EncryptionStage } from "../gossip-host/gossip-encryption.ts";
+import type { EncryptionStage } from "../api/gossip-host/gossip-encryption.ts";
 import {
   type Membership,
   type MembershipOptions,
   openMembership,
-} from "../gossip-host/membership-api.ts";
-import { MembershipError } from "../gossip-host/membership-error.ts";
+} from "../api/gossip-host/membership-api.ts";
+import { MembershipError } from "../api/gossip-host/membership-error.ts";
+import { type Address, parseIp, splitHostPort } from "../core/base/address.ts";
+import type { Notice } from "../core/base/notice.ts";
+import { Prng } from "../core/base/prng.ts";
 import { GOSSIP_PORT } from "./config/member-names.ts";
 
 /** The default port of Serf agents. */

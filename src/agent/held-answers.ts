@@ -2,8 +2,8 @@
 // (src/adapters/sockets/accept-bursts.ts).
 
 import { ACCEPT_BURSTS } from "../adapters/sockets/accept-bursts.ts";
-import type { Clients } from "../ports/clients.ts";
-import { sizeOf } from "../service/memory/charged-reads.ts";
+import { sizeOf } from "../api/service/memory/charged-reads.ts";
+import type { Clients } from "../core/ports/clients.ts";
 
 /** No pool counts the records of held answers. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;

@@ -4,10 +4,10 @@
 import { KafkaServer, type KafkaServerOptions } from "../adapters/kafka/kafka-server.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
-import type { BrokerContext } from "../kafka/broker/handler.ts";
-import { addressOn, type Listener } from "../kafka/broker/listener.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
-import type { LogService } from "../service/log-service.ts";
+import type { BrokerContext } from "../api/kafka/broker/handler.ts";
+import { addressOn, type Listener } from "../api/kafka/broker/listener.ts";
+import type { LogService } from "../api/service/log-service.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 import { describeListeners, type KafkaConfig, type ListenerConfig } from "./config/kafka-config.ts";

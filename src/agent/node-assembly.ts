@@ -1,4 +1,4 @@
-// Builds a node from the ports in src/adapters, the node in src/node, the client service and one
+// Builds a node from the ports in src/adapters, the node in src/core/node, the client service and one
 // shared TCP port, and stops them together. The agent and embedding programs (src/exports/node.ts)
 // use it. It reads neither settings nor signals.
 
@@ -15,24 +15,24 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
-import { Failure } from "../base/failure.ts";
-import type { Fault } from "../base/faults.ts";
-import { millis } from "../base/ids.ts";
-import type { Notice } from "../base/notice.ts";
-import { Prng } from "../base/prng.ts";
-import type { Condition } from "../base/problems.ts";
-import { createNode } from "../node/create-node.ts";
-import type { NodeHost, Recorder } from "../node/ports.ts";
-import type { NodeOptions, Stopped } from "../node/protocol.ts";
-import type { Authorizer } from "../ports/authorizer.ts";
-import type { MembershipChange } from "../ports/client-requests.ts";
-import type { Disk } from "../ports/disk.ts";
-import type { Network } from "../ports/network.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
-import { LogService } from "../service/log-service.ts";
-import type { Examine, GossipControls } from "../service/requests/admin.ts";
-import type { BackupRequests } from "../service/requests/backups.ts";
-import type { StateMachine } from "../state/state-machine.ts";
+import { LogService } from "../api/service/log-service.ts";
+import type { Examine, GossipControls } from "../api/service/requests/admin.ts";
+import type { BackupRequests } from "../api/service/requests/backups.ts";
+import { Failure } from "../core/base/failure.ts";
+import type { Fault } from "../core/base/faults.ts";
+import { millis } from "../core/base/ids.ts";
+import type { Notice } from "../core/base/notice.ts";
+import { Prng } from "../core/base/prng.ts";
+import type { Condition } from "../core/base/problems.ts";
+import { createNode } from "../core/node/create-node.ts";
+import type { NodeHost, Recorder } from "../core/node/ports.ts";
+import type { NodeOptions, Stopped } from "../core/node/protocol.ts";
+import type { Authorizer } from "../core/ports/authorizer.ts";
+import type { MembershipChange } from "../core/ports/client-requests.ts";
+import type { Disk } from "../core/ports/disk.ts";
+import type { Network } from "../core/ports/network.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
+import type { StateMachine } from "../core/state/state-machine.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import { ClientServers } from "./client-servers.ts";
 import type { AgentConfig } from "./config/config.ts";
@@ -199,7 +199,7 @@ export class NodeAssembly {
     return (await this.#service.catchUp()) && this.#service.status()?.owesMarkers !== true;
   }
 
-  /** See src/service/readiness.ts. */
+  /** See src/api/service/readiness.ts. */
   get isReady(): boolean {
     return this.#service.isReady;
   }

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Replicas } from "../adapters/kubernetes-api.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
-import type { Fault } from "../base/faults.ts";
-import type { NodeHost } from "../node/ports.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import type { Fault } from "../core/base/faults.ts";
+import type { NodeHost } from "../core/node/ports.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 
 const POLL_INTERVAL_MS = 2000;
 const WAIT_MS = 50;

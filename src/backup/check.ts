@@ -8,28 +8,28 @@ import {
   BackupDamage,
   type BackupOwner,
   BackupReader,
-} from "../backup-format/files.ts";
+} from "../api/backup-format/files.ts";
 import {
   BACKUP_MANIFEST_FILE,
   type BackedUpFile,
   type BackupManifest,
   decodeBackupManifest,
   hexOfCrc,
-} from "../backup-format/manifest.ts";
-import type { FrozenBytes } from "../base/encoding/bytes.ts";
-import { crc32c } from "../base/encoding/crc32c.ts";
-import { decodeUtf8 } from "../base/encoding/utf8.ts";
-import { Failure } from "../base/failure.ts";
-import { LOG_START, type LogPoint } from "../entries/entry.ts";
+} from "../api/backup-format/manifest.ts";
+import type { FrozenBytes } from "../core/base/encoding/bytes.ts";
+import { crc32c } from "../core/base/encoding/crc32c.ts";
+import { decodeUtf8 } from "../core/base/encoding/utf8.ts";
+import { Failure } from "../core/base/failure.ts";
+import { LOG_START, type LogPoint } from "../core/entries/entry.ts";
+import { PRODUCERS_MAX } from "../core/state/producers.ts";
+import { State } from "../core/state/state.ts";
 import {
   describeTrims,
   FrameRuns,
   outstanding,
   type TopicTrim,
   trimsOfAll,
-} from "../offline/base-records.ts";
-import { PRODUCERS_MAX } from "../state/producers.ts";
-import { State } from "../state/state.ts";
+} from "./offline/base-records.ts";
 
 /**
  * The largest file that is accepted, because it is checked in memory. Backups have smaller ones.

@@ -1,12 +1,12 @@
 // The records that a cluster offloaded after the state that is restored. The new cluster lacks
 // them, but `cairn offload import` can fetch them from the store.
 
-import { Failure } from "../base/failure.ts";
-import { listNewer, openObject } from "../offline/newer-objects.ts";
-import type { Procedure } from "../offline/procedure.ts";
-import { type ObjectStore, readEach } from "../offline/stored-objects.ts";
-import type { State } from "../state/state.ts";
+import { Failure } from "../core/base/failure.ts";
+import type { State } from "../core/state/state.ts";
 import type { ObjectCheck } from "./objects.ts";
+import { listNewer, openObject } from "./offline/newer-objects.ts";
+import type { Procedure } from "./offline/procedure.ts";
+import { type ObjectStore, readEach } from "./offline/stored-objects.ts";
 import type { Gap } from "./rewind/losses.ts";
 
 /** The newest directory has the ends of all partitions. So many are tried. */

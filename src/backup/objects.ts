@@ -1,10 +1,13 @@
 // The offloaded objects that a backup needs. It has only their names: the records are in the store,
 // where the cluster that wrote them deletes them some time after they expire.
 
-import { Failure } from "../base/failure.ts";
-import type { Control } from "../entries/entry.ts";
-import { writerOf } from "../entries/offload.ts";
-import type { Procedure } from "../offline/procedure.ts";
+import { Failure } from "../core/base/failure.ts";
+import type { Control } from "../core/entries/entry.ts";
+import { writerOf } from "../core/entries/offload.ts";
+import type { Directory } from "../core/offload/object-format.ts";
+import type { ObjectRow } from "../core/state/offload-checkpoint.ts";
+import type { State } from "../core/state/state.ts";
+import type { Procedure } from "./offline/procedure.ts";
 import {
   type ObjectDamage,
   type ObjectStore,
@@ -12,10 +15,7 @@ import {
   readDirectory,
   readEach,
   readRange,
-} from "../offline/stored-objects.ts";
-import type { Directory } from "../offload/object-format.ts";
-import type { ObjectRow } from "../state/offload-checkpoint.ts";
-import type { State } from "../state/state.ts";
+} from "./offline/stored-objects.ts";
 import type { Gap } from "./rewind/losses.ts";
 
 /** An error names at most this many objects. */

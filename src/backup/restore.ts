@@ -1,21 +1,17 @@
 // Reads a backup into a log: that of a new cluster, or the empty one of a node that joins the
 // backup's own cluster. Disks, files and the time come from the caller, so the simulator runs this too.
 
-import { hasTopicRecords } from "../backup-format/files.ts";
-import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../backup-format/manifest.ts";
-import { Failure } from "../base/failure.ts";
-import type { Term, WallMs } from "../base/ids.ts";
-import { nameOf } from "../entries/cluster-members.ts";
-import { type LogPoint, pointAfter } from "../entries/entry.ts";
-import { type Founding, termAfterLoss } from "../entries/founding.ts";
-import { hardStateUpTo } from "../log/format/hard-state.ts";
-import type { LogOptions } from "../log/protocol.ts";
-import { LogCopy } from "../offline/log-copy.ts";
-import type { NewEnd, NewLog } from "../offline/new-log.ts";
-import { OfflineLog } from "../offline/offline-log.ts";
-import { forEach, type Procedure } from "../offline/procedure.ts";
-import type { Disk } from "../ports/disk.ts";
-import type { State } from "../state/state.ts";
+import { hasTopicRecords } from "../api/backup-format/files.ts";
+import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../api/backup-format/manifest.ts";
+import { Failure } from "../core/base/failure.ts";
+import type { Term, WallMs } from "../core/base/ids.ts";
+import { nameOf } from "../core/entries/cluster-members.ts";
+import { type LogPoint, pointAfter } from "../core/entries/entry.ts";
+import { type Founding, termAfterLoss } from "../core/entries/founding.ts";
+import { hardStateUpTo } from "../core/log/format/hard-state.ts";
+import type { LogOptions } from "../core/log/protocol.ts";
+import type { Disk } from "../core/ports/disk.ts";
+import type { State } from "../core/state/state.ts";
 import type { BackupCheck, BackupSource } from "./check.ts";
 import { findNewer, type NewerRecords } from "./newer-records.ts";
 import {
@@ -27,6 +23,10 @@ import {
   type ObjectCheck,
   objectsNeededBy,
 } from "./objects.ts";
+import { LogCopy } from "./offline/log-copy.ts";
+import type { NewEnd, NewLog } from "./offline/new-log.ts";
+import { OfflineLog } from "./offline/offline-log.ts";
+import { forEach, type Procedure } from "./offline/procedure.ts";
 import {
   adviseTime,
   describeGap,

@@ -1,17 +1,17 @@
 // Assembles the files of a backup from the pieces that a node sends, checks each one, and ends
 // with the manifest.
 
-import { type BackupContent, type BackupPiece, versionOf } from "../backup-format/files.ts";
+import { type BackupContent, type BackupPiece, versionOf } from "../api/backup-format/files.ts";
 import {
   BACKUP_MANIFEST_FILE,
   type BackupManifest,
   encodeBackupManifest,
-} from "../backup-format/manifest.ts";
-import { concat, freeze } from "../base/encoding/bytes.ts";
-import { exactUtcText } from "../base/encoding/utc.ts";
-import { encodeUtf8 } from "../base/encoding/utf8.ts";
-import { Failure } from "../base/failure.ts";
-import type { BackupHead } from "../proto/generated/messages.ts";
+} from "../api/backup-format/manifest.ts";
+import type { BackupHead } from "../api/proto/generated/messages.ts";
+import { concat, freeze } from "../core/base/encoding/bytes.ts";
+import { exactUtcText } from "../core/base/encoding/utc.ts";
+import { encodeUtf8 } from "../core/base/encoding/utf8.ts";
+import { Failure } from "../core/base/failure.ts";
 import { type ArchivedFile, type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
 
 export class BackupCopy {

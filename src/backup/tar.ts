@@ -10,11 +10,11 @@ import { pipeline } from "node:stream/promises";
 import tar from "tar-stream";
 
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
-import { BACKUP_MANIFEST_FILE } from "../backup-format/manifest.ts";
-import { freeze } from "../base/encoding/bytes.ts";
-import { describeError, Failure } from "../base/failure.ts";
-import { fillDirectory, freeDirectory } from "../offline/new-directory.ts";
+import { BACKUP_MANIFEST_FILE } from "../api/backup-format/manifest.ts";
+import { freeze } from "../core/base/encoding/bytes.ts";
+import { describeError, Failure } from "../core/base/failure.ts";
 import { type ArchivedFile, type BackupSource, FILE_BYTES_MAX, manifestIn } from "./check.ts";
+import { fillDirectory, freeDirectory } from "./offline/new-directory.ts";
 
 /** The folder in the stream, so that unpacking creates one folder. */
 const FOLDER = "cairn-backup";

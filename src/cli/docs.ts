@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
-import { editDistance } from "../base/edit-distance.ts";
+import { editDistance } from "../core/base/edit-distance.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { Output } from "../terminal/terminal.ts";
 import { programName } from "./hints.ts";

@@ -1,16 +1,16 @@
 // Turns the answers of all members into the findings of `cairn status` and `cairn doctor`. In an outage
 // the members contradict each other, so this decides whose view counts, and what causes what.
 
+import { CairnError, type ServerStatus } from "../client/client.ts";
+import { CLOSED } from "../client/connection/connection-errors.ts";
 import {
   CAUSES,
   type ClusterFinding,
   findingOf,
   mergeFindings,
   type ProblemCode,
-} from "../base/problems.ts";
-import { CairnError, type ServerStatus } from "../client/client.ts";
-import { CLOSED } from "../client/connection/connection-errors.ts";
-import { problemsOfMember } from "../notation/member-problems.ts";
+} from "../core/base/problems.ts";
+import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 
 export interface Answer {
   readonly address: string;

@@ -1,12 +1,12 @@
 // `cairn groups`: lists, describes, resets and deletes consumer groups.
 
-import { parseRetryTopic } from "../base/dead-letters.ts";
 import type { GroupDescription, GroupPosition, TopicDescription } from "../client/client.ts";
 import { CairnError } from "../client/errors.ts";
-import { ownerOf } from "../client/groups/retry-topics.ts";
-import { type Place, placeOf } from "../notation/place.ts";
+import { ownerOf } from "../client/workers/retry-topics.ts";
+import { parseRetryTopic } from "../core/base/dead-letters.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
+import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";

@@ -2,7 +2,7 @@
 // cluster, and quotes for the shell.
 
 import path from "node:path";
-import { quoted } from "../base/encoding/shell-word.ts";
+import { quoted } from "../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 
 export { quoted };

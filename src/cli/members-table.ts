@@ -1,6 +1,6 @@
 // Formats the output of `cairn members` as a table that fits the terminal, or 80 columns.
 
-import { OWN_TAGS } from "../node/membership/candidates.ts";
+import { OWN_TAGS } from "../core/node/membership/candidates.ts";
 import { columnsOf, paint } from "../terminal/terminal.ts";
 
 export interface MemberRow {

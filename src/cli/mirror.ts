@@ -1,7 +1,7 @@
 // `cairn mirror`: checks the flags, runs the mirror, and prints what it copied.
 
 import { stopperOf } from "../client/abort-signals.ts";
-import { DEFAULT_TOPIC, validateTopicName } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, validateTopicName } from "../core/entries/topics.ts";
 import { Mirror } from "../mirror/mirror.ts";
 import type { Mirrored } from "../mirror/session.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";

@@ -3,9 +3,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { CairnClient, Orphan, ServerStatus } from "../client/client.ts";
-import { roundedSize } from "../notation/topic-settings.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError } from "../terminal/exit.ts";
+import { roundedSize } from "../terminal/notation/topic-settings.ts";
 import { Progress, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";

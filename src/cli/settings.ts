@@ -1,13 +1,13 @@
 // `cairn settings`: lists and changes the settings of the cluster.
 
+import type { Setting } from "../api/proto/generated/messages.ts";
 import {
   CLUSTER_SETTINGS,
   formatSetting,
   isClusterSetting,
   parseSettings,
   type SettingChanges,
-} from "../entries/cluster-settings.ts";
-import type { Setting } from "../proto/generated/messages.ts";
+} from "../core/entries/cluster-settings.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";

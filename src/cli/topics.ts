@@ -1,7 +1,9 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription } from "../client/client.ts";
-import { UNLIMITED } from "../entries/topics.ts";
+import { UNLIMITED } from "../core/entries/topics.ts";
+import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 import {
   partitionsOf,
   roundedSize,
@@ -9,9 +11,7 @@ import {
   settingsOf,
   sizeText,
   timeText,
-} from "../notation/topic-settings.ts";
-import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
-import { CommandError, EXIT } from "../terminal/exit.ts";
+} from "../terminal/notation/topic-settings.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";

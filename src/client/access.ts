@@ -2,6 +2,7 @@
 // cluster gets only the keys that verify it (RFC 5802).
 
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from "node:crypto";
+import { RPC } from "../api/proto/rpcs.ts";
 import {
   type AccessRule,
   ITERATIONS,
@@ -10,8 +11,7 @@ import {
   SALT_BYTES,
   SCRAM,
   type StoredCredential,
-} from "../entries/access.ts";
-import { RPC } from "../proto/rpcs.ts";
+} from "../core/entries/access.ts";
 import { text } from "./arguments.ts";
 import { type Call, callOf } from "./calls.ts";
 import { CairnError } from "./errors.ts";

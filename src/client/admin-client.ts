@@ -1,15 +1,15 @@
 // The methods of a client that operate the cluster: settings, members, gossip, objects and backups.
 // CairnClient inherits them.
 
-import type { ClusterSettingName } from "../entries/cluster-settings.ts";
 import type {
   Orphan,
   QueryResponse as QueryMessage,
   StatusResponse as ServerStatus,
   Setting as SettingDescription,
   WatchEventsResponse as WatchMessage,
-} from "../proto/generated/messages.ts";
-import type { AdminChange as MembershipChange } from "../proto/rpc-messages.ts";
+} from "../api/proto/generated/messages.ts";
+import type { AdminChange as MembershipChange } from "../api/proto/rpc-messages.ts";
+import type { ClusterSettingName } from "../core/entries/cluster-settings.ts";
 import {
   type AccessChanges,
   type AccessList,

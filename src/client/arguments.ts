@@ -2,15 +2,15 @@
 // or numbers instead of bytes, must not reach the log. Each error has the code "malformed".
 
 import { types } from "node:util";
-import { splitHostPort } from "../base/address.ts";
-import { isCount } from "../base/ids.ts";
+import type { AdminChange } from "../api/proto/rpc-messages.ts";
+import { splitHostPort } from "../core/base/address.ts";
+import { isCount } from "../core/base/ids.ts";
 import {
   CREATED_MS_MAX,
   type NewRecord,
   type RecordExtras,
   type RecordHeader,
-} from "../entries/record-batch.ts";
-import type { AdminChange } from "../proto/rpc-messages.ts";
+} from "../core/entries/record-batch.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
 import { TIMER_MS_MAX } from "./client-time.ts";

@@ -1,9 +1,9 @@
 // Reads the stream of a backup and checks that it is complete: the length and checksum of each
 // file, and the number of files at the end.
 
-import { crc32c } from "../base/encoding/crc32c.ts";
-import type { BackupFile, BackupHead } from "../proto/generated/messages.ts";
-import { RPC } from "../proto/rpcs.ts";
+import type { BackupFile, BackupHead } from "../api/proto/generated/messages.ts";
+import { RPC } from "../api/proto/rpcs.ts";
+import { crc32c } from "../core/base/encoding/crc32c.ts";
 import type { Channel } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 

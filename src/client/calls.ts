@@ -1,10 +1,9 @@
 // The calls behind the client's methods: their requests and responses, whether only the leader
 // answers them, and whether they may be repeated. client.ts makes them.
 
-import type { NewRecord } from "../entries/record-batch.ts";
-import { decodeAppendResponse, encodeAppendRequest } from "../proto/cairn-append.ts";
-import { decodeReadResponse, encodeReadRequest } from "../proto/cairn-read.ts";
-import { Malformed } from "../proto/fields.ts";
+import { decodeAppendResponse, encodeAppendRequest } from "../api/proto/cairn-append.ts";
+import { decodeReadResponse, encodeReadRequest } from "../api/proto/cairn-read.ts";
+import { Malformed } from "../api/proto/fields.ts";
 import type {
   Cursor,
   FindOrphansRequest,
@@ -16,7 +15,7 @@ import type {
   Setting,
   StatusResponse,
   TrimPartitionRequest,
-} from "../proto/generated/messages.ts";
+} from "../api/proto/generated/messages.ts";
 import type {
   AdminChange,
   KeysRequest,
@@ -26,8 +25,9 @@ import type {
   TopicDescription,
   TopicRequest,
   TopicTarget,
-} from "../proto/rpc-messages.ts";
-import { RPC, type Rpc } from "../proto/rpcs.ts";
+} from "../api/proto/rpc-messages.ts";
+import { RPC, type Rpc } from "../api/proto/rpcs.ts";
+import type { NewRecord } from "../core/entries/record-batch.ts";
 import type { Channel } from "./connection/channel.ts";
 import { beyondEnd, CairnError, remedyOf, unsent } from "./errors.ts";
 

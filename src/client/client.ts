@@ -1,9 +1,9 @@
 // The client library: appends without duplicates and reads without gaps. It finds the leader by
 // itself and retries what is safe to retry.
 
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
-import type { Cursor, OpenTransaction } from "../proto/generated/messages.ts";
-import type { TopicDescription } from "../proto/rpc-messages.ts";
+import type { Cursor, OpenTransaction } from "../api/proto/generated/messages.ts";
+import type { TopicDescription } from "../api/proto/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import { AdminClient } from "./admin-client.ts";
 import { OpenAppends } from "./appends/open-appends.ts";
@@ -52,17 +52,16 @@ import {
 import { type ClientTime, ProgramTime } from "./client-time.ts";
 import { type ConnectOptions, type ProfileConnectOptions, settingsOf } from "./connect-options.ts";
 import { Routes } from "./connection/routes.ts";
-import { CairnError, callSite, errorFor } from "./errors.ts";
-import { CallLock, PROCESS_LOCK } from "./groups/call-lock.ts";
-import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/group-calls.ts";
-import { GroupHelpers } from "./groups/group-helpers.ts";
-import type { GroupClient } from "./groups/remote-group.ts";
 import {
   type LetterOptions,
   Replay,
   type ReplayOptions,
   type ReplayResult,
-} from "./groups/replay.ts";
+} from "./dead-letters/replay.ts";
+import { CairnError, callSite, errorFor } from "./errors.ts";
+import { ConsumerGroup, describeGroups, type GroupDescription } from "./groups/group-calls.ts";
+import { GroupHelpers } from "./groups/group-helpers.ts";
+import type { GroupClient } from "./groups/remote-group.ts";
 import { flattened, leavable } from "./leavable.ts";
 import { fromProfile } from "./profile.ts";
 import { LogReads, READ_OPTIONS, type ReadOptions, readPlan } from "./reads/log-reads.ts";
@@ -77,6 +76,7 @@ import {
 import type { Transaction } from "./transactions/transaction.ts";
 import { type TransactionOptions, Transactions } from "./transactions/transactions.ts";
 import { type AsyncCodec, TypedTopic, type TypedTopicOptions } from "./typed-topic.ts";
+import { CallLock, PROCESS_LOCK } from "./workers/call-lock.ts";
 
 export type * from "./public-types.ts";
 export { CairnError, fromProfile };

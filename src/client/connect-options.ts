@@ -1,6 +1,6 @@
 // The options of `connect`, their defaults and their checks.
 
-import { APPEND_RECORDS_MAX } from "../proto/cairn-append.ts";
+import { APPEND_RECORDS_MAX } from "../api/proto/cairn-append.ts";
 import { JOINED_BYTES_MAX } from "./appends/producer.ts";
 import { oneOf, optionsOf } from "./arguments.ts";
 import type { CredentialsSource } from "./connection/channel.ts";

@@ -1,10 +1,10 @@
 // The one error class of the client, with a stable code and facts, and which errors allow a retry.
 
 import { type ServiceError, status } from "@grpc/grpc-js";
-import type { FaultCode } from "../base/faults.ts";
-import { Malformed } from "../proto/fields.ts";
-import type { Failure } from "../proto/generated/messages.ts";
-import { type RpcStatus, rpcStatus, STATUS_DETAILS_TRAILER } from "../proto/rpc-status.ts";
+import { Malformed } from "../api/proto/fields.ts";
+import type { Failure } from "../api/proto/generated/messages.ts";
+import { type RpcStatus, rpcStatus, STATUS_DETAILS_TRAILER } from "../api/proto/rpc-status.ts";
+import type { FaultCode } from "../core/base/faults.ts";
 import { brand } from "./brands.ts";
 
 /** The stable name of a failure: one of the server's, or of the client itself. */

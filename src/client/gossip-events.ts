@@ -2,10 +2,10 @@
 // is not repeated once it was requested.
 
 import type { ClientReadableStream } from "@grpc/grpc-js";
-import type { QueryResponse, WatchEventsResponse } from "../proto/generated/messages.ts";
-import { EMPTY_MESSAGE } from "../proto/log-v1.ts";
-import type { Rpc } from "../proto/rpcs.ts";
-import { RPC } from "../proto/rpcs.ts";
+import type { QueryResponse, WatchEventsResponse } from "../api/proto/generated/messages.ts";
+import { EMPTY_MESSAGE } from "../api/proto/log-v1.ts";
+import type { Rpc } from "../api/proto/rpcs.ts";
+import { RPC } from "../api/proto/rpcs.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import type { Channel } from "./connection/channel.ts";
 import type { Routes } from "./connection/routes.ts";

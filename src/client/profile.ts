@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { parse, YAMLError } from "yaml";
 
-import { splitHostPort } from "../base/address.ts";
+import { splitHostPort } from "../core/base/address.ts";
 import type { ClientCredentials } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 

@@ -1,7 +1,5 @@
 // The types that the client library exports.
 
-export type { AccessRule } from "../entries/access.ts";
-export type { TopicSettings } from "../entries/topics.ts";
 export type {
   BackupHead,
   Cursor,
@@ -14,8 +12,13 @@ export type {
   StatusResponse as ServerStatus,
   WatchEventsResponse as WatchMessage,
   WatchEventsResponse as HeardTalk,
-} from "../proto/generated/messages.ts";
-export type { AdminChange as MembershipChange, TopicDescription } from "../proto/rpc-messages.ts";
+} from "../api/proto/generated/messages.ts";
+export type {
+  AdminChange as MembershipChange,
+  TopicDescription,
+} from "../api/proto/rpc-messages.ts";
+export type { AccessRule } from "../core/entries/access.ts";
+export type { TopicSettings } from "../core/entries/topics.ts";
 export type { AccessChanges, AccessList, AccessQuestion } from "./access.ts";
 export type { ServerInfo } from "./admin-client.ts";
 export type { AppendOptions, ProducerCounts } from "./appends/producer.ts";
@@ -39,6 +42,7 @@ export type {
   CredentialsSource,
   PasswordCredentials,
 } from "./connection/channel.ts";
+export type { LetterOptions, ReplayOptions, ReplayResult } from "./dead-letters/replay.ts";
 export type { CairnErrorCode, LogBounds } from "./errors.ts";
 export type { GossipEvent, GossipQuery } from "./gossip-events.ts";
 export type {
@@ -48,8 +52,6 @@ export type {
   RecordOf,
 } from "./groups/group-calls.ts";
 export type { ConsumeOptions, GroupBatch } from "./groups/group-consumer.ts";
-export type { LetterOptions, ReplayOptions, ReplayResult } from "./groups/replay.ts";
-export type { Delivery, Handler, RunningWorker, WorkOptions } from "./groups/worker-options.ts";
 export type { ProfileOptions } from "./profile.ts";
 export type { ReadOptions } from "./reads/log-reads.ts";
 export type { LogRecord, ReadRecord } from "./reads/reader.ts";
@@ -73,3 +75,4 @@ export type {
   TypedTopic,
   TypedTopicOptions,
 } from "./typed-topic.ts";
+export type { Delivery, Handler, RunningWorker, WorkOptions } from "./workers/worker-options.ts";

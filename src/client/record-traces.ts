@@ -9,7 +9,7 @@ import {
   SpanStatusCode,
   trace,
 } from "@opentelemetry/api";
-import type { NewRecord } from "../entries/record-batch.ts";
+import type { NewRecord } from "../core/entries/record-batch.ts";
 import { headerTexts, type ReadRecord } from "./reads/reader.ts";
 
 /** Adds the active span to records that have no trace context yet. */

@@ -18,8 +18,8 @@ import {
   type Metadata,
   status as Status,
 } from "@grpc/grpc-js";
-import type { Server } from "../proto/generated/messages.ts";
-import { RPC } from "../proto/rpcs.ts";
+import type { Server } from "../api/proto/generated/messages.ts";
+import { RPC } from "../api/proto/rpcs.ts";
 import { Channel, type CredentialsSource } from "./connection/channel.ts";
 import { CairnError } from "./errors.ts";
 

@@ -1,6 +1,7 @@
 // Topics for programs: creates, configures, lists and deletes them, and appends to and reads from
 // one of them. topic-appends.ts and log-reads.ts join the partitions.
 
+import type { TopicDescription, TopicTarget } from "../api/proto/rpc-messages.ts";
 import {
   DEFAULT_TOPIC,
   OFFLOAD_NAMES,
@@ -8,8 +9,7 @@ import {
   type TopicSettings,
   validateTopicSettings,
   withUnlimited,
-} from "../entries/topics.ts";
-import type { TopicDescription, TopicTarget } from "../proto/rpc-messages.ts";
+} from "../core/entries/topics.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import type { OpenAppends } from "./appends/open-appends.ts";
 import { APPEND_OPTIONS, appendOptions } from "./appends/producer.ts";

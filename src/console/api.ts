@@ -1,13 +1,13 @@
 // Answers the calls of the console's page. Lists are searched and cut here, so that the browser
 // never gets 10,000 topics.
 
-import { parseRetryTopic } from "../base/dead-letters.ts";
 import type { CairnClient } from "../client/client.ts";
 import { ConsumerGroup } from "../client/groups/group-calls.ts";
 import { helpersOf } from "../client/groups/group-helpers.ts";
-import { objectOfRule, subjectOfRule } from "../entries/access.ts";
-import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../entries/topics.ts";
-import { placeOf } from "../notation/place.ts";
+import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { objectOfRule, subjectOfRule } from "../core/entries/access.ts";
+import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../core/entries/topics.ts";
+import { placeOf } from "../terminal/notation/place.ts";
 import { lagOf, type Monitor } from "./monitor.ts";
 import { readPage } from "./record-pages.ts";
 import { downloadOf, recordAt } from "./record-reads.ts";

@@ -1,8 +1,6 @@
 // Samples members, topics, groups and transactions for the console, and keeps their recent history. It asks the
 // cluster only while a page is open, and all pages share one sample.
 
-import { kindOfLag } from "../base/dead-letters.ts";
-import { type ClusterFinding, mergeFindings } from "../base/problems.ts";
 import { statusCall } from "../client/calls.ts";
 import {
   type CairnClient,
@@ -14,7 +12,9 @@ import {
 } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
 import { helpersOf, type WaitingTest } from "../client/groups/group-helpers.ts";
-import { problemsOfMember } from "../notation/member-problems.ts";
+import { kindOfLag } from "../core/base/dead-letters.ts";
+import { type ClusterFinding, mergeFindings } from "../core/base/problems.ts";
+import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
   ClusterDetails,
   GroupRow,

@@ -2,7 +2,7 @@
 // number of bytes, and keeps only a short row of each record.
 
 import type { CairnClient, Topic, TopicReadOptions, TopicRecord } from "../client/client.ts";
-import { jsonOf } from "../notation/record-json.ts";
+import { jsonOf } from "../terminal/notation/record-json.ts";
 import { rowOf, sizeOf } from "./record-text.ts";
 import type { Download, RecordPlace, RecordRow } from "./view/model.ts";
 

@@ -1,9 +1,9 @@
 // Turns the bytes of records into the text that the console displays, and searches that text.
 
 import { isUtf8 } from "node:buffer";
-import { DEAD_HEADER_PREFIX } from "../base/dead-letters.ts";
 import type { TopicRecord } from "../client/client.ts";
-import { errorOfRetry } from "../client/groups/retry-topics.ts";
+import { errorOfRetry } from "../client/workers/retry-topics.ts";
+import { DEAD_HEADER_PREFIX } from "../core/base/dead-letters.ts";
 import type { RecordDetails, RecordRow, Shown } from "./view/model.ts";
 
 const ROW_BYTES_MAX = 256;

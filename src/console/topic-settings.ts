@@ -1,8 +1,13 @@
 // A topic's settings as the texts of the console's form, which are those of `cairn topics configure`.
 
 import type { TopicOptions } from "../client/client.ts";
-import { type TopicSettings, UNLIMITED } from "../entries/topics.ts";
-import { partitionsOf, settingsOf, sizeText, timeText } from "../notation/topic-settings.ts";
+import { type TopicSettings, UNLIMITED } from "../core/entries/topics.ts";
+import {
+  partitionsOf,
+  settingsOf,
+  sizeText,
+  timeText,
+} from "../terminal/notation/topic-settings.ts";
 import type { SettingTexts } from "./view/model.ts";
 
 export function textsOf(settings: TopicSettings, partitions: number): SettingTexts {

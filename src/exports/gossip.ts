@@ -7,19 +7,17 @@ export {
   KeyringError,
 } from "../adapters/gossip/gossip-keyring.ts";
 export { type CreateMembershipOptions, createMembership } from "../agent/gossip-member.ts";
-export type { Notice } from "../base/notice.ts";
-export type { Coordinate } from "../gossip/codec/coordinate.ts";
-export type { EncryptionStage } from "../gossip-host/gossip-encryption.ts";
+export type { EncryptionStage } from "../api/gossip-host/gossip-encryption.ts";
 export type {
   Member,
   Membership,
   MembershipHandler,
   MembershipOptions,
   MembershipPorts,
-} from "../gossip-host/membership-api.ts";
-export { openMembership } from "../gossip-host/membership-api.ts";
-export type { MembershipErrorCode } from "../gossip-host/membership-error.ts";
-export { MembershipError } from "../gossip-host/membership-error.ts";
+} from "../api/gossip-host/membership-api.ts";
+export { openMembership } from "../api/gossip-host/membership-api.ts";
+export type { MembershipErrorCode } from "../api/gossip-host/membership-error.ts";
+export { MembershipError } from "../api/gossip-host/membership-error.ts";
 export type {
   IncomingQuery,
   QueryOptions,
@@ -27,4 +25,6 @@ export type {
   QuerySummary,
   RunningQuery,
   UserEvent,
-} from "../gossip-host/membership-messages.ts";
+} from "../api/gossip-host/membership-messages.ts";
+export type { Notice } from "../core/base/notice.ts";
+export type { Coordinate } from "../core/gossip/codec/coordinate.ts";

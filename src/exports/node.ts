@@ -13,7 +13,7 @@ import { SETTINGS, type SettingOption } from "../agent/config/settings.ts";
 import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
 import { checkPeerCertificate, type TlsPems } from "../agent/security/tls-files.ts";
 import { finishSettingAside, setLogAside } from "../agent/superseded-log.ts";
-import type { Notice } from "../base/notice.ts";
+import { finishRestore } from "../backup/offline/new-directory.ts";
 import { within } from "../client/abort-signals.ts";
 import {
   type AppendOptions,
@@ -23,14 +23,12 @@ import {
   connect,
   type RecordToAppend,
 } from "../client/client.ts";
-import type { Stopped } from "../node/protocol.ts";
-import { finishRestore } from "../offline/new-directory.ts";
-import type { NodeStatus } from "../ports/client-requests.ts";
-import type { StateMachine } from "../state/state-machine.ts";
+import type { Notice } from "../core/base/notice.ts";
+import type { Stopped } from "../core/node/protocol.ts";
+import type { NodeStatus } from "../core/ports/client-requests.ts";
+import type { StateMachine } from "../core/state/state-machine.ts";
 import { describeError } from "../terminal/exit.ts";
 
-export type { FrozenBytes } from "../base/encoding/bytes.ts";
-export type { Notice } from "../base/notice.ts";
 export {
   type AppendOptions,
   type AppendResult,
@@ -38,12 +36,14 @@ export {
   CairnError,
   type RecordToAppend,
 } from "../client/client.ts";
-export type { EntryHead } from "../entries/entry.ts";
-export { decodeBatch, type RecordView } from "../entries/record-batch.ts";
-export type { Stopped, StopReason } from "../node/protocol.ts";
-export type { NodeStatus } from "../ports/client-requests.ts";
-export type { StateMachine } from "../state/state-machine.ts";
-export type { Place } from "../state/topic-state.ts";
+export type { FrozenBytes } from "../core/base/encoding/bytes.ts";
+export type { Notice } from "../core/base/notice.ts";
+export type { EntryHead } from "../core/entries/entry.ts";
+export { decodeBatch, type RecordView } from "../core/entries/record-batch.ts";
+export type { Stopped, StopReason } from "../core/node/protocol.ts";
+export type { NodeStatus } from "../core/ports/client-requests.ts";
+export type { StateMachine } from "../core/state/state-machine.ts";
+export type { Place } from "../core/state/topic-state.ts";
 
 /** The contents of PEM files that belong together. */
 export interface NodePems {

@@ -1,6 +1,6 @@
 // The package export `cairnlog/raft`: Raft alone, without Cairn's disk format, network or server.
 //
-// You write the host, the program around the state machine. src/raft/protocol.ts defines the events
+// You write the host, the program around the state machine. src/core/raft/protocol.ts defines the events
 // and the output, and examples/counter.ts is a complete host. Its duties:
 //
 //   1. Perform each `write` in the order taken, and report `persisted` when it is on disk.
@@ -9,21 +9,21 @@
 //      backwards.
 //   4. After a restart, pass what was durable as `restored`.
 
-import { type FrozenBytes, freeze } from "../base/encoding/bytes.ts";
-import { type Instant, type MemberId, millis, NO_TERM, type WallMs } from "../base/ids.ts";
-import { Prng } from "../base/prng.ts";
-import { membershipOf } from "../entries/cluster-members.ts";
+import { type FrozenBytes, freeze } from "../core/base/encoding/bytes.ts";
+import { type Instant, type MemberId, millis, NO_TERM, type WallMs } from "../core/base/ids.ts";
+import { Prng } from "../core/base/prng.ts";
+import { membershipOf } from "../core/entries/cluster-members.ts";
 import {
   type Draft,
   type EntryHead,
   FRAME_HEADER_BYTES,
   type HardState,
   LOG_START,
-} from "../entries/entry.ts";
-import type { RaftOptions, RaftRestored } from "../raft/protocol.ts";
-import { Raft } from "../raft/raft.ts";
+} from "../core/entries/entry.ts";
+import type { RaftOptions, RaftRestored } from "../core/raft/protocol.ts";
+import { Raft } from "../core/raft/raft.ts";
 
-export { InvariantViolation } from "../base/assert.ts";
+export { InvariantViolation } from "../core/base/assert.ts";
 export {
   type Instant,
   type LogIndex,
@@ -33,18 +33,25 @@ export {
   NEVER,
   type Term,
   type WriteId,
-} from "../base/ids.ts";
-export { Prng } from "../base/prng.ts";
+} from "../core/base/ids.ts";
+export { Prng } from "../core/base/prng.ts";
 export {
   type Member,
   type Membership,
   membershipOf,
   NO_MEMBERS,
-} from "../entries/cluster-members.ts";
-export type { Draft, Entry, HardState, LogPoint, LogWrite, Snapshot } from "../entries/entry.ts";
-export { bodyOf, LOG_START, pointAfter } from "../entries/entry.ts";
-export { describeMessage } from "../raft/describe.ts";
-export type * from "../raft/protocol.ts";
+} from "../core/entries/cluster-members.ts";
+export type {
+  Draft,
+  Entry,
+  HardState,
+  LogPoint,
+  LogWrite,
+  Snapshot,
+} from "../core/entries/entry.ts";
+export { bodyOf, LOG_START, pointAfter } from "../core/entries/entry.ts";
+export { describeMessage } from "../core/raft/describe.ts";
+export type * from "../core/raft/protocol.ts";
 
 export interface RaftNodeOptions extends Partial<Omit<RaftOptions, "self" | "prng">> {
   /** This member's id: any text that is unique in the cluster. */

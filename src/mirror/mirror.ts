@@ -5,7 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { onAbort } from "../client/abort-signals.ts";
 import type { CairnClient, TopicDescription } from "../client/client.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { topicPrefix } from "./positions.ts";
 import { type MirrorOptions, openSession, type Session } from "./session.ts";
 import { MirrorError, mirrored, Side, type SideName } from "./side.ts";

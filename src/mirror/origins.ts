@@ -6,7 +6,7 @@
 // the records, so a topic that is deleted and created again has no origins, and is nobody's origin.
 
 import type { Cursor, TopicDescription } from "../client/client.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { Positions, shortName } from "./positions.ts";
 import type { Session } from "./session.ts";
 import { MirrorError } from "./side.ts";

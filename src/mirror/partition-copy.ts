@@ -11,7 +11,7 @@
 // one batch, in order, and never loses one.
 
 import { createHash } from "node:crypto";
-import { parseRetryTopic } from "../base/dead-letters.ts";
+import { NO_SEQUENCE } from "../api/proto/rpc-messages.ts";
 import {
   CairnError,
   type PartitionBounds,
@@ -20,8 +20,8 @@ import {
   type RecordToAppend,
   type TopicDescription,
 } from "../client/client.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
-import { NO_SEQUENCE } from "../proto/rpc-messages.ts";
+import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { batchesOf } from "./batches.ts";
 import type { Origins } from "./origins.ts";

@@ -14,7 +14,7 @@
 
 import { createHash } from "node:crypto";
 import type { Cursor } from "../client/client.ts";
-import { DEFAULT_TOPIC } from "../entries/topics.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import type { Side } from "./side.ts";
 
 /** The name of a cursor has at most 255 bytes. */

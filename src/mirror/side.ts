@@ -7,7 +7,7 @@ import {
   type Cursor,
   type TopicDescription,
 } from "../client/client.ts";
-import { DEFAULT_TOPIC, OFFLOAD_NAMES } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, OFFLOAD_NAMES } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 
 export type SideName = "source" | "target";

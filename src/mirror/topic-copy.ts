@@ -4,7 +4,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
-import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../entries/topics.ts";
+import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../core/entries/topics.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
 import { Positions, topicPrefix } from "./positions.ts";

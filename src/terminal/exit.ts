@@ -1,6 +1,6 @@
 // The exit codes of commands, and the errors with which they end. main.ts prints them.
 
-import { describeError, Failure } from "../base/failure.ts";
+import { describeError, Failure } from "../core/base/failure.ts";
 
 export { describeError };
 

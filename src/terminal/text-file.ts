@@ -4,7 +4,7 @@
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
-import { quoted } from "../base/encoding/shell-word.ts";
+import { quoted } from "../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Throws a CommandError that begins with `setting`. */

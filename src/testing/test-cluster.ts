@@ -9,9 +9,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { findFreePorts } from "../adapters/sockets/free-ports.ts";
 import { type AgentConfig, loadAgentConfig } from "../agent/config/config.ts";
 import type { NodeAssembly } from "../agent/node-assembly.ts";
-import type { Notice } from "../base/notice.ts";
 import { type CairnClient, connect } from "../client/client.ts";
-import { type ClusterSettingName, parseSettings } from "../entries/cluster-settings.ts";
+import type { Notice } from "../core/base/notice.ts";
+import { type ClusterSettingName, parseSettings } from "../core/entries/cluster-settings.ts";
 import { KafkaProxy } from "./proxy/kafka-proxy.ts";
 import { killNode, startNode } from "./test-node.ts";
 

@@ -6,10 +6,10 @@ import { mkdir } from "node:fs/promises";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import type { AgentConfig } from "../agent/config/config.ts";
 import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
-import { millis } from "../base/ids.ts";
-import { GROUP_OPTIONS } from "../groups/groups.ts";
-import type { Network } from "../ports/network.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import { millis } from "../core/base/ids.ts";
+import { GROUP_OPTIONS } from "../core/groups/groups.ts";
+import type { Network } from "../core/ports/network.ts";
+import type { Telemetry } from "../core/ports/telemetry.ts";
 
 export async function startNode(
   config: AgentConfig,

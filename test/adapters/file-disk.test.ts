@@ -21,9 +21,9 @@ import { FileIndex } from "../../src/adapters/disk/file-index.ts";
 import { writeFully } from "../../src/adapters/disk/file-transfer.ts";
 import { isShortage } from "../../src/adapters/disk/shortages.ts";
 import { UnreadableFiles } from "../../src/adapters/disk/unreadable-files.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { OpId, Position } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { OpId, Position } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { DiskDesk } from "../contract/disk.contract.ts";
 import { nextRound } from "./peer-end.ts";
 

@@ -4,8 +4,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
-import { concat, equalBytes, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { concat, equalBytes, type FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { cases } from "../effort.ts";
 
 function streamOf(frames: readonly Uint8Array[]): Uint8Array {

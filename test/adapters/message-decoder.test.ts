@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { frameAll } from "../../src/adapters/grpc/framed-messages.ts";
 import { MessageDecoder } from "../../src/adapters/grpc/message-decoder.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { cases } from "../effort.ts";
 
 const prng = new Prng("message decoder");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { maybeUseNativeCrc32c } from "../../src/adapters/native-crc32c.ts";
-import { crc32c, useForLongInputs } from "../../src/base/encoding/crc32c.ts";
+import { crc32c, useForLongInputs } from "../../src/core/base/encoding/crc32c.ts";
 
 test("the native checksum equals that of the tables at any alignment and length", ({ skip }) => {
   const bytes = Uint8Array.from({ length: 100_000 }, (_, at) => (at * at) % 251).subarray(3);

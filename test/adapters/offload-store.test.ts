@@ -10,8 +10,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { ObjectKey } from "../../src/adapters/object-store/object-cipher.ts";
 import { OffloadStore } from "../../src/adapters/object-store/offload-store.ts";
 import { openOffloadStore, openS3 } from "../../src/adapters/object-store/open.ts";
-import { equalBytes } from "../../src/base/encoding/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { equalBytes } from "../../src/core/base/encoding/bytes.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { BUCKET, refuse, serveS3 } from "../backup/s3-server.ts";
 import { storeContract } from "../contract/store.contract.ts";
 

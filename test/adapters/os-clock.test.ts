@@ -4,7 +4,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
 import { OsClock } from "../../src/adapters/os-clock.ts";
-import type { Instant } from "../../src/base/ids.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 import { until } from "./peer-end.ts";
 
 describe("the clock of a paused process", () => {

@@ -7,9 +7,9 @@ import { afterAll, describe, expect, test } from "vitest";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { OpId, Position } from "../../src/base/ids.ts";
-import type { Disk } from "../../src/ports/disk.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { OpId, Position } from "../../src/core/base/ids.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
 import { cases } from "../effort.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "opId"> : never;

@@ -4,8 +4,8 @@ import type { Socket } from "node:net";
 
 import { PeerLinks, type PeerLinksOptions } from "../../src/adapters/peers/peer-links.ts";
 import { PortMux, type PortMuxOptions } from "../../src/adapters/sockets/port-mux.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 
 export const FRAME_BYTES_MAX = 1_000_000;
 

@@ -12,8 +12,8 @@ import {
   type PeerLinksOptions,
   parseAddress,
 } from "../../src/adapters/peers/peer-links.ts";
-import type { LinkId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import type { LinkId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { Ear } from "../contract/network.contract.ts";
 import { naming } from "../naming.ts";
 import { memberSubject, TestAuthority } from "./certificates.ts";

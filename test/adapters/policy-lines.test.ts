@@ -8,7 +8,7 @@ import {
   DEFAULT_POLICY,
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
-import { validateRule, warningOfRule } from "../../src/service/access.ts";
+import { validateRule, warningOfRule } from "../../src/api/service/access.ts";
 import { naming } from "../naming.ts";
 
 const open = (text: string, model = DEFAULT_MODEL): Promise<CasbinAuthorizer> =>

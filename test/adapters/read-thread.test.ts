@@ -5,8 +5,8 @@ import { afterAll, expect, test } from "vitest";
 import { DirectReads } from "../../src/adapters/disk/direct-io.ts";
 import { readEach } from "../../src/adapters/disk/file-transfer.ts";
 import { ReadThread } from "../../src/adapters/disk/read-thread.ts";
-import { readRanges } from "../../src/base/disk.ts";
-import type { Position } from "../../src/base/ids.ts";
+import { readRanges } from "../../src/core/base/disk.ts";
+import type { Position } from "../../src/core/base/ids.ts";
 
 const content = readFileSync(import.meta.filename);
 const [fd, folder] = [openSync(import.meta.filename, "r"), openSync(import.meta.dirname, "r")];

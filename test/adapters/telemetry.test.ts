@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { RefusalLog } from "../../src/adapters/sockets/refusal-log.ts";
 import { RepeatedNotices } from "../../src/adapters/telemetry/repeated-notices.ts";
 import { PinoTelemetry } from "../../src/adapters/telemetry/telemetry-pino.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 
 describe("telemetry through pino", () => {
   const linesOf = (...notices: Notice[]): Record<string, unknown>[] => {

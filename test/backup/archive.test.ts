@@ -4,16 +4,20 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
+import {
+  type KnownBackup,
+  NOTHING_KNOWN,
+  UPGRADE_FILE,
+} from "../../src/api/backup-format/files.ts";
 import { loadBackup } from "../../src/backup/bucket/load.ts";
 import { baseOf, encodeObject } from "../../src/backup/bucket/manifest.ts";
-import { type KnownBackup, NOTHING_KNOWN, UPGRADE_FILE } from "../../src/backup-format/files.ts";
-import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
+import { checkLog } from "../../src/backup/offline/log-check.ts";
+import { withLogFiles } from "../../src/backup/offline/log-files.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/restore.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { checkLog } from "../../src/offline/log-check.ts";
-import { withLogFiles } from "../../src/offline/log-files.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";

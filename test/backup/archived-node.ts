@@ -9,26 +9,26 @@ import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
+import type { KnownBackup } from "../../src/api/backup-format/files.ts";
+import { BackupRequests } from "../../src/api/service/requests/backups.ts";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
-import type { KnownBackup } from "../../src/backup-format/files.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
+import { type CairnClient, connect } from "../../src/client/client.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { ARCHIVE_LEVEL } from "../../src/core/base/features.ts";
 import {
   millis,
   type NodeId,
   type Offset,
   type RequestId,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { type CairnClient, connect } from "../../src/client/client.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control, Draft } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import type { ProducerEpoch } from "../../src/entries/transactions.ts";
-import type { Answer } from "../../src/ports/client-requests.ts";
-import { BackupRequests } from "../../src/service/requests/backups.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control, Draft } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import type { ProducerEpoch } from "../../src/core/entries/transactions.ts";
+import type { Answer } from "../../src/core/ports/client-requests.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { type LoneNode, runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";

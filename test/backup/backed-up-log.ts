@@ -2,16 +2,16 @@
 // may begin their logs at different entries, as after a trim.
 
 import { messagesOf } from "../../src/agent/agent-backups.ts";
-import type { KnownBackup } from "../../src/backup-format/files.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import type { Answer, BackupBase, NodeStatus } from "../../src/ports/client-requests.ts";
-import type { Caller } from "../../src/service/caller.ts";
-import type { NodeRequest } from "../../src/service/node-requests.ts";
-import { type BackupMessage, BackupRequests } from "../../src/service/requests/backups.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+import type { KnownBackup } from "../../src/api/backup-format/files.ts";
+import type { Caller } from "../../src/api/service/caller.ts";
+import type { NodeRequest } from "../../src/api/service/node-requests.ts";
+import { type BackupMessage, BackupRequests } from "../../src/api/service/requests/backups.ts";
+import { EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import type { Answer, BackupBase, NodeStatus } from "../../src/core/ports/client-requests.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { entryAfter } from "../log/driver.ts";
 
 /** Small, so that a short log has several segments. */
@@ -63,7 +63,7 @@ export class BackedUpLog {
     return { name, clusterId: "c1".repeat(16), members, founding } as unknown as NodeStatus;
   }
 
-  /** Answers as src/node/requests/backups.ts does. */
+  /** Answers as src/core/node/requests/backups.ts does. */
   #answers(member: number, baseIndex: number): (request: NodeRequest) => Answer {
     const state = this.#stateAt(baseIndex);
     const at = this.pointAt(baseIndex);

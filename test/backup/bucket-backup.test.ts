@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
+import { BACKUP_MANIFEST_FILE } from "../../src/api/backup-format/manifest.ts";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { BackupKeys } from "../../src/backup/bucket/keys.ts";
 import { type BucketBackup, UNFINISHED_KEY } from "../../src/backup/bucket/manifest.ts";
@@ -10,8 +11,7 @@ import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type BucketBackupOptions, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/backup-format/manifest.ts";
-import type { Entry } from "../../src/entries/entry.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";
 

@@ -5,6 +5,8 @@ import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { messagesOf } from "../../src/agent/agent-backups.ts";
+import { BACKUP_MANIFEST_FILE } from "../../src/api/backup-format/manifest.ts";
+import { BackupRequests } from "../../src/api/service/requests/backups.ts";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { loadBackup } from "../../src/backup/bucket/load.ts";
 import { type BucketBackup, encodeObject } from "../../src/backup/bucket/manifest.ts";
@@ -12,23 +14,21 @@ import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
-import { BACKUP_MANIFEST_FILE } from "../../src/backup-format/manifest.ts";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import { restore } from "../../src/cli/storage/restore.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
 import {
   millis,
   type NodeId,
   type Offset,
   type RequestId,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { restore } from "../../src/cli/storage/restore.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/entries/entry.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { decodeBatch, draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
-import { compactedFrame, withFrame } from "../../src/log/format/frame.ts";
-import { BackupRequests } from "../../src/service/requests/backups.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { bodyOf, type Draft, type Entry, isEmptied } from "../../src/core/entries/entry.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import { decodeBatch, draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/core/entries/topics.ts";
+import { compactedFrame, withFrame } from "../../src/core/log/format/frame.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";

@@ -1,10 +1,10 @@
 // Which gaps among archived frames count as lost records, for a topic whose settings have changed.
 
 import { expect, test } from "vitest";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import type { Cleanup } from "../../src/entries/topics.ts";
-import { FrameRuns } from "../../src/offline/base-records.ts";
-import type { State } from "../../src/state/state.ts";
+import { FrameRuns } from "../../src/backup/offline/base-records.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import type { Cleanup } from "../../src/core/entries/topics.ts";
+import type { State } from "../../src/core/state/state.ts";
 
 /**
  * Each letter is an entry. "d" and "c" set the cleanup to delete or compact, and the first one

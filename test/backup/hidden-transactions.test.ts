@@ -4,11 +4,11 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { withAborts } from "../../src/node/requests/partition-scan.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { withAborts } from "../../src/core/node/requests/partition-scan.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";

@@ -2,10 +2,10 @@
 
 import { expect, test } from "vitest";
 import { RewoundAborts } from "../../src/backup/rewind/rewound-aborts.ts";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { abortListDraft } from "../../src/entries/abort-list.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { State } from "../../src/state/state.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import { abortListDraft } from "../../src/core/entries/abort-list.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { State } from "../../src/core/state/state.ts";
 
 const id = 1 as PartitionId;
 const producerId = 7;

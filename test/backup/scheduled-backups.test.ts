@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from "vitest";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { ScheduledBackups } from "../../src/backup/bucket/schedule.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";
 

@@ -4,12 +4,12 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test, vi } from "vitest";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import { runDump } from "../../src/cli/storage/log-dump.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
-import type { Outcome } from "../../src/entries/transactions.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { Outcome } from "../../src/core/entries/transactions.ts";
 import { Output } from "../../src/terminal/terminal.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";

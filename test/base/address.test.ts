@@ -8,8 +8,8 @@ import {
   parseIp,
   sameAddress,
   splitHostPort,
-} from "../../src/base/address.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
+} from "../../src/core/base/address.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
 
 const hexOf = (bytes: Uint8Array | null): string | null =>
   bytes === null ? null : [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");

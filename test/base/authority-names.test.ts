@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 
-import { authorityOf, signerOf } from "../../src/base/authority-names.ts";
+import { authorityOf, signerOf } from "../../src/core/base/authority-names.ts";
 
 const bytes = (hex: string) => ({
   raw: Uint8Array.from(Buffer.from(hex.replace(/ /g, ""), "hex")),

@@ -11,7 +11,7 @@ import {
   writeU16,
   writeU32,
   writeU64,
-} from "../../src/base/encoding/bytes.ts";
+} from "../../src/core/base/encoding/bytes.ts";
 
 test("a number written without a DataView has the same bytes as with one", () => {
   const property = fc.property(fc.maxSafeNat(), fc.nat(5), (number, at) => {

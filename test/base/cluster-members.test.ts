@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../src/base/ids.ts";
+import type { LogIndex, MemberId, NodeId, Offset, WallMs } from "../../src/core/base/ids.ts";
 import {
   brokenMembership,
   decodeMembership,
@@ -15,9 +15,9 @@ import {
   NO_MEMBERS,
   nameOf,
   sortedIds,
-} from "../../src/entries/cluster-members.ts";
-import { controlDraft, decodeControl } from "../../src/entries/control.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
+} from "../../src/core/entries/cluster-members.ts";
+import { controlDraft, decodeControl } from "../../src/core/entries/control.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
 import { naming } from "../naming.ts";
 
 const FOUNDING = {

@@ -3,11 +3,11 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { decodeInWebAssembly, decodeZstdFrame } from "../../src/adapters/zstd.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { unlz4 } from "../../src/entries/compression/lz4.ts";
-import { unsnappy } from "../../src/entries/compression/snappy.ts";
-import { type Decompressor, decompress } from "../../src/entries/compression/streams.ts";
-import { type FrameDecoder, unzstd } from "../../src/entries/compression/zstd.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { unlz4 } from "../../src/core/entries/compression/lz4.ts";
+import { unsnappy } from "../../src/core/entries/compression/snappy.ts";
+import { type Decompressor, decompress } from "../../src/core/entries/compression/streams.ts";
+import { type FrameDecoder, unzstd } from "../../src/core/entries/compression/zstd.ts";
 import { cases } from "../effort.ts";
 
 const SAMPLES: Record<string, string> = JSON.parse(

@@ -3,8 +3,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { viewOf } from "../../src/base/encoding/bytes.ts";
-import { crc32c, crc32cOfView } from "../../src/base/encoding/crc32c.ts";
+import { viewOf } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c, crc32cOfView } from "../../src/core/base/encoding/crc32c.ts";
 
 function slowCrc32c(bytes: Uint8Array): number {
   let crc = 0xffffffff;

@@ -3,17 +3,18 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { REAL_PACKING as gzip } from "../../src/adapters/packing.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { draftIn } from "../../src/entries/control.ts";
-import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
+import { batchesOf } from "../../src/api/service/reads/records.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { draftIn } from "../../src/core/entries/control.ts";
+import { bodyOf, type Draft, type Entry, headOf, LOG_START } from "../../src/core/entries/entry.ts";
 import {
   cairnBatchOf,
   concatKafkaBatches,
   kafkaBatchOf,
   kafkaDraft,
   recordsIn,
-} from "../../src/entries/entry-records.ts";
+} from "../../src/core/entries/entry-records.ts";
 import {
   checkKafkaBatch,
   encodeKafkaBody,
@@ -23,16 +24,15 @@ import {
   kafkaPrefix,
   readKafkaHead,
   readKafkaRecords,
-} from "../../src/entries/kafka-batch.ts";
-import { decodeBatch, draftOf, type RecordView } from "../../src/entries/record-batch.ts";
+} from "../../src/core/entries/kafka-batch.ts";
+import { decodeBatch, draftOf, type RecordView } from "../../src/core/entries/record-batch.ts";
 import {
   compactedFrame,
   decodeFrame,
   FRAME_LIMITS,
   sealFrame,
-} from "../../src/log/format/frame.ts";
-import { LatestRecords } from "../../src/node/duties/latest-records.ts";
-import { batchesOf } from "../../src/service/reads/records.ts";
+} from "../../src/core/log/format/frame.ts";
+import { LatestRecords } from "../../src/core/node/duties/latest-records.ts";
 import { cases } from "../effort.ts";
 
 const NOW = 1_800_000_000_000 as WallMs;

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import {
   decodeGroupChange,
   encodeGroupChange,
@@ -10,7 +10,7 @@ import {
   type GroupOffset,
   validateGroupName,
   validateOffsets,
-} from "../../src/entries/groups.ts";
+} from "../../src/core/entries/groups.ts";
 
 const name = fc.string({ minLength: 1, maxLength: 4, unit: "grapheme" });
 const count = fc.maxSafeNat();

@@ -7,12 +7,12 @@ import {
   withClusterDefaults,
   withDefaults,
   withStandards,
-} from "../../src/entries/cluster-settings.ts";
+} from "../../src/core/entries/cluster-settings.ts";
 import {
   offloadOf,
   validateOffload,
   withImpliedOffload,
-} from "../../src/entries/offload-settings.ts";
+} from "../../src/core/entries/offload-settings.ts";
 import {
   decodeTopicChange,
   encodeTopicChange,
@@ -22,7 +22,7 @@ import {
   UNLIMITED,
   validateTopicSettings,
   withUnlimited,
-} from "../../src/entries/topics.ts";
+} from "../../src/core/entries/topics.ts";
 
 const DAY_MS = 86_400_000;
 const OFF = withStandards({});

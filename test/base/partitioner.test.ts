@@ -1,8 +1,8 @@
 // The hashes are those of the tests of Apache Kafka's UtilsTest.
 
 import { expect, it } from "vitest";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { murmur2, partitionOfKey } from "../../src/base/partitioner.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { murmur2, partitionOfKey } from "../../src/core/base/partitioner.ts";
 
 it.each([
   ["21", -973932308],

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 
-import { certificatePem, partsOfPem } from "../../src/base/encoding/pem.ts";
+import { certificatePem, partsOfPem } from "../../src/core/base/encoding/pem.ts";
 
 const LINE = "QUJD".repeat(16);
 const BODY = `${LINE}\n${LINE}\nQUI=`;

@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 const draws = (prng: Prng, count: number) => Array.from({ length: count }, () => prng.uint32());
 

@@ -5,10 +5,10 @@ import fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
 
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { WallMs } from "../../src/base/ids.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { decodeBatch, draftOf, encodeBatch } from "../../src/entries/record-batch.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { decodeBatch, draftOf, encodeBatch } from "../../src/core/entries/record-batch.ts";
 import { cases } from "../effort.ts";
 
 const header = fc.record({ name: fc.string({ unit: "binary" }), value: fc.uint8Array() });

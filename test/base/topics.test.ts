@@ -1,15 +1,15 @@
 // Names, settings and changes of topics, and the control entries that have them.
 
 import { expect, it } from "vitest";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { decodeControl, encodeControl } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { decodeControl, encodeControl } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
 import {
   decodeTopicChange,
   TOPIC_SETTINGS,
   validateTopicName,
   validateTopicSettings,
-} from "../../src/entries/topics.ts";
+} from "../../src/core/entries/topics.ts";
 
 const CONTROLS = [
   { kind: "trim", startOffset: 7 },

@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { utcText } from "../../src/base/encoding/utc.ts";
-import type { WallMs } from "../../src/base/ids.ts";
+import { utcText } from "../../src/core/base/encoding/utc.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
 import { cases } from "../effort.ts";
 
 test("a date has the same text as with Date, to the second", () => {

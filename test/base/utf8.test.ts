@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { decodeUtf8, encodeUtf8, utf8Length } from "../../src/base/encoding/utf8.ts";
+import { decodeUtf8, encodeUtf8, utf8Length } from "../../src/core/base/encoding/utf8.ts";
 import { cases } from "../effort.ts";
 
 test("any string is encoded as by TextEncoder, and decoded again", () => {

@@ -3,9 +3,9 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { checkBackups } from "../../sim/checks/history/backups.ts";
 import type { BackupFacts, Call } from "../../sim/clients/history.ts";
-import type { LogIndex, Offset } from "../../src/base/ids.ts";
-import { type EntryHead, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { State } from "../../src/state/state.ts";
+import type { LogIndex, Offset } from "../../src/core/base/ids.ts";
+import { type EntryHead, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { State } from "../../src/core/state/state.ts";
 import { appendedAt, asked, headsOf, NODE } from "./entries.ts";
 
 /** Offsets 0 and 1, then 2, then 3; a trim in between. */

@@ -5,11 +5,11 @@ import { DurabilityChecker } from "../../sim/checks/raft/durability-checker.ts";
 import { type Durability, Safety } from "../../sim/checks/raft/safety.ts";
 import { voteOf } from "../../sim/checks/raft/vote.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, MemberId, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import type { Entry, HardState } from "../../src/entries/entry.ts";
-import type { RaftStatus } from "../../src/raft/protocol.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, MemberId, NodeId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { Entry, HardState } from "../../src/core/entries/entry.ts";
+import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 
 export const N1 = "n1" as NodeId;
 export const N2 = "n2" as NodeId;

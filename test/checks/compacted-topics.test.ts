@@ -6,12 +6,12 @@ import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import type { PartitionModel } from "../../sim/checks/state/topic-model.ts";
 import type { ClientRequest } from "../../sim/cluster/requests.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { encodeCompacted } from "../../src/node/peers/wire/compaction-wire.ts";
-import { type Route, RouteBytes } from "../../src/node/peers/wire/head.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { encodeCompacted } from "../../src/core/node/peers/wire/compaction-wire.ts";
+import { type Route, RouteBytes } from "../../src/core/node/peers/wire/head.ts";
 import { N1 } from "./cluster.ts";
 import { mustFail } from "./finished-run.ts";
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { isCompleted } from "../../sim/checks/answers/completed-defaults.ts";
-import { NEW_TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import { NEW_TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 
 const create = (partitions: number, settings: object = {}) => {
   const change = {

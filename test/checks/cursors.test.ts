@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { checkCursors } from "../../sim/checks/history/cursors.ts";
 import type { Consistency, Facts } from "../../sim/clients/history.ts";
-import type { Offset, WallMs } from "../../src/base/ids.ts";
+import type { Offset, WallMs } from "../../src/core/base/ids.ts";
 import { appendedAt, asked, cursorAt, headsOf, NODE } from "./entries.ts";
 
 const LOG = headsOf(

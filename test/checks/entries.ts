@@ -10,8 +10,8 @@ import {
   type Offset,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import type { Control, EntryHead } from "../../src/entries/entry.ts";
+} from "../../src/core/base/ids.ts";
+import type { Control, EntryHead } from "../../src/core/entries/entry.ts";
 
 /** One entry: its control, or how many records; by a producer's epoch, where one is named. */
 export interface Written {

@@ -2,16 +2,16 @@
 
 import { expect, test } from "vitest";
 import { checkExpiries } from "../../sim/checks/state/expiries.ts";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   type Control,
   type Draft,
   headOf,
   LOG_START,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
+} from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 
 const [MINUTE, DAY, KAFKA] = [60_000, 86_400_000, 2 ** 52];
 const partition = 0 as PartitionId;

@@ -7,9 +7,9 @@ import type { Computer, Observer, Stage, Violation } from "../../sim/observe/obs
 import { Observers } from "../../sim/observe/observers.ts";
 import { type Plan, planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
-import type { PartitionId } from "../../src/base/ids.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
+import type { PartitionId } from "../../src/core/base/ids.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
 import { entry } from "./cluster.ts";
 
 export const PLAN: Plan = planOf({

@@ -6,9 +6,9 @@ import { FoundingTracker } from "../../sim/checks/clusters/foundings.ts";
 import { History } from "../../sim/clients/history.ts";
 import type { Answer } from "../../sim/cluster/requests.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
-import type { Instant, MemberId, NodeId, RequestId } from "../../src/base/ids.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { type Control, type Entry, pointAfter } from "../../src/entries/entry.ts";
+import type { Instant, MemberId, NodeId, RequestId } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type Control, type Entry, pointAfter } from "../../src/core/entries/entry.ts";
 import { entry, first, N1, N2, N3, status } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 

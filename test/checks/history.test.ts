@@ -5,7 +5,7 @@ import { MISSING } from "../../sim/checks/history/client-log.ts";
 import { checkHistory } from "../../sim/checks/history/history.ts";
 import type { Property } from "../../sim/checks/violation.ts";
 import { type Call, History, type Question } from "../../sim/clients/history.ts";
-import type { LogIndex, Offset, PartitionId } from "../../src/base/ids.ts";
+import type { LogIndex, Offset, PartitionId } from "../../src/core/base/ids.ts";
 import { appendedAt, asked, NODE } from "./entries.ts";
 
 describe.each([

@@ -6,8 +6,8 @@ import type { DiskWatch } from "../../sim/checks/disk/disk-watch.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { LostEntries } from "../../sim/checks/raft/lost-entries.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 const N1 = "n1" as NodeId;
 const N2 = "n2" as NodeId;

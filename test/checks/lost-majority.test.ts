@@ -6,8 +6,8 @@ import { LostMajority } from "../../sim/checks/clusters/lost-majority.ts";
 import { type Call, type Facts, History, type Question } from "../../sim/clients/history.ts";
 import { AUDITOR_BASE } from "../../sim/clients/workload.ts";
 import type { Computer, Stage, Violation } from "../../sim/observe/observer.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
 import { N1, N2, N3, status } from "./cluster.ts";
 import { appendedAt, asked } from "./entries.ts";
 

@@ -7,7 +7,8 @@ import { History } from "../../sim/clients/history.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { sleep } from "../../sim/programs/program-host.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
-import { ACCESS_LEVEL, FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
+import { Access } from "../../src/api/service/access.ts";
+import { RightsLease } from "../../src/api/service/rights/lease.ts";
 import {
   CairnClient,
   CairnError,
@@ -16,8 +17,7 @@ import {
 } from "../../src/client/client.ts";
 import { ConsumerGroup } from "../../src/client/groups/group-calls.ts";
 import { Topic } from "../../src/client/topics.ts";
-import { Access } from "../../src/service/access.ts";
-import { RightsLease } from "../../src/service/rights/lease.ts";
+import { ACCESS_LEVEL, FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
 
 const { append, read } = CairnClient.prototype;
 const { consume, work } = ConsumerGroup.prototype;

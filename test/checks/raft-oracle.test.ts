@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 function send(wasCopy: boolean, conflict: object | null, more = {}): void {
   const { oracle, nodes } = new Cluster(2);

@@ -3,9 +3,9 @@
 
 import { expect, test } from "vitest";
 import type { Property } from "../../sim/checks/violation.ts";
-import { NO_TERM, type NodeId, type Offset, type WallMs } from "../../src/base/ids.ts";
-import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
-import { type Entry, pointAfter } from "../../src/entries/entry.ts";
+import { NO_TERM, type NodeId, type Offset, type WallMs } from "../../src/core/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, pointAfter } from "../../src/core/entries/entry.ts";
 import {
   appendReply,
   appendRequest,

@@ -5,12 +5,12 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
 import { ReplicatedState } from "../../sim/checks/state/replicated-state.ts";
 import type { Finding } from "../../sim/checks/violation.ts";
-import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, Term } from "../../src/base/ids.ts";
-import type { Control, EntryHead } from "../../src/entries/entry.ts";
-import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
-import { decodeCheckpoint, encodeCheckpoint } from "../../src/state/checkpoint.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, Term } from "../../src/core/base/ids.ts";
+import type { Control, EntryHead } from "../../src/core/entries/entry.ts";
+import type { Checkpoint } from "../../src/core/log/format/checkpoint.ts";
+import { decodeCheckpoint, encodeCheckpoint } from "../../src/core/state/checkpoint.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { entry, N1, N2 } from "./cluster.ts";
 
 const PRODUCERS_MAX = 4;

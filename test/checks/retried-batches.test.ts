@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { isSameBatch } from "../../sim/checks/answers/topic-answers.ts";
-import { KAFKA_PRODUCER_MIN } from "../../src/entries/record-batch.ts";
+import { KAFKA_PRODUCER_MIN } from "../../src/core/entries/record-batch.ts";
 
 test("only a Kafka producer's retry with the same sequence may have other bytes", () => {
   const stored = { bodyCrc: 1, producerId: KAFKA_PRODUCER_MIN, epoch: 0, sequence: 5 };

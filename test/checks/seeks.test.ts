@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { checkSeeks } from "../../sim/checks/history/seeks.ts";
 import type { Consistency, Facts, Question } from "../../sim/clients/history.ts";
-import type { Offset } from "../../src/base/ids.ts";
+import type { Offset } from "../../src/core/base/ids.ts";
 import { asked, headsOf, NODE } from "./entries.ts";
 
 /** Batches at offsets 0, 2 and 3, the second and the third of one time. */

@@ -7,9 +7,9 @@ import { LogFaults } from "../../sim/fuzzers/log/log-faults.ts";
 import type { Entries } from "../../sim/fuzzers/log/log-model.ts";
 import { dueStart } from "../../sim/fuzzers/log/log-searches.ts";
 import { FUZZERS, runSolo } from "../../sim/fuzzers/solo-runs.ts";
-import type { PartitionId } from "../../src/base/ids.ts";
-import { Follower } from "../../src/raft/follower.ts";
-import { Server } from "../../src/raft/server.ts";
+import type { PartitionId } from "../../src/core/base/ids.ts";
+import { Follower } from "../../src/core/raft/follower.ts";
+import { Server } from "../../src/core/raft/server.ts";
 
 test("all parts keep their promises", () => {
   expect(runSolo("1", 100, Object.values(FUZZERS))).toBeNull();

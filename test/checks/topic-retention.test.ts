@@ -7,10 +7,10 @@ import { TopicModel } from "../../sim/checks/state/topic-model.ts";
 import type { ClientRequest } from "../../sim/cluster/requests.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { nameOf } from "../../sim/world/server.ts";
-import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/base/ids.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
+import type { Instant, LogIndex, Offset, PartitionId, Term } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
 import { headsOf, NODE } from "./entries.ts";
 
 const SECOND = 1_000_000;

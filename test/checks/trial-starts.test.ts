@@ -9,10 +9,10 @@ import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { HARD_STATE_FILE } from "../../src/core/log/format/file-names.ts";
 import { entry } from "./cluster.ts";
 import { FinishedRun } from "./finished-run.ts";
 

@@ -3,8 +3,8 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { planOf, play } from "../../sim/fuzzers/raft/plans.ts";
 import { WatchedRaft } from "../../sim/fuzzers/raft/watched-raft.ts";
-import type { RaftOutput } from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { RaftOutput } from "../../src/core/raft/protocol.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 
 const { takeOutput } = Raft.prototype;
 const run = () => play({ voters: 3, hostEvents: true }, planOf(1), WatchedRaft);

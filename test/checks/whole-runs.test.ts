@@ -10,10 +10,10 @@ import { SimDiscovery } from "../../sim/cluster/sim-discovery.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
 import { SimStore } from "../../sim/world/sim-store.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../src/base/features.ts";
-import { NEVER } from "../../src/base/ids.ts";
-import { ObjectSweep } from "../../src/node/offload/sweep.ts";
-import { Budget } from "../../src/service/memory/budget.ts";
+import { Budget } from "../../src/api/service/memory/budget.ts";
+import { FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
+import { NEVER } from "../../src/core/base/ids.ts";
+import { ObjectSweep } from "../../src/core/node/offload/sweep.ts";
 
 const { offer } = SimComputer.prototype;
 const { status } = SimDiscovery.prototype;

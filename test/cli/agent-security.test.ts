@@ -9,13 +9,13 @@ import { AgentSecurity } from "../../src/agent/security/agent-security.ts";
 import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
 import { ExpiryWarnings } from "../../src/agent/security/reload.ts";
 import type { TlsPems } from "../../src/agent/security/tls-files.ts";
-import type { Notice } from "../../src/base/notice.ts";
 import {
   type Authority,
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
 } from "../../src/cli/security/certificate-authority.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

@@ -1,8 +1,8 @@
 // Where `cairn consume --from` begins, and a record as JSON. test/e2e/dev.test.ts tests reading.
 
 import { expect, test } from "vitest";
-import { placeOf } from "../../src/notation/place.ts";
-import { jsonOf } from "../../src/notation/record-json.ts";
+import { placeOf } from "../../src/terminal/notation/place.ts";
+import { jsonOf } from "../../src/terminal/notation/record-json.ts";
 
 const now = Date.parse("2026-01-31T12:00:00Z");
 

@@ -2,10 +2,10 @@
 
 import { expect, test } from "vitest";
 import { type ClusterView, diagnose } from "../../src/agent/checkup/diagnosis.ts";
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { EMPTY_SETUP, type ReportedSetup, setupOf } from "../../src/base/member-setup.ts";
-import { keyOfFinding } from "../../src/base/problems.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { EMPTY_SETUP, type ReportedSetup, setupOf } from "../../src/core/base/member-setup.ts";
+import { keyOfFinding } from "../../src/core/base/problems.ts";
 
 const HOUR = 3_600_000;
 const nowMs = 1000 * HOUR;

@@ -1,10 +1,10 @@
 // The doctor's verdict on answers that contradict each other. test/e2e/outages.test.ts has real outages.
 
 import { expect, test } from "vitest";
-import { CAUSES, findingOf, keyOfFinding } from "../../src/base/problems.ts";
 import { findingsOf, foldFindings } from "../../src/cli/findings.ts";
 import { CairnError, type ServerStatus } from "../../src/client/client.ts";
 import { CLOSED } from "../../src/client/connection/connection-errors.ts";
+import { CAUSES, findingOf, keyOfFinding } from "../../src/core/base/problems.ts";
 
 const voters = (...names: string[]) =>
   names.map((name) => ({ name, address: name, standing: "voter" }));

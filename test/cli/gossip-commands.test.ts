@@ -1,10 +1,10 @@
 // The output of `cairn event`, `cairn query` and `cairn reachability`: text from members cannot
 // control the terminal, and missing members are named with a hint.
 import { expect, test } from "vitest";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { jsonOf as eventJson, lineOf as eventLine } from "../../src/cli/gossip/event.ts";
 import { jsonOf as queryJson, lineOf as queryLine } from "../../src/cli/gossip/query.ts";
 import { compare, describeReachability } from "../../src/cli/gossip/reachability.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
 import { naming } from "../naming.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);

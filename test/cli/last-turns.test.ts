@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { LastTurns } from "../../src/agent/agent-log.ts";
-import type { NodeEvent, NodeOutput } from "../../src/node/protocol.ts";
+import type { NodeEvent, NodeOutput } from "../../src/core/node/protocol.ts";
 
 const START: NodeEvent = { kind: "start" };
 const RING: NodeEvent = { kind: "deadline" };

@@ -7,21 +7,28 @@ import { expect, test } from "vitest";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
+import { checkLog } from "../../src/backup/offline/log-check.ts";
+import { withLogFiles } from "../../src/backup/offline/log-files.ts";
+import { OfflineLog, offlineOptions } from "../../src/backup/offline/offline-log.ts";
+import { isUsable, survey } from "../../src/backup/offline/recover/survey.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { type Draft, headOf } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { checkpointFile, storeFile } from "../../src/log/format/file-names.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { checkLog } from "../../src/offline/log-check.ts";
-import { withLogFiles } from "../../src/offline/log-files.ts";
-import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { isUsable, survey } from "../../src/offline/recover/survey.ts";
-import { State } from "../../src/state/state.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type {
+  LogIndex,
+  NodeId,
+  Offset,
+  PartitionId,
+  Term,
+  WallMs,
+} from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { type Draft, headOf } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import { checkpointFile, storeFile } from "../../src/core/log/format/file-names.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { State } from "../../src/core/state/state.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";
 

@@ -9,11 +9,13 @@ import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
+import { OfflineLog, offlineOptions } from "../../src/backup/offline/offline-log.ts";
+import { largest, type Part, partsOf } from "../../src/backup/offline/recover/parts.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+import { EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   type Control,
   type Draft,
@@ -22,14 +24,12 @@ import {
   headOf,
   LOG_START,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
-import { storeFile } from "../../src/log/format/file-names.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { largest, type Part, partsOf } from "../../src/offline/recover/parts.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+} from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import type { Checkpoint } from "../../src/core/log/format/checkpoint.ts";
+import { storeFile } from "../../src/core/log/format/file-names.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 const folder = temporaryFolder();

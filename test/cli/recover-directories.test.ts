@@ -8,13 +8,15 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { assert } from "../../src/base/assert.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { Failure } from "../../src/base/failure.ts";
-import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
+import { OfflineLog, offlineOptions } from "../../src/backup/offline/offline-log.ts";
+import { finish } from "../../src/backup/offline/procedure.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { Failure } from "../../src/core/base/failure.ts";
+import type { LogIndex, NodeId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   bodyOf,
   type Draft,
@@ -24,13 +26,11 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { decodeManifest } from "../../src/log/format/manifest.ts";
-import type { Identity } from "../../src/log/protocol.ts";
-import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { finish } from "../../src/offline/procedure.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+} from "../../src/core/entries/entry.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { decodeManifest } from "../../src/core/log/format/manifest.ts";
+import type { Identity } from "../../src/core/log/protocol.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { temporaryFolder } from "./temporary.ts";
 
 // From 2025 on, the clock gives the term of the new cluster (test/kafka/leader-epochs.test.ts).

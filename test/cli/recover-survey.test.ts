@@ -1,9 +1,6 @@
 // Which directory of a lost cluster has the most complete log, which nodes would be a quorum, and
 // which records may be lost.
 import { describe, expect, test } from "vitest";
-import type { LogIndex, MemberId, NodeId, Offset } from "../../src/base/ids.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../src/entries/entry.ts";
 import {
   areQuorum,
   canElectLeader,
@@ -11,7 +8,10 @@ import {
   laterTerm,
   possibleLoss,
   type Survey,
-} from "../../src/offline/recover/survey.ts";
+} from "../../src/backup/offline/recover/survey.ts";
+import type { LogIndex, MemberId, NodeId, Offset } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../src/core/entries/entry.ts";
 
 const instance = "ab".repeat(16);
 const idOf = (name: string) => memberId(name as NodeId, instance);

@@ -8,10 +8,10 @@ import {
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
 import * as settings from "../../src/agent/config/settings.ts";
+import { Access } from "../../src/api/service/access.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { statusOf } from "../../src/api/service/fault-status.ts";
 import { createProgram } from "../../src/cli/commands.ts";
-import { Access } from "../../src/service/access.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { statusOf } from "../../src/service/fault-status.ts";
 import { whyUnusable } from "../../src/terminal/text-file.ts";
 import { repository } from "../e2e/program.ts";
 

@@ -17,27 +17,27 @@ import tar from "tar-stream";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
+import { BackupWriter } from "../../src/api/backup-format/files.ts";
+import { type BackupManifest, encodeBackupManifest } from "../../src/api/backup-format/manifest.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
+import { finishRestore } from "../../src/backup/offline/new-directory.ts";
+import { OfflineLog, offlineOptions } from "../../src/backup/offline/offline-log.ts";
 import { sha256Of } from "../../src/backup/sha256.ts";
-import { BackupWriter } from "../../src/backup-format/files.ts";
-import { type BackupManifest, encodeBackupManifest } from "../../src/backup-format/manifest.ts";
-import { concat, EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
 import { restore, runVerifyBackup, verifyBackup } from "../../src/cli/storage/restore.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+import { concat, EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, NodeId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   type Entry,
   headOf,
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { finishRestore } from "../../src/offline/new-directory.ts";
-import { OfflineLog, offlineOptions } from "../../src/offline/offline-log.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+} from "../../src/core/entries/entry.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { entryAfter } from "../log/driver.ts";
 import { temporaryFolder } from "./temporary.ts";
 

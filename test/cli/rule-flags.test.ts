@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { mayDependOn, type RuleFlags, rulesOf } from "../../src/cli/security/rule-flags.ts";
-import { compareRules } from "../../src/entries/access.ts";
+import { compareRules } from "../../src/core/entries/access.ts";
 
 const worker = (topic: string, group: string, more: RuleFlags = {}): RuleFlags => ({
   worker: true,

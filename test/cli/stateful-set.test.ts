@@ -3,8 +3,8 @@ import { beforeEach, expect, test } from "vitest";
 import type { Replicas } from "../../src/adapters/kubernetes-api.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { isSurplus, podNameOf, StatefulSet } from "../../src/agent/stateful-set.ts";
-import type { LogIndex, NodeId } from "../../src/base/ids.ts";
-import type { MemberInfo, NodeStatus } from "../../src/ports/client-requests.ts";
+import type { LogIndex, NodeId } from "../../src/core/base/ids.ts";
+import type { MemberInfo, NodeStatus } from "../../src/core/ports/client-requests.ts";
 
 let members: string[];
 let role: string;

@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { placeFlagsOf } from "../../src/cli/hints.ts";
 import { drawTopic, drawTopics, titleOf } from "../../src/cli/topics.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { settingsOf, sizeOf, timeOf } from "../../src/notation/topic-settings.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import { settingsOf, sizeOf, timeOf } from "../../src/terminal/notation/topic-settings.ts";
 
 test("flags become settings, and only those that were given", () => {
   expect(settingsOf({})).toEqual({});

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { type AgentConfig, loadAgentConfig } from "../../src/agent/config/config.ts";
 import { isTemporaryPlace } from "../../src/agent/config/data-dir.ts";
-import { encodeManifest, type Manifest } from "../../src/log/format/manifest.ts";
+import { encodeManifest, type Manifest } from "../../src/core/log/format/manifest.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { naming } from "../naming.ts";
 import { temporaryFolder } from "./temporary.ts";

@@ -2,10 +2,10 @@
 
 import { Server, ServerCredentials, type ServerWritableStream } from "@grpc/grpc-js";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import type { BackupResponse } from "../../src/api/proto/generated/messages.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { type BackupEvent, type CairnClient, connect } from "../../src/client/client.ts";
-import type { BackupResponse } from "../../src/proto/generated/messages.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 
 type BackupCall = ServerWritableStream<Buffer, Buffer>;
 

@@ -2,8 +2,6 @@
 // leaders change, and servers stop. Pauses between attempts are counted instead of waited for.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { Fault } from "../../src/base/faults.ts";
-import type { NodeId, Offset } from "../../src/base/ids.ts";
 import {
   type CairnClient,
   CairnError,
@@ -11,6 +9,8 @@ import {
   connect,
   type ReadRecord,
 } from "../../src/client/client.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { NodeId, Offset } from "../../src/core/base/ids.ts";
 import { TestServer, type TestServerOptions } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 import { fill } from "./servers.ts";

@@ -2,7 +2,6 @@
 // as the event loop.
 
 import { afterEach, describe, expect, test } from "vitest";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
 import { CairnError, type CairnErrorCode } from "../../src/client/errors.ts";
 import {
   type ConsumeOptions,
@@ -17,7 +16,8 @@ import type {
   OwnedPartitions,
 } from "../../src/client/groups/member-ports.ts";
 import type { ReadRecord } from "../../src/client/reads/reader.ts";
-import type { GroupRequest } from "../../src/groups/group-requests.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { GroupRequest } from "../../src/core/groups/group-requests.ts";
 import { Leader } from "../groups/machine.ts";
 
 const RECORDS = 12;

@@ -1,11 +1,11 @@
 // What a trim asks of the cluster for a program that has rights only on its topic.
 
 import { expect, test } from "vitest";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { type Call, trimPartitionCall } from "../../src/client/calls.ts";
 import { CairnError } from "../../src/client/errors.ts";
 import { GroupHelpers } from "../../src/client/groups/group-helpers.ts";
 import type { GroupClient } from "../../src/client/groups/remote-group.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
 
 test("repeated trims cause only one denial", async () => {
   const paths: string[] = [];

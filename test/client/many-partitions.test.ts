@@ -2,11 +2,11 @@
 // a partition by the server.
 
 import { expect, test } from "vitest";
-import { DEFAULT_PLACE } from "../../src/ports/client-requests.ts";
-import type { FetchRequest } from "../../src/proto/generated/messages.ts";
-import type { AppendRequest } from "../../src/proto/rpc-messages.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { AppendPlaces } from "../../src/service/topic-places.ts";
+import type { FetchRequest } from "../../src/api/proto/generated/messages.ts";
+import type { AppendRequest } from "../../src/api/proto/rpc-messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { AppendPlaces } from "../../src/api/service/topic-places.ts";
+import { DEFAULT_PLACE } from "../../src/core/ports/client-requests.ts";
 import { until } from "../service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 

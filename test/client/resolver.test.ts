@@ -13,10 +13,10 @@ import {
 } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { decodeProduceResponse, encodeConsumeRequest } from "../../bench/log-v1-client.ts";
-import type { NodeId } from "../../src/base/ids.ts";
+import { encodeProduceRequest } from "../../src/api/proto/log-v1.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { registerCairnResolver, resolverOptions } from "../../src/client/resolver.ts";
-import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import { useFolder } from "../e2e/program.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";

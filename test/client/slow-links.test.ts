@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
+import { Caller } from "../../src/api/service/caller.ts";
 import { connect } from "../../src/client/client.ts";
-import { Caller } from "../../src/service/caller.ts";
 import { TestServer } from "../service/grpc-harness.ts";
 import { MemoryCluster } from "../service/memory-node.ts";
 

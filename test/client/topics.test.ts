@@ -2,9 +2,9 @@
 // topic grows, or is deleted and created again, while a program uses it.
 
 import { describe, expect, test } from "vitest";
-import { partitionOfKey } from "../../src/base/partitioner.ts";
 import type { Topic, TopicReadOptions } from "../../src/client/client.ts";
-import type { ClientRequest } from "../../src/ports/client-requests.ts";
+import { partitionOfKey } from "../../src/core/base/partitioner.ts";
+import type { ClientRequest } from "../../src/core/ports/client-requests.ts";
 import { until } from "../service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 

@@ -1,9 +1,9 @@
-// Tests of what src/ports/clock.ts promises, for real and simulated clocks.
+// Tests of what src/core/ports/clock.ts promises, for real and simulated clocks.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
-import { type Instant, NEVER } from "../../src/base/ids.ts";
-import type { Clock } from "../../src/ports/clock.ts";
+import { type Instant, NEVER } from "../../src/core/base/ids.ts";
+import type { Clock } from "../../src/core/ports/clock.ts";
 
 export interface ClockUnderTest {
   readonly clock: Clock;

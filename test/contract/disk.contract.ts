@@ -1,11 +1,11 @@
-// Tests of what src/base/disk.ts promises, for real and simulated disks.
+// Tests of what src/core/base/disk.ts promises, for real and simulated disks.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { OpId, Position } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Disk } from "../../src/ports/disk.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { OpId, Position } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
 
 export interface DiskUnderTest {
   /** Fresh, without an inbox. */

@@ -1,13 +1,18 @@
-// Tests of what src/ports/gossip.ts promises while there are no faults, for real and simulated
+// Tests of what src/core/ports/gossip.ts promises while there are no faults, for real and simulated
 // networks.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
-import { type Address, describeAddress, sameAddress } from "../../src/base/address.ts";
-import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { StreamId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { GossipInbox, GossipNetwork } from "../../src/ports/gossip.ts";
+import { type Address, describeAddress, sameAddress } from "../../src/core/base/address.ts";
+import {
+  concat,
+  equalBytes,
+  type FrozenBytes,
+  freeze,
+} from "../../src/core/base/encoding/bytes.ts";
+import type { StreamId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { GossipInbox, GossipNetwork } from "../../src/core/ports/gossip.ts";
 
 export interface GossipNetworkUnderTest {
   /** Fresh, without an inbox. */

@@ -1,12 +1,12 @@
-// Tests of what src/ports/network.ts promises while there are no faults, for real and simulated
+// Tests of what src/core/ports/network.ts promises while there are no faults, for real and simulated
 // networks.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
-import { equalBytes, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { LinkId, NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Network, NetworkInbox } from "../../src/ports/network.ts";
+import { equalBytes, type FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { LinkId, NodeId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Network, NetworkInbox } from "../../src/core/ports/network.ts";
 
 export interface NetworkEnd {
   /** Fresh, without an inbox. */
@@ -40,7 +40,7 @@ export class Ear implements NetworkInbox {
   refusesNext = 0;
   #nextAccepted = 1;
 
-  /** As src/node does: odd for accepted links, even for dialed ones. */
+  /** As src/core/node does: odd for accepted links, even for dialed ones. */
   nextLinkId(): LinkId {
     const link = this.#nextAccepted as LinkId;
     this.#nextAccepted += 2;

@@ -4,10 +4,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { assert } from "../../src/base/assert.ts";
-import { type DiskOperation, type DiskResult, isReadOnly } from "../../src/base/disk.ts";
-import type { OpId } from "../../src/base/ids.ts";
-import type { Disk, DiskInbox } from "../../src/ports/disk.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { type DiskOperation, type DiskResult, isReadOnly } from "../../src/core/base/disk.ts";
+import type { OpId } from "../../src/core/base/ids.ts";
+import type { Disk, DiskInbox } from "../../src/core/ports/disk.ts";
 import { type DiskImage, FakeDisk } from "../log/fake-disk.ts";
 
 export class RecordingDisk implements Disk, DiskInbox {

@@ -1,14 +1,14 @@
-// Tests of what src/ports/object-store.ts promises, for real and simulated stores.
+// Tests of what src/core/ports/object-store.ts promises, for real and simulated stores.
 
 import { describe, expect, test } from "vitest";
-import { concat, equalBytes } from "../../src/base/encoding/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { concat, equalBytes } from "../../src/core/base/encoding/bytes.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import type {
   ListedObject,
   ObjectStorePort,
   StoreOperation,
   StoreResult,
-} from "../../src/ports/object-store.ts";
+} from "../../src/core/ports/object-store.ts";
 
 export interface StoreUnderTest {
   readonly port: ObjectStorePort;

@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { ArchiveRun } from "../../sim/fuzzers/archive/archive-run.ts";
 import { Copy } from "../../sim/fuzzers/archive/copy.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { digestOf } from "../log/fake-disk.ts";
 
 test("no crash during an adoption, merge, snapshot or repair loses a record", () => {

@@ -3,8 +3,8 @@
 import { randomInt } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { Prng } from "../../src/base/prng.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { Enumeration } from "../log/crash-enumeration.ts";
 import { REPORTED_BY_STATE } from "../log/crash-model.ts";

@@ -10,15 +10,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
 import {
   ApiVersions,
   SaslAuthenticate,
   SaslHandshake,
-} from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { encodeRequest } from "../../src/kafka/protocol/messages.ts";
-import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
+} from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { encodeRequest } from "../../src/api/kafka/protocol/messages.ts";
+import { Fetch, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "../e2e/program.ts";
 import { RawClient } from "../kafka/raw-client.ts";
 import { StockClient } from "../service/stock-client.ts";

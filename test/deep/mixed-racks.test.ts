@@ -3,8 +3,8 @@
 
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { Fetch } from "../../src/kafka/protocol/record-apis.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { Fetch } from "../../src/api/kafka/protocol/record-apis.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";
 import { send } from "../interop/kafka/cluster.ts";
 import { until } from "../until.ts";

@@ -6,7 +6,7 @@ import { connect, createServer } from "node:net";
 import path from "node:path";
 import { pipeline } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
-import { quoted } from "../../src/base/encoding/shell-word.ts";
+import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { serveS3 } from "../backup/s3-server.ts";
 import { repository, useProgram } from "../e2e/program.ts";
 import { requireDriver } from "../interop/kafka/cluster.ts";

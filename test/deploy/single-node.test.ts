@@ -44,7 +44,10 @@ describe.skipIf(!hasMachines)("one node", () => {
   });
 
   test("grows to three, though it restarts in between", async () => {
-    const [certificates = "", start, add = ""] = blocksOf("Grow to three", "docs/operate/members.md");
+    const [certificates = "", start, add = ""] = blocksOf(
+      "Grow to three",
+      "docs/operate/members.md",
+    );
     on("n1").run(certificates);
     for (const line of split(start).agents) {
       const name = /--node-name (\S+)/.exec(line)?.[1] ?? "";

@@ -8,12 +8,12 @@ import path from "node:path";
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { partitionOfKey } from "../../src/base/partitioner.ts";
+import { decodeAppendResponse, encodeAppendRequest } from "../../src/api/proto/cairn-append.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { type CairnClient, connect, type GroupBatch } from "../../src/client/client.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import { partitionOfKey } from "../../src/core/base/partitioner.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { createNode } from "../../src/exports/node.ts";
-import { decodeAppendResponse, encodeAppendRequest } from "../../src/proto/cairn-append.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-groups-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

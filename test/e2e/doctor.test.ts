@@ -4,7 +4,7 @@ import { appendFileSync, chmodSync, cpSync, readFileSync, rmSync, writeFileSync 
 import path from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { keyOfFinding } from "../../src/base/problems.ts";
+import { keyOfFinding } from "../../src/core/base/problems.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();

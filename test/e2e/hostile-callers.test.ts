@@ -11,8 +11,8 @@ import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest
 import { decodeProduceResponse } from "../../bench/log-v1-client.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFiles, clientBase } from "../../src/agent/security/certificate-files.ts";
+import { encodeProduceRequest } from "../../src/api/proto/log-v1.ts";
 import { Channel, type ClientCredentials } from "../../src/client/connection/channel.ts";
-import { encodeProduceRequest } from "../../src/proto/log-v1.ts";
 import { until } from "../until.ts";
 import { END_HEADERS, END_STREAM, frame, headerBlock, PREFACE, refused } from "./http2-frames.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";

@@ -7,13 +7,18 @@ import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
 import { lockDataDirectory } from "../../src/adapters/disk/data-lock.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { CATALOGUE_FILE, indexFile, sealFile, storeFile } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
-import { checkLog } from "../../src/offline/log-check.ts";
-import { LogFiles } from "../../src/offline/log-files.ts";
+import { checkLog } from "../../src/backup/offline/log-check.ts";
+import { LogFiles } from "../../src/backup/offline/log-files.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import {
+  CATALOGUE_FILE,
+  indexFile,
+  sealFile,
+  storeFile,
+} from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { entriesAfter, OPTIONS, openedLog } from "../log/driver.ts";
 import { naming } from "../naming.ts";

@@ -10,8 +10,8 @@ import { inspect } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Credentials, credentialsOf, formatUsers } from "../../src/adapters/kafka/users.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import { connect } from "../../src/client/client.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
 import { TestCertificates } from "../service/test-certificates.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "./program.ts";
 

@@ -11,13 +11,13 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { replayRecording } from "../../sim/commands/replay.ts";
 import { timelineOfRecordings } from "../../sim/tools/page/recorded-run.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { decodeRecording, type Recording } from "../../src/api/service/recording.ts";
 import {
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
 } from "../../src/cli/security/certificate-authority.ts";
 import { connect } from "../../src/client/client.ts";
-import { decodeRecording, type Recording } from "../../src/service/recording.ts";
 
 const MAIN = fileURLToPath(new URL("../../dist/src/main.js", import.meta.url));
 const SIM = fileURLToPath(new URL("../../dist/sim/main.js", import.meta.url));

@@ -1,9 +1,9 @@
 // Random messages within the limits that messages.ts names.
 import fc from "fast-check";
-import type { Address } from "../../src/base/address.ts";
-import { canonicalIp } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
+import type { Address } from "../../src/core/base/address.ts";
+import { canonicalIp } from "../../src/core/base/address.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import {
   type EventSlot,
   type Incarnation,
@@ -18,8 +18,8 @@ import {
   type SerfState,
   type StreamMessage,
   type Versions,
-} from "../../src/gossip/messages.ts";
-import type { Tags } from "../../src/gossip/protocol.ts";
+} from "../../src/core/gossip/messages.ts";
+import type { Tags } from "../../src/core/gossip/protocol.ts";
 
 const U32_MAX = 0xffff_ffff;
 

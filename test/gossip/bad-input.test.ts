@@ -3,15 +3,15 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { addressOf, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Instant, StreamId } from "../../src/base/ids.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { readPacket, sealPacket } from "../../src/gossip/codec/packet-codec.ts";
-import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
-import type { PacketMessage } from "../../src/gossip/messages.ts";
-import { AMPLIFICATION_MAX } from "../../src/gossip/reply-budget.ts";
-import { EARLY_INTENTS_MAX } from "../../src/gossip/serf-members.ts";
-import { RELAYS_MAX } from "../../src/gossip/swim/responder.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, StreamId } from "../../src/core/base/ids.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { readPacket, sealPacket } from "../../src/core/gossip/codec/packet-codec.ts";
+import { encodeStream } from "../../src/core/gossip/codec/stream-codec.ts";
+import type { PacketMessage } from "../../src/core/gossip/messages.ts";
+import { AMPLIFICATION_MAX } from "../../src/core/gossip/reply-budget.ts";
+import { EARLY_INTENTS_MAX } from "../../src/core/gossip/serf-members.ts";
+import { RELAYS_MAX } from "../../src/core/gossip/swim/responder.ts";
 import { cases } from "../effort.ts";
 import {
   acquainted,

@@ -2,9 +2,9 @@
 // of which claim wins.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { type Alive, type Incarnation, OUR_VERSIONS } from "../../src/gossip/messages.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { type Alive, type Incarnation, OUR_VERSIONS } from "../../src/core/gossip/messages.ts";
 import {
   announcementOf,
   type Belief,
@@ -17,7 +17,7 @@ import {
   type MemberUpdate,
   mergeBeliefs,
   type Standing,
-} from "../../src/gossip/swim/claims.ts";
+} from "../../src/core/gossip/swim/claims.ts";
 
 const subject = "n1" as NodeId;
 const address = { ip: freeze(Uint8Array.of(10, 0, 0, 1)), port: 7946 };

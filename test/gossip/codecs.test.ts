@@ -2,26 +2,33 @@
 // memory.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { concat, type FrozenBytes, freeze, viewOf } from "../../src/base/encoding/bytes.ts";
-import { decodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
-import { lzwDecode, lzwEncode } from "../../src/gossip/codec/lzw.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { type MsgpackValue, MsgpackWriter, readMsgpack } from "../../src/gossip/codec/msgpack.ts";
+import { concat, type FrozenBytes, freeze, viewOf } from "../../src/core/base/encoding/bytes.ts";
+import { decodeCoordinate } from "../../src/core/gossip/codec/coordinate.ts";
+import { lzwDecode, lzwEncode } from "../../src/core/gossip/codec/lzw.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import {
+  type MsgpackValue,
+  MsgpackWriter,
+  readMsgpack,
+} from "../../src/core/gossip/codec/msgpack.ts";
 import {
   crc32,
   encodeCompressed,
   PLAIN_BYTES_MAX,
   readPacket,
   sealPacket,
-} from "../../src/gossip/codec/packet-codec.ts";
-import { decodeConflictResponse, decodeFilter } from "../../src/gossip/codec/query-payloads.ts";
+} from "../../src/core/gossip/codec/packet-codec.ts";
+import {
+  decodeConflictResponse,
+  decodeFilter,
+} from "../../src/core/gossip/codec/query-payloads.ts";
 import {
   encodeStream,
   STREAM_BYTES_MAX,
   StreamReader,
-} from "../../src/gossip/codec/stream-codec.ts";
-import { decodeTags, encodeTags } from "../../src/gossip/codec/tags.ts";
-import type { PacketMessage } from "../../src/gossip/messages.ts";
+} from "../../src/core/gossip/codec/stream-codec.ts";
+import { decodeTags, encodeTags } from "../../src/core/gossip/codec/tags.ts";
+import type { PacketMessage } from "../../src/core/gossip/messages.ts";
 import { cases } from "../effort.ts";
 import { frozenBytes, packetMessage, streamMessage, tags } from "./arbitraries.ts";
 import { decodeKeyRequest, decodeKeyResponse } from "./key-payloads.ts";

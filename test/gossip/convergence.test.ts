@@ -3,9 +3,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { addressOf } from "../../sim/fuzzers/gossip/fleet.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { sealPacket } from "../../src/gossip/codec/packet-codec.ts";
-import type { PacketMessage, PushPull } from "../../src/gossip/messages.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { sealPacket } from "../../src/core/gossip/codec/packet-codec.ts";
+import type { PacketMessage, PushPull } from "../../src/core/gossip/messages.ts";
 import { cases } from "../effort.ts";
 import {
   acquainted,

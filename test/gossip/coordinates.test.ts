@@ -2,17 +2,17 @@
 
 import { expect, test } from "vitest";
 import { id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { millis } from "../../src/base/ids.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { millis } from "../../src/core/base/ids.ts";
 import {
   type Coordinate,
   decodeCoordinate,
   encodeCoordinate,
-} from "../../src/gossip/codec/coordinate.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import type { Ack } from "../../src/gossip/messages.ts";
-import type { GossipRequestId } from "../../src/gossip/protocol.ts";
-import { ORIGIN } from "../../src/gossip/vivaldi.ts";
+} from "../../src/core/gossip/codec/coordinate.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import type { Ack } from "../../src/core/gossip/messages.ts";
+import type { GossipRequestId } from "../../src/core/gossip/protocol.ts";
+import { ORIGIN } from "../../src/core/gossip/vivaldi.ts";
 import { acquainted, ofKind, ping, type Sent, type Subject, suspect } from "./subject.ts";
 
 const HERE: Coordinate = { ...ORIGIN, vector: [0.1, 0, 0, 0, 0, 0, 0, 0] };

@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { seconds } from "../../sim/fuzzers/gossip/fleet.ts";
 import { Senders } from "../../sim/fuzzers/gossip/senders.ts";
 import { SerfRun } from "../../sim/fuzzers/gossip/serf-run.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { retransmitLimit } from "../../src/gossip/formulas.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { retransmitLimit } from "../../src/core/gossip/formulas.ts";
+import { LAN_PROFILE } from "../../src/core/gossip/profiles.ts";
 
 test.each([1, 2, 3, 4])(
   "after the faults of seed %i, rumors alone miss only a few members",

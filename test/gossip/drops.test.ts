@@ -1,7 +1,7 @@
 // Dropped input is always counted, and reported once a minute for each source.
 import { describe, expect, test } from "vitest";
-import type { Instant } from "../../src/base/ids.ts";
-import { DROP_SOURCES_MAX, DropLog } from "../../src/gossip/drops.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import { DROP_SOURCES_MAX, DropLog } from "../../src/core/gossip/drops.ts";
 
 const atSecond = (second: number): Instant => (second * 1_000_000) as Instant;
 

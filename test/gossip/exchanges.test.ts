@@ -1,7 +1,7 @@
 // Push/pulls and pings on streams, and the limit on open streams.
 import { expect, test } from "vitest";
 import { addressOf, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { NEVER, type StreamId } from "../../src/base/ids.ts";
+import { NEVER, type StreamId } from "../../src/core/base/ids.ts";
 import {
   acquainted,
   dead,

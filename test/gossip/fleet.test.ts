@@ -2,14 +2,14 @@
 // wrongly suspected.
 import { expect, test } from "vitest";
 import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { type Instant, millis } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { readPacket } from "../../src/gossip/codec/packet-codec.ts";
-import { detectionTimeMax } from "../../src/gossip/formulas.ts";
-import { Gossip } from "../../src/gossip/gossip.ts";
-import type { MemberState } from "../../src/gossip/messages.ts";
-import { LAN_PROFILE as LAN } from "../../src/gossip/profiles.ts";
-import type { GossipProfile } from "../../src/gossip/protocol.ts";
+import { type Instant, millis } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { readPacket } from "../../src/core/gossip/codec/packet-codec.ts";
+import { detectionTimeMax } from "../../src/core/gossip/formulas.ts";
+import { Gossip } from "../../src/core/gossip/gossip.ts";
+import type { MemberState } from "../../src/core/gossip/messages.ts";
+import { LAN_PROFILE as LAN } from "../../src/core/gossip/profiles.ts";
+import type { GossipProfile } from "../../src/core/gossip/protocol.ts";
 import { someOf } from "../effort.ts";
 import { naming } from "../naming.ts";
 

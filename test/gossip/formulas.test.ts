@@ -2,7 +2,7 @@
 // in another way than in the code.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Micros, millis } from "../../src/base/ids.ts";
+import { type Micros, millis } from "../../src/core/base/ids.ts";
 import {
   ceilLog2,
   ceilLog10,
@@ -19,8 +19,8 @@ import {
   suspicionTimeoutMax,
   suspicionTimeoutMin,
   thousandLog10,
-} from "../../src/gossip/formulas.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
+} from "../../src/core/gossip/formulas.ts";
+import { LAN_PROFILE } from "../../src/core/gossip/profiles.ts";
 
 test("a logarithm to ten rounds up at the powers of ten", () => {
   const table: [number, number][] = [

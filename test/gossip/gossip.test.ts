@@ -2,11 +2,11 @@
 // the SWIM and Lifeguard papers; the rest follows stock agents.
 import { expect, test } from "vitest";
 import { addressOf, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, millis, NEVER, type StreamId } from "../../src/base/ids.ts";
-import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
-import { encodeTags } from "../../src/gossip/codec/tags.ts";
-import type { IndirectPing, Ping, StreamMessage } from "../../src/gossip/messages.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, millis, NEVER, type StreamId } from "../../src/core/base/ids.ts";
+import { encodeStream } from "../../src/core/gossip/codec/stream-codec.ts";
+import { encodeTags } from "../../src/core/gossip/codec/tags.ts";
+import type { IndirectPing, Ping, StreamMessage } from "../../src/core/gossip/messages.ts";
 import {
   acquainted,
   alive,

@@ -1,10 +1,10 @@
 // The payloads of Serf's queries about keys that this project answers but never reads or asks.
 
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { decodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { readOnlyFields } from "../../src/gossip/codec/fields.ts";
-import { MsgpackWriter } from "../../src/gossip/codec/msgpack.ts";
-import type { KeyResponse } from "../../src/gossip/codec/query-payloads.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { decodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { readOnlyFields } from "../../src/core/gossip/codec/fields.ts";
+import { MsgpackWriter } from "../../src/core/gossip/codec/msgpack.ts";
+import type { KeyResponse } from "../../src/core/gossip/codec/query-payloads.ts";
 
 const KEY_REQUEST = 7;
 const KEY_RESPONSE = 8;

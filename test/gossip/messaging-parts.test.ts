@@ -3,19 +3,19 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { id } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, millis, NEVER } from "../../src/base/ids.ts";
-import { encodeFilter } from "../../src/gossip/codec/query-payloads.ts";
-import type { QueryFilter, UserEvent } from "../../src/gossip/messages.ts";
-import { FILTERS_MAX, matchFilters } from "../../src/gossip/messaging/query-filters.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, millis, NEVER } from "../../src/core/base/ids.ts";
+import { encodeFilter } from "../../src/core/gossip/codec/query-payloads.ts";
+import type { QueryFilter, UserEvent } from "../../src/core/gossip/messages.ts";
+import { FILTERS_MAX, matchFilters } from "../../src/core/gossip/messaging/query-filters.ts";
 import {
   RECENT_BYTES_MAX,
   RECENT_PER_TIME_MAX,
   RECENT_TIMES,
   Recent,
-} from "../../src/gossip/messaging/recent.ts";
-import { COALESCED_MAX, Coalescing } from "../../src/gossip/messaging/user-events.ts";
-import { ANSWER_BYTES_PER_SECOND, AnswerAllowance } from "../../src/gossip/reply-budget.ts";
+} from "../../src/core/gossip/messaging/recent.ts";
+import { COALESCED_MAX, Coalescing } from "../../src/core/gossip/messaging/user-events.ts";
+import { ANSWER_BYTES_PER_SECOND, AnswerAllowance } from "../../src/core/gossip/reply-budget.ts";
 import { cases } from "../effort.ts";
 import { time } from "./subject.ts";
 

@@ -2,16 +2,16 @@
 // Lamport clock and local health.
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, millis } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { LAMPORT_JUMP_MAX, LamportClock } from "../../src/gossip/lamport.ts";
-import { PeriodicTimer } from "../../src/gossip/periodic-timer.ts";
-import { Awareness } from "../../src/gossip/swim/awareness.ts";
-import { Sequence } from "../../src/gossip/swim/prober.ts";
-import { ProbeOrder } from "../../src/gossip/swim/roster.ts";
-import { BroadcastQueue } from "../../src/gossip/swim/rumors.ts";
-import { Suspicion } from "../../src/gossip/swim/suspicion.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, millis } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { LAMPORT_JUMP_MAX, LamportClock } from "../../src/core/gossip/lamport.ts";
+import { PeriodicTimer } from "../../src/core/gossip/periodic-timer.ts";
+import { Awareness } from "../../src/core/gossip/swim/awareness.ts";
+import { Sequence } from "../../src/core/gossip/swim/prober.ts";
+import { ProbeOrder } from "../../src/core/gossip/swim/roster.ts";
+import { BroadcastQueue } from "../../src/core/gossip/swim/rumors.ts";
+import { Suspicion } from "../../src/core/gossip/swim/suspicion.ts";
 
 /** A rumor identified by its first byte. */
 const rumor = (mark: number, length = 10) => freeze(new Uint8Array(length).fill(mark));

@@ -1,6 +1,6 @@
 // Compares the presets with those of memberlist and Serf, in milliseconds.
 import { expect, test } from "vitest";
-import { PROFILES } from "../../src/gossip/profiles.ts";
+import { PROFILES } from "../../src/core/gossip/profiles.ts";
 
 /** lan, wan, local. */
 const TABLE: readonly (readonly [keyof typeof PROFILES.lan, number, number, number])[] = [

@@ -2,25 +2,30 @@
 // cause.
 import { describe, expect, test } from "vitest";
 import { addressOf, Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { type Micros, millis } from "../../src/base/ids.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { encodeFilter } from "../../src/gossip/codec/query-payloads.ts";
-import { encodeSerf } from "../../src/gossip/codec/serf-codec.ts";
-import { queryTimeout } from "../../src/gossip/formulas.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { type Micros, millis } from "../../src/core/base/ids.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { encodeFilter } from "../../src/core/gossip/codec/query-payloads.ts";
+import { encodeSerf } from "../../src/core/gossip/codec/serf-codec.ts";
+import { queryTimeout } from "../../src/core/gossip/formulas.ts";
 import {
   QUERY_ACK,
   QUERY_NO_BROADCAST,
   type Query,
   type QueryResponse,
   type Relay,
-} from "../../src/gossip/messages.ts";
-import { OWN_QUERIES_MAX, QUERY_BYTES_MAX } from "../../src/gossip/messaging/own-queries.ts";
-import { UNANSWERED_MAX } from "../../src/gossip/messaging/queries.ts";
-import { RECENT_TIMES } from "../../src/gossip/messaging/recent.ts";
-import type { Delivery, GossipRequestId, QueryId, Question } from "../../src/gossip/protocol.ts";
-import { ANSWER_BYTES_PER_SECOND } from "../../src/gossip/reply-budget.ts";
+} from "../../src/core/gossip/messages.ts";
+import { OWN_QUERIES_MAX, QUERY_BYTES_MAX } from "../../src/core/gossip/messaging/own-queries.ts";
+import { UNANSWERED_MAX } from "../../src/core/gossip/messaging/queries.ts";
+import { RECENT_TIMES } from "../../src/core/gossip/messaging/recent.ts";
+import type {
+  Delivery,
+  GossipRequestId,
+  QueryId,
+  Question,
+} from "../../src/core/gossip/protocol.ts";
+import { ANSWER_BYTES_PER_SECOND } from "../../src/core/gossip/reply-budget.ts";
 import { decodeKeyResponse } from "./key-payloads.ts";
 import { acquainted, alive, ofKind, type Sent, type Subject, time } from "./subject.ts";
 import { bytesOf, hexOf, vectors } from "./vectors.ts";

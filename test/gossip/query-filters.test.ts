@@ -2,7 +2,10 @@
 // refused, and none is slow.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { EXPRESSION_COST_MAX, parseExpression } from "../../src/gossip/messaging/query-filters.ts";
+import {
+  EXPRESSION_COST_MAX,
+  parseExpression,
+} from "../../src/core/gossip/messaging/query-filters.ts";
 import { cases } from "../effort.ts";
 
 const isFound = (expression: string, text: string) =>

@@ -1,10 +1,10 @@
 // Serf's view: intents before and after the change they announce, statuses, joining and leaving.
 import { expect, test } from "vitest";
 import { addressOf, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { millis, type StreamId } from "../../src/base/ids.ts";
-import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
-import type { GossipRequestId } from "../../src/gossip/protocol.ts";
+import { millis, type StreamId } from "../../src/core/base/ids.ts";
+import { encodeStream } from "../../src/core/gossip/codec/stream-codec.ts";
+import { LAN_PROFILE } from "../../src/core/gossip/profiles.ts";
+import type { GossipRequestId } from "../../src/core/gossip/protocol.ts";
 import {
   acquainted,
   alive,

@@ -2,16 +2,20 @@
 // dials, never throws, and reports each source at most once a minute.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Address } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, millis, type NodeId, type StreamId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { sealPacket } from "../../src/gossip/codec/packet-codec.ts";
-import { StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { Gossip } from "../../src/gossip/gossip.ts";
-import { type Incarnation, OUR_VERSIONS, type PacketMessage } from "../../src/gossip/messages.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
+import type { Address } from "../../src/core/base/address.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, millis, type NodeId, type StreamId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { sealPacket } from "../../src/core/gossip/codec/packet-codec.ts";
+import { StreamReader } from "../../src/core/gossip/codec/stream-codec.ts";
+import { Gossip } from "../../src/core/gossip/gossip.ts";
+import {
+  type Incarnation,
+  OUR_VERSIONS,
+  type PacketMessage,
+} from "../../src/core/gossip/messages.ts";
+import { LAN_PROFILE } from "../../src/core/gossip/profiles.ts";
 import { cases } from "../effort.ts";
 import { address, frozenBytes, packetMessage } from "./arbitraries.ts";
 import { bytesOf, vectors } from "./vectors.ts";

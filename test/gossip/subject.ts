@@ -1,13 +1,13 @@
 // A single gossip machine: tests send it messages and inspect its decoded replies.
 
 import { addressOf, id, optionsOf } from "../../sim/fuzzers/gossip/fleet.ts";
-import type { Address } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Instant, Micros, NodeId, StreamId } from "../../src/base/ids.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { readPacket, sealPacket } from "../../src/gossip/codec/packet-codec.ts";
-import { encodeStream, StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { Gossip } from "../../src/gossip/gossip.ts";
+import type { Address } from "../../src/core/base/address.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, Micros, NodeId, StreamId } from "../../src/core/base/ids.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { readPacket, sealPacket } from "../../src/core/gossip/codec/packet-codec.ts";
+import { encodeStream, StreamReader } from "../../src/core/gossip/codec/stream-codec.ts";
+import { Gossip } from "../../src/core/gossip/gossip.ts";
 import {
   type Alive,
   type Dead,
@@ -22,13 +22,13 @@ import {
   type SerfState,
   type StreamMessage,
   type Suspect,
-} from "../../src/gossip/messages.ts";
+} from "../../src/core/gossip/messages.ts";
 import type {
   DropReason,
   GossipEvent,
   GossipOptions,
   GossipOutput,
-} from "../../src/gossip/protocol.ts";
+} from "../../src/core/gossip/protocol.ts";
 
 const NOTHING: GossipOutput = {
   packets: [],

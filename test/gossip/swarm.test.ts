@@ -2,8 +2,8 @@
 // lost. After the faults, all members agree on which ones are present.
 import { expect, test } from "vitest";
 import { Fleet, type FleetNode, id, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import type { Micros } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import type { Micros } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 const SEEDS = Number(process.env["CAIRN_GOSSIP_SEEDS"] ?? 12);
 

@@ -2,16 +2,16 @@
 // push/pulls, and limited.
 import { describe, expect, test } from "vitest";
 import { addressOf, Fleet, type FleetNode, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { millis, type StreamId } from "../../src/base/ids.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { encodeSerf } from "../../src/gossip/codec/serf-codec.ts";
-import { encodeStream } from "../../src/gossip/codec/stream-codec.ts";
-import type { SerfState, UserEvent } from "../../src/gossip/messages.ts";
-import { RECENT_PER_TIME_MAX, RECENT_TIMES } from "../../src/gossip/messaging/recent.ts";
-import { USER_EVENT_BYTES_MAX } from "../../src/gossip/messaging/user-events.ts";
-import type { Delivery, GossipRequestId } from "../../src/gossip/protocol.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { millis, type StreamId } from "../../src/core/base/ids.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import { encodeSerf } from "../../src/core/gossip/codec/serf-codec.ts";
+import { encodeStream } from "../../src/core/gossip/codec/stream-codec.ts";
+import type { SerfState, UserEvent } from "../../src/core/gossip/messages.ts";
+import { RECENT_PER_TIME_MAX, RECENT_TIMES } from "../../src/core/gossip/messaging/recent.ts";
+import { USER_EVENT_BYTES_MAX } from "../../src/core/gossip/messaging/user-events.ts";
+import type { Delivery, GossipRequestId } from "../../src/core/gossip/protocol.ts";
 import {
   acquainted,
   alive,

@@ -2,22 +2,26 @@
 // unique, encode to the same bytes.
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { decodeCoordinate, encodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
-import { lzwDecode, lzwEncode } from "../../src/gossip/codec/lzw.ts";
-import { encodeMessage } from "../../src/gossip/codec/message-codec.ts";
-import { PLAIN_BYTES_MAX, readPacket, sealPacket } from "../../src/gossip/codec/packet-codec.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { decodeCoordinate, encodeCoordinate } from "../../src/core/gossip/codec/coordinate.ts";
+import { lzwDecode, lzwEncode } from "../../src/core/gossip/codec/lzw.ts";
+import { encodeMessage } from "../../src/core/gossip/codec/message-codec.ts";
+import {
+  PLAIN_BYTES_MAX,
+  readPacket,
+  sealPacket,
+} from "../../src/core/gossip/codec/packet-codec.ts";
 import {
   decodeConflictResponse,
   decodeFilter,
   encodeConflictResponse,
   encodeFilter,
   encodeKeyResponse,
-} from "../../src/gossip/codec/query-payloads.ts";
-import { encodeStream, StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { decodeTags, encodeTags } from "../../src/gossip/codec/tags.ts";
-import type { PacketMessage, StreamMessage } from "../../src/gossip/messages.ts";
-import type { Tags } from "../../src/gossip/protocol.ts";
+} from "../../src/core/gossip/codec/query-payloads.ts";
+import { encodeStream, StreamReader } from "../../src/core/gossip/codec/stream-codec.ts";
+import { decodeTags, encodeTags } from "../../src/core/gossip/codec/tags.ts";
+import type { PacketMessage, StreamMessage } from "../../src/core/gossip/messages.ts";
+import type { Tags } from "../../src/core/gossip/protocol.ts";
 import { decodeKeyRequest, decodeKeyResponse, encodeKeyRequest } from "./key-payloads.ts";
 import { bytesOf, expectedParts, hexOf, tellMessage, vectors } from "./vectors.ts";
 

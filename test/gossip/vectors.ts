@@ -1,19 +1,22 @@
 // Reads the messages recorded from stock agents (vectors.json), and converts decoded messages to
 // the notation of that file for comparison.
 import { readFileSync } from "node:fs";
-import type { Address } from "../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Coordinate, decodeCoordinate } from "../../src/gossip/codec/coordinate.ts";
-import { encodeVersions } from "../../src/gossip/codec/message-codec.ts";
-import { decodeConflictResponse, decodeFilter } from "../../src/gossip/codec/query-payloads.ts";
-import { decodeTags } from "../../src/gossip/codec/tags.ts";
+import type { Address } from "../../src/core/base/address.ts";
+import { type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Coordinate, decodeCoordinate } from "../../src/core/gossip/codec/coordinate.ts";
+import { encodeVersions } from "../../src/core/gossip/codec/message-codec.ts";
+import {
+  decodeConflictResponse,
+  decodeFilter,
+} from "../../src/core/gossip/codec/query-payloads.ts";
+import { decodeTags } from "../../src/core/gossip/codec/tags.ts";
 import type {
   PacketMessage,
   PushPull,
   SerfMessage,
   SerfState,
   StreamMessage,
-} from "../../src/gossip/messages.ts";
+} from "../../src/core/gossip/messages.ts";
 import { decodeKeyResponse } from "./key-payloads.ts";
 
 /** A value in the file's notation. */

@@ -3,15 +3,15 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Fleet, seconds } from "../../sim/fuzzers/gossip/fleet.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Micros, millis } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Micros, millis } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import {
   type Coordinate,
   decodeCoordinate,
   encodeCoordinate,
-} from "../../src/gossip/codec/coordinate.ts";
-import { filtered, ORIGIN, roundTripBetween, Vivaldi } from "../../src/gossip/vivaldi.ts";
+} from "../../src/core/gossip/codec/coordinate.ts";
+import { filtered, ORIGIN, roundTripBetween, Vivaldi } from "../../src/core/gossip/vivaldi.ts";
 
 const fresh = (seed = "v") => new Vivaldi(new Prng(seed));
 const at = (first: number, more: Partial<Coordinate> = {}): Coordinate => {

@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { PartitionId } from "../../src/base/ids.ts";
-import { assignPartitions, type Consumer } from "../../src/groups/assignment.ts";
+import type { PartitionId } from "../../src/core/base/ids.ts";
+import { assignPartitions, type Consumer } from "../../src/core/groups/assignment.ts";
 
 type Topics = Readonly<Record<string, readonly number[]>>;
 type Owners = ReadonlyMap<number, Consumer>;

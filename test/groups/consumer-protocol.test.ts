@@ -1,8 +1,8 @@
 // Members of Kafka's consumer protocol in a group that the server assigns.
 
 import { beforeEach, expect, test } from "vitest";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { decodeGroupChange, encodeGroupChange } from "../../src/entries/groups.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import { decodeGroupChange, encodeGroupChange } from "../../src/core/entries/groups.ts";
 import { Leader } from "./machine.ts";
 
 const SENDER = { group: "g", instance: null, sessionTimeoutMs: 10_000 };

@@ -8,13 +8,13 @@ import type {
   RequestId,
   Term,
   WallMs,
-} from "../../src/base/ids.ts";
-import type { GroupChange } from "../../src/entries/groups.ts";
-import type { GroupAnswer, GroupRequest } from "../../src/groups/group-requests.ts";
-import { GROUP_OPTIONS, Groups } from "../../src/groups/groups.ts";
-import type { GroupEvent } from "../../src/groups/protocol.ts";
-import { GroupTable } from "../../src/state/groups.ts";
-import { History } from "../../src/state/history.ts";
+} from "../../src/core/base/ids.ts";
+import type { GroupChange } from "../../src/core/entries/groups.ts";
+import type { GroupAnswer, GroupRequest } from "../../src/core/groups/group-requests.ts";
+import { GROUP_OPTIONS, Groups } from "../../src/core/groups/groups.ts";
+import type { GroupEvent } from "../../src/core/groups/protocol.ts";
+import { GroupTable } from "../../src/core/state/groups.ts";
+import { History } from "../../src/core/state/history.ts";
 
 export class Leader {
   /** In milliseconds. */

@@ -2,9 +2,9 @@
 // what went wrong in other servers.
 
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { ClassicJoinRequest, GroupAnswer } from "../../src/groups/group-requests.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import type { ClassicJoinRequest, GroupAnswer } from "../../src/core/groups/group-requests.ts";
 import { Leader } from "./machine.ts";
 
 const bytes = (text: string) => freeze(encodeUtf8(text));

@@ -1,9 +1,9 @@
 // Groups whose partitions the server assigns: what members own, and when it moves.
 
 import { describe, expect, test } from "vitest";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import { encodeGroupChange } from "../../src/entries/groups.ts";
-import type { Assigned, GroupAnswer, JoinRequest } from "../../src/groups/group-requests.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import { encodeGroupChange } from "../../src/core/entries/groups.ts";
+import type { Assigned, GroupAnswer, JoinRequest } from "../../src/core/groups/group-requests.ts";
 import { Leader } from "./machine.ts";
 
 class Client {

@@ -7,25 +7,25 @@ import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
 import { consumeBodyOf, produceBodyOf, routeOf } from "../../src/adapters/rest/rest-requests.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Term, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { LOG_START } from "../../src/entries/entry.ts";
-import { decodeBatch, draftOf, encodeBatch } from "../../src/entries/record-batch.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { LOG_START } from "../../src/core/entries/entry.ts";
+import { decodeBatch, draftOf, encodeBatch } from "../../src/core/entries/record-batch.ts";
 import {
   decodeCompressed,
   PLAIN_BYTES_MAX,
   readPacket,
-} from "../../src/gossip/codec/packet-codec.ts";
-import { STREAM_BYTES_MAX, StreamReader } from "../../src/gossip/codec/stream-codec.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { encodeDigest } from "../../src/node/peers/wire/digest-wire.ts";
-import { encodeFrame } from "../../src/node/peers/wire/frame-wire.ts";
-import { headCrc, RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
-import { encodeSnapshot } from "../../src/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+} from "../../src/core/gossip/codec/packet-codec.ts";
+import { STREAM_BYTES_MAX, StreamReader } from "../../src/core/gossip/codec/stream-codec.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { encodeDigest } from "../../src/core/node/peers/wire/digest-wire.ts";
+import { encodeFrame } from "../../src/core/node/peers/wire/frame-wire.ts";
+import { headCrc, RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
+import { encodeSnapshot } from "../../src/core/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { cases } from "../effort.ts";
 import { bytesOf, vectors } from "../gossip/vectors.ts";
 import { DECODERS, randomMessage } from "../proto/messages.ts";

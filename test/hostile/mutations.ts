@@ -1,7 +1,7 @@
 // Bytes as somebody might send them who means no good: valid ones, changed in one or several of a
 // few ways. Owns the ways; what is done with the bytes is the test's.
 
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 /** Numbers at which lengths and counts break. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff, 0xfe, 0x0a, 0x12, 0xc1] as const;

@@ -1,14 +1,14 @@
 // Kafka's APIs for ACLs and SCRAM users, and the operations that the other APIs need from those rules.
 
 import { expect, test } from "vitest";
-import { bindingOf } from "../../src/kafka/broker/admin/acls.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { CreateAcls, DeleteAcls, DescribeAcls } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { bindingOf } from "../../src/api/kafka/broker/admin/acls.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { CreateAcls, DeleteAcls, DescribeAcls } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   AlterUserScramCredentials,
   DescribeUserScramCredentials,
-} from "../../src/kafka/protocol/operator-apis.ts";
+} from "../../src/api/kafka/protocol/operator-apis.ts";
 import { overTls, rule } from "../service/rules.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
 import { errorsIn } from "./raw-client.ts";

@@ -1,10 +1,9 @@
 // Metadata and administration on three real nodes. Requests go to a follower.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { brokerIdsOf } from "../../src/kafka/broker/cluster.ts";
-import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { brokerIdsOf } from "../../src/api/kafka/broker/cluster.ts";
+import { ApiVersions, Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   AlterConfigs,
   CreatePartitions,
@@ -12,7 +11,8 @@ import {
   DeleteTopics,
   DescribeConfigs,
   IncrementalAlterConfigs,
-} from "../../src/kafka/protocol/topic-apis.ts";
+} from "../../src/api/kafka/protocol/topic-apis.ts";
+import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { RawClient } from "./raw-client.ts";
 
 let cluster: TestCluster;

@@ -7,18 +7,22 @@ import {
   CheckThreadPool,
 } from "../../src/adapters/kafka/check-threads.ts";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { encodeKafkaBody, KAFKA_HEAD_BYTES, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import { startCluster } from "../../src/exports/testing.ts";
 import {
   BatchChecks,
   type CheckJob,
   checkBatches,
   type Verdict,
-} from "../../src/kafka/broker/records/batch-checks.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Produce } from "../../src/kafka/protocol/record-apis.ts";
-import type { LogService } from "../../src/service/log-service.ts";
+} from "../../src/api/kafka/broker/records/batch-checks.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { LogService } from "../../src/api/service/log-service.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import {
+  encodeKafkaBody,
+  KAFKA_HEAD_BYTES,
+  kafkaPrefix,
+} from "../../src/core/entries/kafka-batch.ts";
+import { startCluster } from "../../src/exports/testing.ts";
 import { RawClient } from "./raw-client.ts";
 
 const MIB = 1 << 20;

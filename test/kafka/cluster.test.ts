@@ -1,12 +1,12 @@
 // Topic ids through restores, removed brokers, and the pauses of long requests.
 
 import { expect, test } from "vitest";
-import { millis } from "../../src/base/ids.ts";
-import { type Founding, idAfter } from "../../src/entries/founding.ts";
-import { brokersFor, clusterOf, inTurns, topicIdOf } from "../../src/kafka/broker/cluster.ts";
-import type { Call } from "../../src/kafka/broker/handler.ts";
-import { StatusHistory } from "../../src/kafka/broker/status-history.ts";
-import type { NodeStatus } from "../../src/ports/client-requests.ts";
+import { brokersFor, clusterOf, inTurns, topicIdOf } from "../../src/api/kafka/broker/cluster.ts";
+import type { Call } from "../../src/api/kafka/broker/handler.ts";
+import { StatusHistory } from "../../src/api/kafka/broker/status-history.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { type Founding, idAfter } from "../../src/core/entries/founding.ts";
+import type { NodeStatus } from "../../src/core/ports/client-requests.ts";
 
 test("a topic keeps its id through restores, and a later topic never gets that id", () => {
   const first = { id: "0123456789abcdef".repeat(2), at: 0, madeOf: null } as Founding;

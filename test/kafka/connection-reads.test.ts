@@ -1,14 +1,14 @@
 // What a connection keeps between two Fetch requests must never change what a consumer gets.
 
 import { expect, test, vi } from "vitest";
-import { type Instant, millis } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { DeleteRecords, Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import type { GivenOf } from "../../src/kafka/protocol/schema.ts";
-import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+import { ConnectionReads, readRoom } from "../../src/api/kafka/broker/records/connection-reads.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { DeleteRecords, Fetch, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { GivenOf } from "../../src/api/kafka/protocol/schema.ts";
+import { CreateTopics, DeleteTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
+import { type Instant, millis } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../src/core/entries/kafka-batch.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 

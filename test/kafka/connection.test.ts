@@ -2,23 +2,23 @@
 
 import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { concat, readU32 } from "../../src/base/encoding/bytes.ts";
-import type { Instant } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { Broker } from "../../src/kafka/broker/broker.ts";
-import { type BrokerContext, type Call, serve } from "../../src/kafka/broker/handler.ts";
-import { forAnyone } from "../../src/kafka/broker/rights.ts";
+import { Broker } from "../../src/api/kafka/broker/broker.ts";
+import { type BrokerContext, type Call, serve } from "../../src/api/kafka/broker/handler.ts";
+import { forAnyone } from "../../src/api/kafka/broker/rights.ts";
 import {
   ApiVersions,
   Metadata,
   SaslAuthenticate,
   SaslHandshake,
-} from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { decodeResponse, encodeRequest } from "../../src/kafka/protocol/messages.ts";
-import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import type { Api } from "../../src/kafka/protocol/schema.ts";
-import { ResponseMemory } from "../../src/service/memory/responses.ts";
+} from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { decodeResponse, encodeRequest } from "../../src/api/kafka/protocol/messages.ts";
+import { Fetch, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { Api } from "../../src/api/kafka/protocol/schema.ts";
+import { ResponseMemory } from "../../src/api/service/memory/responses.ts";
+import { concat, readU32 } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 const LIMITS = {
   requestBytesMax: 100_000,

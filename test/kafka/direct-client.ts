@@ -4,25 +4,25 @@
 import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { usualVersionOf } from "../../sim/programs/kafka/usual-version.ts";
 import { scramKeys } from "../../src/adapters/kafka/users.ts";
-import { type Instant, millis, type WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { type Call, Disconnect } from "../../src/kafka/broker/handler.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { BatchChecks } from "../../src/kafka/broker/records/batch-checks.ts";
-import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
-import { TimeIndex } from "../../src/kafka/broker/records/time-index.ts";
-import { UnstoredBatches } from "../../src/kafka/broker/records/unstored-batches.ts";
-import { StatusHistory } from "../../src/kafka/broker/status-history.ts";
+import { type Call, Disconnect } from "../../src/api/kafka/broker/handler.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { BatchChecks } from "../../src/api/kafka/broker/records/batch-checks.ts";
+import { ConnectionReads, readRoom } from "../../src/api/kafka/broker/records/connection-reads.ts";
+import { TimeIndex } from "../../src/api/kafka/broker/records/time-index.ts";
+import { UnstoredBatches } from "../../src/api/kafka/broker/records/unstored-batches.ts";
+import { StatusHistory } from "../../src/api/kafka/broker/status-history.ts";
 import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
   readRequest,
   readRequestHeader,
-} from "../../src/kafka/protocol/messages.ts";
-import type { Api, GivenOf } from "../../src/kafka/protocol/schema.ts";
-import { Reader } from "../../src/kafka/protocol/wire.ts";
-import { Responses } from "../../src/service/memory/responses.ts";
+} from "../../src/api/kafka/protocol/messages.ts";
+import type { Api, GivenOf } from "../../src/api/kafka/protocol/schema.ts";
+import { Reader } from "../../src/api/kafka/protocol/wire.ts";
+import { Responses } from "../../src/api/service/memory/responses.ts";
+import { type Instant, millis, type WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import type { loneService } from "../service/lone-service.ts";
 import { overTls } from "../service/rules.ts";
 

@@ -3,16 +3,16 @@
 
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Instant } from "../../src/base/ids.ts";
-import type { Entry, PartitionSpan } from "../../src/entries/entry.ts";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/entries/kafka-batch.ts";
-import type { Call, Handler } from "../../src/kafka/broker/handler.ts";
-import { ConnectionReads, readRoom } from "../../src/kafka/broker/records/connection-reads.ts";
-import { FETCH_HANDLERS } from "../../src/kafka/broker/records/fetch.ts";
-import type { Fetch } from "../../src/kafka/protocol/record-apis.ts";
-import type { ResponseOf } from "../../src/kafka/protocol/schema.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { Responses } from "../../src/service/memory/responses.ts";
+import type { Call, Handler } from "../../src/api/kafka/broker/handler.ts";
+import { ConnectionReads, readRoom } from "../../src/api/kafka/broker/records/connection-reads.ts";
+import { FETCH_HANDLERS } from "../../src/api/kafka/broker/records/fetch.ts";
+import type { Fetch } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { ResponseOf } from "../../src/api/kafka/protocol/schema.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { Responses } from "../../src/api/service/memory/responses.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import type { Entry, PartitionSpan } from "../../src/core/entries/entry.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../src/core/entries/kafka-batch.ts";
 import { Servers } from "../client/servers.ts";
 
 const servers = new Servers();

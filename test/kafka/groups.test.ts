@@ -2,16 +2,16 @@
 // through the codecs.
 
 import { expect, test } from "vitest";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import { decodeTopicLists, encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import * as APIS from "../../src/api/kafka/protocol/group-apis.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../src/core/entries/consumer-protocol.ts";
 import {
   decodeGroupChange,
   encodeGroupChange,
   type GroupChange,
-} from "../../src/entries/groups.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import * as APIS from "../../src/kafka/protocol/group-apis.ts";
-import { Caller } from "../../src/service/caller.ts";
+} from "../../src/core/entries/groups.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 

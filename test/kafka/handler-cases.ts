@@ -1,19 +1,19 @@
 // One request that succeeds for each API, with the rights that it needs. The matrices of rights and
 // of passing faults run all of them, and fail if a handler has none.
 
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import { encodeTopicLists } from "../../src/entries/consumer-protocol.ts";
-import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   ConsumerGroupHeartbeat,
   JoinGroup,
   OffsetCommit,
   SyncGroup,
-} from "../../src/kafka/protocol/group-apis.ts";
-import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics } from "../../src/kafka/protocol/topic-apis.ts";
-import { AddPartitionsToTxn } from "../../src/kafka/protocol/transaction-apis.ts";
+} from "../../src/api/kafka/protocol/group-apis.ts";
+import { InitProducerId, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
+import { AddPartitionsToTxn } from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
+import { encodeTopicLists } from "../../src/core/entries/consumer-protocol.ts";
+import { encodeKafkaBody } from "../../src/core/entries/kafka-batch.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 import { batchOf } from "./samples.ts";

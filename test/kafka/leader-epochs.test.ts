@@ -3,12 +3,16 @@
 import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import type { WallMs } from "../../src/base/ids.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import {
+  Fetch,
+  ListOffsets,
+  OffsetForLeaderEpoch,
+} from "../../src/api/kafka/protocol/record-apis.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
 import { connect } from "../../src/client/client.ts";
-import { termAfterLoss } from "../../src/entries/founding.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Fetch, ListOffsets, OffsetForLeaderEpoch } from "../../src/kafka/protocol/record-apis.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
+import { termAfterLoss } from "../../src/core/entries/founding.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { ArchivedNode, addressOf } from "../backup/archived-node.ts";
 import { BUCKET, serveS3 } from "../backup/s3-server.ts";

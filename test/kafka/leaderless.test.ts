@@ -1,12 +1,12 @@
 // What a member without a leader answers in place of closing the connection.
 
 import { expect, test } from "vitest";
-import type { Call } from "../../src/kafka/broker/handler.ts";
-import { responseWithoutLeader } from "../../src/kafka/broker/leaderless.ts";
-import { StatusHistory } from "../../src/kafka/broker/status-history.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { FindCoordinator } from "../../src/kafka/protocol/group-apis.ts";
+import type { Call } from "../../src/api/kafka/broker/handler.ts";
+import { responseWithoutLeader } from "../../src/api/kafka/broker/leaderless.ts";
+import { StatusHistory } from "../../src/api/kafka/broker/status-history.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { FindCoordinator } from "../../src/api/kafka/protocol/group-apis.ts";
 import { errorsIn } from "./raw-client.ts";
 
 const ORDERS = { topics: [{ name: "orders" }] };

@@ -2,28 +2,28 @@
 
 import { expect, onTestFinished, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { concat, writeU32 } from "../../src/base/encoding/bytes.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
-import {
-  checkKafkaBatch,
-  encodeKafkaBody,
-  filterKafkaBody,
-  readKafkaRecords,
-} from "../../src/entries/kafka-batch.ts";
-import { startCluster } from "../../src/exports/testing.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { JoinGroup, SyncGroup } from "../../src/kafka/protocol/group-apis.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { JoinGroup, SyncGroup } from "../../src/api/kafka/protocol/group-apis.ts";
 import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
   readRequest,
   readRequestHeader,
-} from "../../src/kafka/protocol/messages.ts";
-import { Fetch, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import type { Api } from "../../src/kafka/protocol/schema.ts";
-import { ELEMENTS_MAX, MalformedMessage, Reader } from "../../src/kafka/protocol/wire.ts";
+} from "../../src/api/kafka/protocol/messages.ts";
+import { Fetch, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { Api } from "../../src/api/kafka/protocol/schema.ts";
+import { ELEMENTS_MAX, MalformedMessage, Reader } from "../../src/api/kafka/protocol/wire.ts";
+import { concat, writeU32 } from "../../src/core/base/encoding/bytes.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import {
+  checkKafkaBatch,
+  encodeKafkaBody,
+  filterKafkaBody,
+  readKafkaRecords,
+} from "../../src/core/entries/kafka-batch.ts";
+import { startCluster } from "../../src/exports/testing.ts";
 import { cases } from "../effort.ts";
 import { Mutator } from "../hostile/mutations.ts";
 import { RawClient } from "./raw-client.ts";

@@ -2,9 +2,9 @@
 
 import { setImmediate as nextRound } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Fetch, ListOffsets } from "../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics } from "../../src/kafka/protocol/topic-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch, ListOffsets } from "../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 

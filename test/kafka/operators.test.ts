@@ -1,26 +1,26 @@
 // What Kafka's tools ask about a cluster, and the versions from which they infer its release.
 
 import { expect, test } from "vitest";
-import { Prng } from "../../src/base/prng.ts";
-import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { DescribeTopicPartitions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { DescribeTopicPartitions, Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   AlterPartitionReassignments,
   DescribeLogDirs,
   DescribeQuorum,
   DescribeUserScramCredentials,
-} from "../../src/kafka/protocol/operator-apis.ts";
-import { Fetch, ListOffsets, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+} from "../../src/api/kafka/protocol/operator-apis.ts";
+import { Fetch, ListOffsets, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics, DeleteTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
 import {
   AddPartitionsToTxn,
   DescribeProducers,
   EndTxn,
   ListTransactions,
   WriteTxnMarkers,
-} from "../../src/kafka/protocol/transaction-apis.ts";
+} from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { encodeKafkaBody } from "../../src/core/entries/kafka-batch.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
 import { errorsIn } from "./raw-client.ts";
 import { APIS, batchOf, drawRecords } from "./samples.ts";

@@ -2,12 +2,12 @@
 // must get a code that it retries, never a final one or a success that lacks something.
 
 import { expect, test, vi } from "vitest";
-import { type Fault, limitReached } from "../../src/base/faults.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { JoinGroup } from "../../src/kafka/protocol/group-apis.ts";
-import { Produce } from "../../src/kafka/protocol/record-apis.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { JoinGroup } from "../../src/api/kafka/protocol/group-apis.ts";
+import { Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { type Fault, limitReached } from "../../src/core/base/faults.ts";
 import { Disconnected } from "./direct-client.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
 import { errorsIn } from "./raw-client.ts";

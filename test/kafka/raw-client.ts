@@ -3,9 +3,9 @@
 import { connect, type Socket } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { usualVersionOf } from "../../sim/programs/kafka/usual-version.ts";
-import { Frames } from "../../src/kafka/broker/frames.ts";
-import { decodeResponse, encodeRequest } from "../../src/kafka/protocol/messages.ts";
-import type { Api, DecodedOf, GivenOf } from "../../src/kafka/protocol/schema.ts";
+import { Frames } from "../../src/api/kafka/broker/frames.ts";
+import { decodeResponse, encodeRequest } from "../../src/api/kafka/protocol/messages.ts";
+import type { Api, DecodedOf, GivenOf } from "../../src/api/kafka/protocol/schema.ts";
 
 export class RawClient {
   readonly socket: Socket;

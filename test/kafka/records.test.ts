@@ -2,14 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import {
-  encodeKafkaBody,
-  type KafkaHead,
-  kafkaPrefix,
-  readKafkaRecords,
-} from "../../src/entries/kafka-batch.ts";
-import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   DeleteRecords,
   Fetch,
@@ -17,7 +10,14 @@ import {
   ListOffsets,
   OffsetForLeaderEpoch,
   Produce,
-} from "../../src/kafka/protocol/record-apis.ts";
+} from "../../src/api/kafka/protocol/record-apis.ts";
+import {
+  encodeKafkaBody,
+  type KafkaHead,
+  kafkaPrefix,
+  readKafkaRecords,
+} from "../../src/core/entries/kafka-batch.ts";
+import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { RawClient } from "./raw-client.ts";
 
 let cluster: TestCluster;

@@ -2,9 +2,9 @@
 // without a handshake, as when kafkajs or Sarama reconnects.
 
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
+import { InitProducerId, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../src/core/entries/kafka-batch.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
 import { until } from "../until.ts";
 import { RawClient } from "./raw-client.ts";
 

@@ -1,12 +1,12 @@
 // Every handler, in every version, without each of the rights that it needs.
 
 import { expect, test, vi } from "vitest";
-import { NEW_TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Produce } from "../../src/kafka/protocol/record-apis.ts";
-import { AlterConfigs, IncrementalAlterConfigs } from "../../src/kafka/protocol/topic-apis.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import { AlterConfigs, IncrementalAlterConfigs } from "../../src/api/kafka/protocol/topic-apis.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { NEW_TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { Disconnected } from "./direct-client.ts";
 import { CASES, startWorld } from "./handler-cases.ts";
 import { errorsIn } from "./raw-client.ts";

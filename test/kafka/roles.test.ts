@@ -7,8 +7,8 @@ import {
 } from "../../src/adapters/access/casbin-authorizer.ts";
 import { Sasl } from "../../src/adapters/kafka/sasl.ts";
 import { deriveCredential } from "../../src/adapters/kafka/users.ts";
+import { Access } from "../../src/api/service/access.ts";
 import { runUsersAdd } from "../../src/cli/security/users.ts";
-import { Access } from "../../src/service/access.ts";
 
 const POLICY = "p, root, *, admin\np, readers, *, consume\ng, ann, readers\ng, ann, root";
 

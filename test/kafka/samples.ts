@@ -1,16 +1,20 @@
 // Random messages of any API, drawn from its table. The values are few, so that they often name
 // something that exists.
 
-import { concat } from "../../src/base/encoding/bytes.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { encodeKafkaBody, type KafkaRecord, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import * as cluster from "../../src/kafka/protocol/cluster-apis.ts";
-import * as groups from "../../src/kafka/protocol/group-apis.ts";
-import * as operators from "../../src/kafka/protocol/operator-apis.ts";
-import * as records from "../../src/kafka/protocol/record-apis.ts";
-import { type AnyField, type Api, NO_UUID } from "../../src/kafka/protocol/schema.ts";
-import * as topics from "../../src/kafka/protocol/topic-apis.ts";
-import * as transactions from "../../src/kafka/protocol/transaction-apis.ts";
+import * as cluster from "../../src/api/kafka/protocol/cluster-apis.ts";
+import * as groups from "../../src/api/kafka/protocol/group-apis.ts";
+import * as operators from "../../src/api/kafka/protocol/operator-apis.ts";
+import * as records from "../../src/api/kafka/protocol/record-apis.ts";
+import { type AnyField, type Api, NO_UUID } from "../../src/api/kafka/protocol/schema.ts";
+import * as topics from "../../src/api/kafka/protocol/topic-apis.ts";
+import * as transactions from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import {
+  encodeKafkaBody,
+  type KafkaRecord,
+  kafkaPrefix,
+} from "../../src/core/entries/kafka-batch.ts";
 
 export const APIS: readonly Api[] = Object.values({
   ...cluster,

@@ -4,11 +4,11 @@ import { hostname } from "node:os";
 import { expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
+import { addressOn } from "../../src/api/kafka/broker/listener.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { DescribeConfigs } from "../../src/api/kafka/protocol/topic-apis.ts";
 import { createNode } from "../../src/exports/node.ts";
-import { addressOn } from "../../src/kafka/broker/listener.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { DescribeConfigs } from "../../src/kafka/protocol/topic-apis.ts";
 import { useFolder } from "../e2e/program.ts";
 import { RawClient } from "./raw-client.ts";
 

@@ -1,14 +1,14 @@
 // Another client changes a topic between the moment a handler has read it and the handler's entry.
 
 import { expect, test, vi } from "vitest";
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import { Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   CreatePartitions,
   CreateTopics,
   DeleteTopics,
-} from "../../src/kafka/protocol/topic-apis.ts";
+} from "../../src/api/kafka/protocol/topic-apis.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 import { errorsIn } from "./raw-client.ts";

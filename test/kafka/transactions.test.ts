@@ -3,25 +3,25 @@
 
 import { Kafka, logLevel, Partitioners } from "kafkajs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { encodeKafkaBody } from "../../src/entries/kafka-batch.ts";
-import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { ConsumerGroupHeartbeat, OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { ConsumerGroupHeartbeat, OffsetFetch } from "../../src/api/kafka/protocol/group-apis.ts";
 import {
   DeleteRecords,
   Fetch,
   InitProducerId,
   ListOffsets,
   Produce,
-} from "../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
+} from "../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics, DeleteTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
 import {
   DescribeProducers,
   DescribeTransactions,
   EndTxn,
   ListTransactions,
   TxnOffsetCommit,
-} from "../../src/kafka/protocol/transaction-apis.ts";
+} from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { encodeKafkaBody } from "../../src/core/entries/kafka-batch.ts";
+import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { RawClient } from "./raw-client.ts";
 import { batchOf } from "./samples.ts";
 

@@ -1,25 +1,25 @@
 // Each assertion of the archive gets a change that it must refuse.
 
 import { describe, expect, it } from "vitest";
-import type { LogIndex, Offset, PartitionId } from "../../src/base/ids.ts";
-import { type EntryHead, LOG_START } from "../../src/entries/entry.ts";
-import type { FileReader } from "../../src/log/archive/file-reader.ts";
+import type { LogIndex, Offset, PartitionId } from "../../src/core/base/ids.ts";
+import { type EntryHead, LOG_START } from "../../src/core/entries/entry.ts";
+import type { FileReader } from "../../src/core/log/archive/file-reader.ts";
 import {
   assertChange,
   assertDeadSegment,
   proveCopied,
   proveDead,
   type Removal,
-} from "../../src/log/archive/invariants.ts";
+} from "../../src/core/log/archive/invariants.ts";
 import {
   type ArchiveFile,
   type ArchiveManifest,
   NO_ARCHIVE,
-} from "../../src/log/archive/manifest.ts";
-import type { FileWriter } from "../../src/log/archive/runs.ts";
-import { EMPTY_SUMMARY, type Starts } from "../../src/log/archive/summary.ts";
-import { type Row, TableBuilder } from "../../src/log/archive/table.ts";
-import type { Flow } from "../../src/log/flow.ts";
+} from "../../src/core/log/archive/manifest.ts";
+import type { FileWriter } from "../../src/core/log/archive/runs.ts";
+import { EMPTY_SUMMARY, type Starts } from "../../src/core/log/archive/summary.ts";
+import { type Row, TableBuilder } from "../../src/core/log/archive/table.ts";
+import type { Flow } from "../../src/core/log/flow.ts";
 
 const ID = 7 as PartitionId;
 const index = (n: number) => n as LogIndex;

@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 import { Copy } from "../../sim/fuzzers/archive/copy.ts";
 import { History } from "../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
-import { type LogIndex, NO_INDEX } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { decodeCopy } from "../../src/log/archive/manifest.ts";
-import { EMPTY_SUMMARY } from "../../src/log/archive/summary.ts";
-import { ARCHIVE_MANIFESTS } from "../../src/log/format/file-names.ts";
+import { type LogIndex, NO_INDEX } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { decodeCopy } from "../../src/core/log/archive/manifest.ts";
+import { EMPTY_SUMMARY } from "../../src/core/log/archive/summary.ts";
+import { ARCHIVE_MANIFESTS } from "../../src/core/log/format/file-names.ts";
 
 const AT = 10 as LogIndex;
 

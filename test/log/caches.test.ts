@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { BlockCache, type BlockFile, Cache } from "../../src/log/reads/caches.ts";
-import { FileTable, findById, itemsOf } from "../../src/log/reads/tables.ts";
+import { BlockCache, type BlockFile, Cache } from "../../src/core/log/reads/caches.ts";
+import { FileTable, findById, itemsOf } from "../../src/core/log/reads/tables.ts";
 
 test("a cache keeps its size, and a value that is in use", () => {
   const cache = new Cache<number, number>(4);

@@ -2,9 +2,9 @@
 // is found at its first read, reported with file and position, and never served. A catalogue that
 // is wrong, or may become wrong, is not trusted and is removed.
 import { describe, expect, test } from "vitest";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { decodeCatalogue } from "../../src/log/format/catalogue.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { decodeCatalogue } from "../../src/core/log/format/catalogue.ts";
 import {
   baseOfSeal,
   baseOfStore,
@@ -14,8 +14,8 @@ import {
   indexOfCheckpoint,
   sealFile,
   storeFile,
-} from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import {
   entriesAfter,
   hardStateOf,

@@ -4,8 +4,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import { recordsOf } from "../../src/api/service/reads/records.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
 import {
   type LogIndex,
   NEVER,
@@ -13,8 +14,8 @@ import {
   type PartitionId,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+} from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import {
   bodyOf,
   type Entry,
@@ -23,14 +24,13 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import { draftOf, type NewRecord } from "../../src/entries/record-batch.ts";
-import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
-import { LatestRecords } from "../../src/node/duties/latest-records.ts";
-import { assertNothingWaits } from "../../src/node/invariants.ts";
-import type { NodeMemory } from "../../src/node/memory.ts";
-import { recordsOf } from "../../src/service/reads/records.ts";
+} from "../../src/core/entries/entry.ts";
+import { draftOf, type NewRecord } from "../../src/core/entries/record-batch.ts";
+import { compactedFrame, sealFrame } from "../../src/core/log/format/frame.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
+import { LatestRecords } from "../../src/core/node/duties/latest-records.ts";
+import { assertNothingWaits } from "../../src/core/node/invariants.ts";
+import type { NodeMemory } from "../../src/core/node/memory.ts";
 import { cases } from "../effort.ts";
 import { crashImages } from "./crash-images.ts";
 import { type LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";

@@ -4,15 +4,20 @@
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
-import { assert } from "../../src/base/assert.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { baseOfStore, storeFile } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
-import { CORRUPT_ENTRIES_MAX, isFrameOf } from "../../src/log/repair/corrupt-entries.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import {
+  type Entry,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+  pointAfter,
+} from "../../src/core/entries/entry.ts";
+import { baseOfStore, storeFile } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
+import { CORRUPT_ENTRIES_MAX, isFrameOf } from "../../src/core/log/repair/corrupt-entries.ts";
 import { crashImages } from "./crash-images.ts";
 import { sameFrame } from "./crash-model.ts";
 import { entriesAfter, entryAfter, LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";

@@ -1,6 +1,6 @@
 // The checker of crash images must notice a recovery that reports what is not durable.
 import { expect, onTestFinished, test, vi } from "vitest";
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import { Enumeration } from "./crash-enumeration.ts";
 import { Workload } from "./crash-workload.ts";
 import { OPTIONS } from "./driver.ts";

@@ -2,17 +2,17 @@
 // its stores read from end to end, and with a second opening. Some of the openings crash, too.
 
 import { type ScannedStore, scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import { assert } from "../../src/base/assert.ts";
-import { EMPTY_BYTES, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Entry } from "../../src/entries/entry.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { EMPTY_BYTES, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   decodeCheckpointHeader,
-} from "../../src/log/format/checkpoint.ts";
-import { baseOfStore, incomingFile, indexFile } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/log/format/checkpoint.ts";
+import { baseOfStore, incomingFile, indexFile } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { crashImages, type ImageBudget } from "./crash-images.ts";
 import { type Bounds, inadmissible, sameFrame, samePoint, stateOf } from "./crash-model.ts";
 import { entriesAfter, LogDriver } from "./driver.ts";

@@ -2,8 +2,8 @@
 // every possible subset of the unsynced writes if there are few, otherwise with random ones; with
 // index files in any state.
 
-import type { Prng } from "../../src/base/prng.ts";
-import { baseOfIndex, baseOfTopics } from "../../src/log/format/file-names.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { baseOfIndex, baseOfTopics } from "../../src/core/log/format/file-names.ts";
 import type { CrashChoices, DiskImage, FakeDisk } from "./fake-disk.ts";
 
 export interface ImageBudget {

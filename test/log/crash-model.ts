@@ -1,16 +1,16 @@
 // What a log may contain after a crash: a state between what was acknowledged and what was
 // requested. Says why a recovered log is none of these.
 
-import { type FrozenBytes, freeze, viewOf } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset } from "../../src/base/ids.ts";
+import { type FrozenBytes, freeze, viewOf } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset } from "../../src/core/base/ids.ts";
 import {
   type Entry,
   type HardState,
   type LogPoint,
   pointAfter,
   type TermRun,
-} from "../../src/entries/entry.ts";
-import type { LogOpened, LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/entries/entry.ts";
+import type { LogOpened, LogOptions } from "../../src/core/log/protocol.ts";
 import { stateAt } from "./driver.ts";
 
 export const STATE_BYTES = 700;

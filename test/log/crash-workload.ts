@@ -1,14 +1,19 @@
 // Short workloads of a log on a fake disk, stopped after every effect, with a model of what was
 // requested and what was acknowledged. Also creates random workloads.
 
-import { assert } from "../../src/base/assert.ts";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import type { Prng } from "../../src/base/prng.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/entries/entry.ts";
-import type { Checkpoint } from "../../src/log/format/checkpoint.ts";
-import { indexOfCheckpoint } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import {
+  type Entry,
+  LOG_START,
+  type LogPoint,
+  type LogWrite,
+} from "../../src/core/entries/entry.ts";
+import type { Checkpoint } from "../../src/core/log/format/checkpoint.ts";
+import { indexOfCheckpoint } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import type { Enumeration } from "./crash-enumeration.ts";
 import {
   type Bounds,

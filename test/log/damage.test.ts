@@ -8,10 +8,10 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
 
-import { assert } from "../../src/base/assert.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
@@ -19,7 +19,7 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/entries/entry.ts";
+} from "../../src/core/entries/entry.ts";
 import {
   baseOfIndex,
   baseOfStore,
@@ -28,10 +28,10 @@ import {
   installFile,
   MANIFEST_FILE,
   RESERVE_FILE,
-} from "../../src/log/format/file-names.ts";
-import { decodeManifest } from "../../src/log/format/manifest.ts";
-import type { LogOptions, LogRead } from "../../src/log/protocol.ts";
-import type { LogPlace } from "../../src/log/reads/lookup.ts";
+} from "../../src/core/log/format/file-names.ts";
+import { decodeManifest } from "../../src/core/log/format/manifest.ts";
+import type { LogOptions, LogRead } from "../../src/core/log/protocol.ts";
+import type { LogPlace } from "../../src/core/log/reads/lookup.ts";
 import { cases } from "../effort.ts";
 import { sameFrame, samePoint } from "./crash-model.ts";
 import {

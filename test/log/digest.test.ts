@@ -4,11 +4,16 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { crc32c, crc32cJoined } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { digestAfter, digestBehind, digestJoined, NO_DIGEST } from "../../src/log/format/digest.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import { crc32c, crc32cJoined } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import {
+  digestAfter,
+  digestBehind,
+  digestJoined,
+  NO_DIGEST,
+} from "../../src/core/log/format/digest.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { entriesAfter, OPTIONS, openedLog, reopened } from "./driver.ts";
 
 const SMALL: LogOptions = { ...OPTIONS, segmentBytesMax: 1500, indexEntriesMax: 7 };

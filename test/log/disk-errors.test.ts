@@ -3,12 +3,12 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { InvariantViolation } from "../../src/base/assert.ts";
-import { type DiskErrorCode, type DiskOperation, isReadOnly } from "../../src/base/disk.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type LogIndex, NEVER } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import { checkpointFile } from "../../src/log/format/file-names.ts";
+import { InvariantViolation } from "../../src/core/base/assert.ts";
+import { type DiskErrorCode, type DiskOperation, isReadOnly } from "../../src/core/base/disk.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type LogIndex, NEVER } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import { checkpointFile } from "../../src/core/log/format/file-names.ts";
 import { cases } from "../effort.ts";
 import {
   entriesAfter,

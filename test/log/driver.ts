@@ -1,10 +1,10 @@
 // Drives a Log with a FakeDisk, one event at a time: the test decides in which order files make
 // progress. Also creates entries that follow each other, as a leader would.
 
-import { assert } from "../../src/base/assert.ts";
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { Fault } from "../../src/base/faults.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
 import type {
   Instant,
   LogIndex,
@@ -15,8 +15,8 @@ import type {
   Term,
   WallMs,
   WriteId,
-} from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   clockDraft,
   type Entry,
@@ -28,10 +28,10 @@ import {
   type LogPoint,
   type LogWrite,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import type { Checkpoint, CheckpointHeader } from "../../src/log/format/checkpoint.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { Log } from "../../src/log/log.ts";
+} from "../../src/core/entries/entry.ts";
+import type { Checkpoint, CheckpointHeader } from "../../src/core/log/format/checkpoint.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { Log } from "../../src/core/log/log.ts";
 import type {
   LogBase,
   LogEvent,
@@ -43,8 +43,8 @@ import type {
   LogRoom,
   OpenRefusal,
   ReadFrom,
-} from "../../src/log/protocol.ts";
-import type { PartitionExcess } from "../../src/log/retention/retention.ts";
+} from "../../src/core/log/protocol.ts";
+import type { PartitionExcess } from "../../src/core/log/retention/retention.ts";
 import { FakeDisk } from "./fake-disk.ts";
 
 export const IDENTITY = {

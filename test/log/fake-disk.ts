@@ -1,10 +1,10 @@
-// A disk in memory that keeps the contract of src/base/disk.ts and promises no more: operations on
+// A disk in memory that keeps the contract of src/core/base/disk.ts and promises no more: operations on
 // one file are performed in order, those on different files in any order. It also makes the images
 // that a crash may leave. After a power loss every 512-byte sector written since the last sync has
 // any of its states since then, every name changed since the last sync-dir has changed or not, and
 // a mapped file may contain anything.
 
-import { assert } from "../../src/base/assert.ts";
+import { assert } from "../../src/core/base/assert.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
@@ -12,10 +12,10 @@ import {
   type FileRange,
   rangesOf,
   readRanges,
-} from "../../src/base/disk.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { OpId } from "../../src/base/ids.ts";
+} from "../../src/core/base/disk.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { OpId } from "../../src/core/base/ids.ts";
 
 export const SECTOR = 512;
 

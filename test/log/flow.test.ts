@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 
-import { type Instant, NEVER, type OpId, type Position } from "../../src/base/ids.ts";
-import { type Flow, FlowRunner, perform } from "../../src/log/flow.ts";
+import { type Instant, NEVER, type OpId, type Position } from "../../src/core/base/ids.ts";
+import { type Flow, FlowRunner, perform } from "../../src/core/log/flow.ts";
 
 const [write, sync] = [1 as OpId, 2 as OpId];
 

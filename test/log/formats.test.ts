@@ -3,25 +3,33 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { InvariantViolation } from "../../src/base/assert.ts";
-import { concat, freeze, putU64, viewOf } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, Position, Term } from "../../src/base/ids.ts";
-import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
-import { decodeCheckpoint, encodeCheckpoint } from "../../src/log/format/checkpoint.ts";
-import { baseOfIndex, baseOfStore, indexFile, storeFile } from "../../src/log/format/file-names.ts";
-import { decodeFrame, FRAME_LIMITS } from "../../src/log/format/frame.ts";
+import { InvariantViolation } from "../../src/core/base/assert.ts";
+import { concat, freeze, putU64, viewOf } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, Position, Term } from "../../src/core/base/ids.ts";
+import { LOG_START, type LogPoint } from "../../src/core/entries/entry.ts";
+import { decodeCheckpoint, encodeCheckpoint } from "../../src/core/log/format/checkpoint.ts";
+import {
+  baseOfIndex,
+  baseOfStore,
+  indexFile,
+  storeFile,
+} from "../../src/core/log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS } from "../../src/core/log/format/frame.ts";
 import {
   decodeHardState,
   decodeSlot,
   encodeSlot,
   type HardStateSlot,
   withLoss,
-} from "../../src/log/format/hard-state.ts";
-import { INDEX_SLOT_BYTES, IndexTable } from "../../src/log/format/index-file.ts";
-import { decodeManifest, encodeManifest } from "../../src/log/format/manifest.ts";
-import { sealMarker } from "../../src/log/format/marker.ts";
-import { closeSector, SECTOR_BYTES } from "../../src/log/format/sector.ts";
-import { decodeSegmentHeader, encodeSegmentHeader } from "../../src/log/format/segment-header.ts";
+} from "../../src/core/log/format/hard-state.ts";
+import { INDEX_SLOT_BYTES, IndexTable } from "../../src/core/log/format/index-file.ts";
+import { decodeManifest, encodeManifest } from "../../src/core/log/format/manifest.ts";
+import { sealMarker } from "../../src/core/log/format/marker.ts";
+import { closeSector, SECTOR_BYTES } from "../../src/core/log/format/sector.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+} from "../../src/core/log/format/segment-header.ts";
 import { entriesAfter, hardStateOf, IDENTITY, OPTIONS, openedLog } from "./driver.ts";
 import { hexDump } from "./hex.ts";
 

@@ -2,10 +2,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { InvariantViolation } from "../../src/base/assert.ts";
-import { concat, putU64, viewOf } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
+import { InvariantViolation } from "../../src/core/base/assert.ts";
+import { concat, putU64, viewOf } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
 import {
   decodeFrame,
   decodeHead,
@@ -13,7 +13,7 @@ import {
   KIND_CODES,
   paddedLength,
   sealFrame,
-} from "../../src/log/format/frame.ts";
+} from "../../src/core/log/format/frame.ts";
 import { fromHex, toHex } from "./hex.ts";
 
 const BODY = new Uint8Array([0xca, 0x1f, 0x00, 0x2a, 0x07]);

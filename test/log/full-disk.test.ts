@@ -4,13 +4,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import type { DiskOperation } from "../../src/base/disk.ts";
-import { type LogIndex, NEVER, type Offset, type Term } from "../../src/base/ids.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import { MANIFEST_FILE, RESERVE_FILE } from "../../src/log/format/file-names.ts";
-import { decodeManifest } from "../../src/log/format/manifest.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
+import { type LogIndex, NEVER, type Offset, type Term } from "../../src/core/base/ids.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import { MANIFEST_FILE, RESERVE_FILE } from "../../src/core/log/format/file-names.ts";
+import { decodeManifest } from "../../src/core/log/format/manifest.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { cases } from "../effort.ts";
 import {
   entriesAfter,

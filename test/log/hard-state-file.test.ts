@@ -1,8 +1,8 @@
 // A write of the hard state that fails between its two slots.
 
 import { expect, test } from "vitest";
-import type { LogIndex, MemberId, Term } from "../../src/base/ids.ts";
-import { HardStateFile } from "../../src/log/format/hard-state.ts";
+import type { LogIndex, MemberId, Term } from "../../src/core/base/ids.ts";
+import { HardStateFile } from "../../src/core/log/format/hard-state.ts";
 
 const newFile = () =>
   new HardStateFile({

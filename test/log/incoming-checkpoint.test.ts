@@ -2,17 +2,21 @@
 // are dropped, and which a restarted node trusts.
 
 import { describe, expect, test } from "vitest";
-import { equalBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import type { LogPoint } from "../../src/entries/entry.ts";
+import { equalBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import type { LogPoint } from "../../src/core/entries/entry.ts";
 import {
   CHECKPOINT_HEADER_BYTES,
   type Checkpoint,
   encodeCheckpointHeader,
-} from "../../src/log/format/checkpoint.ts";
-import { checkpointFile, incomingFile, indexOfIncoming } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/log/format/checkpoint.ts";
+import {
+  checkpointFile,
+  incomingFile,
+  indexOfIncoming,
+} from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import {
   entriesAfter,
   hardStateOf,

@@ -3,30 +3,30 @@ import { describe, expect, it } from "vitest";
 import { findBrokenBound, findDifference } from "../../sim/checks/answers/joined-batches.ts";
 import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { splitJoined } from "../../sim/cluster/requests.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import {
   type Entry,
   type EntryHead,
   FRAME_HEADER_BYTES,
   KAFKA_CODEC,
-} from "../../src/entries/entry.ts";
-import { joinEntries } from "../../src/entries/joining/join.ts";
+} from "../../src/core/entries/entry.ts";
+import { joinEntries } from "../../src/core/entries/joining/join.ts";
 import type {
   FetchedBatch,
   JoinedBatch,
   JoinFormat,
-} from "../../src/entries/joining/joined-batch.ts";
-import { encodeKafkaBody, readKafkaRecords } from "../../src/entries/kafka-batch.ts";
-import { CREATED_MS_MAX, encodeBatch } from "../../src/entries/record-batch.ts";
+} from "../../src/core/entries/joining/joined-batch.ts";
+import { encodeKafkaBody, readKafkaRecords } from "../../src/core/entries/kafka-batch.ts";
+import { CREATED_MS_MAX, encodeBatch } from "../../src/core/entries/record-batch.ts";
 import {
   compactedFrame,
   decodeFrame,
   FRAME_LIMITS,
   sealFrame,
-} from "../../src/log/format/frame.ts";
-import { RowBatch } from "../../src/log/reads/row-batch.ts";
-import type { Row } from "../../src/log/reads/tables.ts";
+} from "../../src/core/log/format/frame.ts";
+import { RowBatch } from "../../src/core/log/reads/row-batch.ts";
+import type { Row } from "../../src/core/log/reads/tables.ts";
 
 const FORMATS = ["kafka", "cairn"] as const;
 const NOW = 1_700_000_000_000;

@@ -1,9 +1,9 @@
 // The log machine as its node uses it: open, write, read, truncate, roll, close, disk errors.
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { GROUP_BYTES_MAX } from "../../src/log/writer.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { GROUP_BYTES_MAX } from "../../src/core/log/writer.ts";
 import {
   entriesAfter,
   entriesOf,

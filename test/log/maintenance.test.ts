@@ -3,11 +3,11 @@
 // it.
 import { describe, expect, test } from "vitest";
 
-import { assert } from "../../src/base/assert.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex, MemberId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { membershipOf, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, MemberId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { membershipOf, NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
 import {
   type Entry,
   type EntryHead,
@@ -15,16 +15,16 @@ import {
   type LogPoint,
   pointAfter,
   type Snapshot,
-} from "../../src/entries/entry.ts";
+} from "../../src/core/entries/entry.ts";
 import {
   checkpointFile,
   indexOfCheckpoint,
   installFile,
   storeFile,
   TEMPORARY_SUFFIX,
-} from "../../src/log/format/file-names.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/log/format/file-names.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { naming } from "../naming.ts";
 import {
   controlEntry,

@@ -2,11 +2,11 @@
 // then the next attempt succeeds. Acknowledged entries are neither cut nor written back wrong.
 
 import { describe, expect, test } from "vitest";
-import type { DiskOperation } from "../../src/base/disk.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { encodeSlot, SLOT_POSITIONS } from "../../src/core/log/format/hard-state.ts";
 import {
   entriesAfter,
   hardStateOf,

@@ -1,12 +1,12 @@
 // A partial write can end a store between a frame and the end of its padding. Recovery keeps the
 // entry, and the segment may be sealed without another write. Such a store is intact.
 import { describe, expect, test } from "vitest";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { storeFile } from "../../src/log/format/file-names.ts";
-import { paddedLength } from "../../src/log/format/frame.ts";
-import { SEGMENT_HEADER_BYTES } from "../../src/log/format/segment-header.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { storeFile } from "../../src/core/log/format/file-names.ts";
+import { paddedLength } from "../../src/core/log/format/frame.ts";
+import { SEGMENT_HEADER_BYTES } from "../../src/core/log/format/segment-header.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import {
   entriesAfter,
   entryAfter,

@@ -1,11 +1,11 @@
 // Opening a directory: its identity, the leftovers of an interrupted creation, and what is refused.
 import { describe, expect, test } from "vitest";
 
-import { viewOf } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId } from "../../src/base/ids.ts";
-import { LOG_START } from "../../src/entries/entry.ts";
-import { checkpointFile, installFile } from "../../src/log/format/file-names.ts";
-import { closeSector } from "../../src/log/format/sector.ts";
+import { viewOf } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId } from "../../src/core/base/ids.ts";
+import { LOG_START } from "../../src/core/entries/entry.ts";
+import { checkpointFile, installFile } from "../../src/core/log/format/file-names.ts";
+import { closeSector } from "../../src/core/log/format/sector.ts";
 import {
   entriesAfter,
   hardStateOf,

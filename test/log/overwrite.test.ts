@@ -1,8 +1,8 @@
 // A name whose fsync of the directory has failed is visible, but a power cut takes it at any later time.
 
 import { expect, test } from "vitest";
-import { overwrite } from "../../src/log/archive/manifest.ts";
-import { Gate } from "../../src/log/flow.ts";
+import { overwrite } from "../../src/core/log/archive/manifest.ts";
+import { Gate } from "../../src/core/log/flow.ts";
 
 test.each([
   [0, ["size", "unlink", "create", "sync-dir", "write-at", "sync"]],

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { type Instant, NEVER } from "../../src/base/ids.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import { type Flow, FlowRunner } from "../../src/log/flow.ts";
-import { BackgroundPace } from "../../src/log/pace.ts";
+import { type Instant, NEVER } from "../../src/core/base/ids.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import { type Flow, FlowRunner } from "../../src/core/log/flow.ts";
+import { BackgroundPace } from "../../src/core/log/pace.ts";
 
 const appends = (count: number) => Array<EntryHead>(count).fill({ bodyLength: 0 } as EntryHead);
 

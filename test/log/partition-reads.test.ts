@@ -2,14 +2,14 @@
 // which bytes they read; and topic files that are missing, old or corrupt.
 import { describe, expect, test } from "vitest";
 
-import { rangesOf } from "../../src/base/disk.ts";
-import type { LogIndex, PartitionId, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { baseOfStore, baseOfTopics } from "../../src/log/format/file-names.ts";
-import { compactedFrame } from "../../src/log/format/frame.ts";
-import type { LogOptions, LogRead, ReadFrom } from "../../src/log/protocol.ts";
-import type { PartitionLimits } from "../../src/log/retention/retention.ts";
+import { rangesOf } from "../../src/core/base/disk.ts";
+import type { LogIndex, PartitionId, WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { baseOfStore, baseOfTopics } from "../../src/core/log/format/file-names.ts";
+import { compactedFrame } from "../../src/core/log/format/frame.ts";
+import type { LogOptions, LogRead, ReadFrom } from "../../src/core/log/protocol.ts";
+import type { PartitionLimits } from "../../src/core/log/retention/retention.ts";
 import { sameFrame } from "./crash-model.ts";
 import {
   entriesAfter,

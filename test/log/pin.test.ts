@@ -2,10 +2,10 @@
 // does.
 
 import { beforeEach, expect, test } from "vitest";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { entriesAfter, type LogDriver, OPTIONS, openedLog, stateAt } from "./driver.ts";
 
 const SMALL: LogOptions = { ...OPTIONS, segmentBytesMax: 1500, indexEntriesMax: 7 };

@@ -3,10 +3,10 @@
 // never a mixture, and never unverified bytes.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import { READS_IN_FLIGHT_MAX, READS_WAITING_MAX } from "../../src/log/reads/reader.ts";
-import { ResidentTail } from "../../src/log/reads/resident-tail.ts";
+import type { LogIndex, Offset } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import { READS_IN_FLIGHT_MAX, READS_WAITING_MAX } from "../../src/core/log/reads/reader.ts";
+import { ResidentTail } from "../../src/core/log/reads/resident-tail.ts";
 import { cases } from "../effort.ts";
 import {
   entriesAfter,

@@ -3,22 +3,36 @@
 import { describe, expect, test } from "vitest";
 
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import { assert } from "../../src/base/assert.ts";
-import { type FrozenBytes, freeze, getU64, putU64, viewOf } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import {
+  type FrozenBytes,
+  freeze,
+  getU64,
+  putU64,
+  viewOf,
+} from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
 import {
   type Entry,
   FRAME_HEADER_BYTES,
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../src/entries/entry.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { baseOfStore, checkpointFile, HARD_STATE_FILE } from "../../src/log/format/file-names.ts";
-import { decodeHardState, encodeSlot, SLOT_POSITIONS } from "../../src/log/format/hard-state.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/entries/entry.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import {
+  baseOfStore,
+  checkpointFile,
+  HARD_STATE_FILE,
+} from "../../src/core/log/format/file-names.ts";
+import {
+  decodeHardState,
+  encodeSlot,
+  SLOT_POSITIONS,
+} from "../../src/core/log/format/hard-state.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { sameFrame } from "./crash-model.ts";
 import {
   controlEntry,

@@ -2,10 +2,10 @@ import { expect, test } from "vitest";
 import { Copy } from "../../sim/fuzzers/archive/copy.ts";
 import { History } from "../../sim/fuzzers/archive/history.ts";
 import { pointAt } from "../../sim/fuzzers/log/log-model.ts";
-import { NO_INDEX, type WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { DiskSpace } from "../../src/log/disk-space.ts";
-import { DiskError, Gate } from "../../src/log/flow.ts";
+import { NO_INDEX, type WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { DiskSpace } from "../../src/core/log/disk-space.ts";
+import { DiskError, Gate } from "../../src/core/log/flow.ts";
 
 test.each(["succeeds", "fails"])("no new reserve takes the room of slow work that %s", (end) => {
   const space = new DiskSpace(4096, 4096);

@@ -1,9 +1,9 @@
 // When a segment ends because of its age, and which segments are too old or too many: all by log
 // time.
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
-import { retained, type SegmentExtent } from "../../src/log/retention/retention.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { LOG_START, type LogPoint } from "../../src/core/entries/entry.ts";
+import { retained, type SegmentExtent } from "../../src/core/log/retention/retention.ts";
 import { entriesAfter, entryAfter, OPTIONS, openedLog, reopened } from "./driver.ts";
 
 function point(index: number, timestamp: number): LogPoint {

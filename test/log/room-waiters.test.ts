@@ -3,8 +3,8 @@
 
 import { expect, test } from "vitest";
 
-import { DiskSpace } from "../../src/log/disk-space.ts";
-import { type Flow, FlowRunner, perform } from "../../src/log/flow.ts";
+import { DiskSpace } from "../../src/core/log/disk-space.ts";
+import { type Flow, FlowRunner, perform } from "../../src/core/log/flow.ts";
 
 test("a disk stays full while a flow waits for room, although another one has found some", () => {
   const [space, runner] = [new DiskSpace(0, 0), new FlowRunner()];

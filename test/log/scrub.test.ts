@@ -3,15 +3,15 @@
 
 import { describe, expect, test } from "vitest";
 import { type ScannedEntry, scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import type { DiskOperation } from "../../src/base/disk.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { FRAME_HEADER_BYTES, LOG_START } from "../../src/entries/entry.ts";
-import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
-import { baseOfStore, sealFile, storeFile } from "../../src/log/format/file-names.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES, LOG_START } from "../../src/core/entries/entry.ts";
+import { digestAfter, NO_DIGEST } from "../../src/core/log/format/digest.ts";
+import { baseOfStore, sealFile, storeFile } from "../../src/core/log/format/file-names.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { entriesAfter, type LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";
 
 const SMALL: LogOptions = { ...OPTIONS, segmentBytesMax: 3000, indexEntriesMax: 20 };

@@ -2,11 +2,11 @@
 // from the end; how many disk reads they take; and index files with any content.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, WallMs } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import { baseOfIndex, baseOfStore } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { LogIndex, Offset, WallMs } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import { baseOfIndex, baseOfStore } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { sameFrame } from "./crash-model.ts";
 import {

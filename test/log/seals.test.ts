@@ -1,17 +1,17 @@
 // Seals without a catalogue: opening reads only header and seal of a sealed segment, however long
 // it is. It trusts no seal that is torn, corrupt, of another segment, or older than a truncation.
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Position, Term } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { digestAfter, NO_DIGEST } from "../../src/log/format/digest.ts";
+import type { LogIndex, Position, Term } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { digestAfter, NO_DIGEST } from "../../src/core/log/format/digest.ts";
 import {
   baseOfSeal,
   baseOfStore,
   CATALOGUE_FILE,
   sealFile,
-} from "../../src/log/format/file-names.ts";
-import { decodeSeal, encodeSeal, type Seal } from "../../src/log/format/seal.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+} from "../../src/core/log/format/file-names.ts";
+import { decodeSeal, encodeSeal, type Seal } from "../../src/core/log/format/seal.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { entriesAfter, hardStateOf, LogDriver, OPTIONS, openedLog, reopened } from "./driver.ts";
 import { type DiskImage, digestOf, FakeDisk } from "./fake-disk.ts";
 

@@ -1,9 +1,9 @@
 // Log time that was set back because clocks had been wrong: what a read by time finds, where
 // segments end, and how old their records may get.
 import { expect, test } from "vitest";
-import type { LogIndex, WallMs } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { LogIndex, WallMs } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import {
   clockAfter,
   entriesAfter,

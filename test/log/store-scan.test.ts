@@ -5,14 +5,22 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { scanStore } from "../../sim/checks/disk/scanned-store.ts";
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex, Offset, Position } from "../../src/base/ids.ts";
-import { type Entry, FRAME_HEADER_BYTES, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { checkpointFile, storeFile } from "../../src/log/format/file-names.ts";
-import { markerSalt, sealMarker } from "../../src/log/format/marker.ts";
-import { decodeSegmentHeader, encodeSegmentHeader } from "../../src/log/format/segment-header.ts";
-import { SCAN_CHUNK_BYTES, StoreScan } from "../../src/log/recovery/store-scan.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, Offset, Position } from "../../src/core/base/ids.ts";
+import {
+  type Entry,
+  FRAME_HEADER_BYTES,
+  LOG_START,
+  pointAfter,
+} from "../../src/core/entries/entry.ts";
+import { checkpointFile, storeFile } from "../../src/core/log/format/file-names.ts";
+import { markerSalt, sealMarker } from "../../src/core/log/format/marker.ts";
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+} from "../../src/core/log/format/segment-header.ts";
+import { SCAN_CHUNK_BYTES, StoreScan } from "../../src/core/log/recovery/store-scan.ts";
 import { cases } from "../effort.ts";
 import { naming } from "../naming.ts";
 import {

@@ -1,11 +1,11 @@
 // Trims of logs with topics: which segments may go, what the next opening knows of it, and which
 // records of a partition exceed its limits.
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
-import { type Entry, LOG_START } from "../../src/entries/entry.ts";
-import { storeFile } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
-import type { PartitionLimits } from "../../src/log/retention/retention.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START } from "../../src/core/entries/entry.ts";
+import { storeFile } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
+import type { PartitionLimits } from "../../src/core/log/retention/retention.ts";
 import { REPORTED_BY_STATE, stateOf } from "./crash-model.ts";
 import { LogDriver, OPTIONS, openedLog, reopened, topicsAfter } from "./driver.ts";
 import { FakeDisk } from "./fake-disk.ts";

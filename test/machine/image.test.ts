@@ -63,9 +63,9 @@ test("one container without certificates replaces Kafka", async () => {
   expect(await roundTrip(`${kcatIn("deploy_default")} -b kafka:19092`, "inside")).toContain(
     "outside\ninside",
   );
-  expect(await guest.run(`${SINGLE}; ${blocksOf("In a container", "docs/build/kafka.md")[0]}`)).toMatch(
-    /^orders\s/m,
-  );
+  expect(
+    await guest.run(`${SINGLE}; ${blocksOf("In a container", "docs/build/kafka.md")[0]}`),
+  ).toMatch(/^orders\s/m);
   expect(await guest.run(`${SINGLE}; docker compose logs; docker compose down`)).toMatch(
     /"listener":"OUTSIDE".*"kafka-without-tls"/,
   );

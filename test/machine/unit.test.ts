@@ -7,8 +7,12 @@ import { blocksOf } from "../deploy/page.ts";
 import { useGuest } from "./guest.ts";
 
 const guest = useGuest();
-const [install = "", mount = "", ...start] = blocksOf("On each machine", "docs/operate/production.md");
-const [, settings] = /```yaml\n(node-name[^`]*)/.exec(readFileSync("docs/operate/deploy.md", "utf8")) ?? [];
+const [install = "", mount = "", ...start] = blocksOf(
+  "On each machine",
+  "docs/operate/production.md",
+);
+const [, settings] =
+  /```yaml\n(node-name[^`]*)/.exec(readFileSync("docs/operate/deploy.md", "utf8")) ?? [];
 const AS_ROOT = "--addr 127.0.0.1:8400 --certs-dir certs";
 const read = () =>
   guest.run(`systemctl start cairn; cairn consume --topic orders ${AS_ROOT} 2> /dev/null`);

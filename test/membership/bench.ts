@@ -2,13 +2,13 @@
 // in virtual time.
 
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
-import { millis } from "../../src/base/ids.ts";
-import { createMembership } from "../../src/exports/gossip.ts";
 import {
   type Membership,
   type MembershipOptions,
   openMembership,
-} from "../../src/gossip-host/membership-api.ts";
+} from "../../src/api/gossip-host/membership-api.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { createMembership } from "../../src/exports/gossip.ts";
 
 export interface MembershipBench {
   /** `startJoinAddrs` are the `localAddr` of others. */

@@ -2,13 +2,13 @@
 // queries and errors.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { millis } from "../../src/base/ids.ts";
 import type {
   Member,
   Membership,
   MembershipOptions,
-} from "../../src/gossip-host/membership-api.ts";
-import type { QueryOptions, UserEvent } from "../../src/gossip-host/membership-messages.ts";
+} from "../../src/api/gossip-host/membership-api.ts";
+import type { QueryOptions, UserEvent } from "../../src/api/gossip-host/membership-messages.ts";
+import { millis } from "../../src/core/base/ids.ts";
 import { inTheSimulator, type MembershipBench, onSockets } from "./bench.ts";
 
 const benches: readonly (readonly [string, () => MembershipBench])[] = [

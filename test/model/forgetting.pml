@@ -43,7 +43,7 @@
 #define QUORUM(set, l) ((MEMBERSHIP(l) == AFTER || MAJORITY(set, OLD)) && (MEMBERSHIP(l) == BEFORE || MAJORITY(set, NEW)))
 #define FIRST_ENTRY 4
 
-/* src/raft/leader/membership-change.ts */
+/* src/core/raft/leader/membership-change.ts */
 #define IS_SIMPLE (COUNT(OLD ^ NEW) == 1 && (NO_JOINT || COUNT(OLD & NEW) % 2 == 1))
 
 #define FOLLOWER 0
@@ -276,7 +276,7 @@ proctype server(byte me) provided (!isOver) {
   :: d_step { HAS(MOVED, me) && faults < FAULTS && state[me] == WHOLE -> restart(ASKS_TERMS); skip }
   :: atomic { HAS(CUT, me) && faults < FAULTS -> shorten(entries[me]); d_step { restart(LOST_END); skip } }
 
-  /* ---- recovery with a leader (src/raft/lost-entries.ts) ---- */
+  /* ---- recovery with a leader (src/core/raft/lost-entries.ts) ---- */
 
   :: atomic {
        role[me] == LEADER && faults > 0 -> select(n : 0 .. N - 1);
@@ -296,7 +296,7 @@ proctype server(byte me) provided (!isOver) {
        state[me] = WHOLE; forgetAnswers(); offered[me] = (NO_NEW_NUMBER -> offered[me] : 0)
      }
 
-  /* ---- recovery of a copy without a leader (src/raft/copy.ts) ---- */
+  /* ---- recovery of a copy without a leader (src/core/raft/copy.ts) ---- */
 
   /* The set n names its terms. That changes nothing there, and an early answer is the worst case. So
      they answer in one step, and the answers arrive later. */

@@ -1,12 +1,12 @@
 // What frees space is accepted even while appends wait or the disk is full, because they may wait
 // for the room that it makes.
 import { expect, test } from "vitest";
-import type { Fault } from "../../src/base/faults.ts";
-import type { Instant, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { Appends } from "../../src/node/requests/appends.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Instant, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { Appends } from "../../src/core/node/requests/appends.ts";
 import { Asked } from "./asked.ts";
 import { SETTINGS } from "./node-options.ts";
 

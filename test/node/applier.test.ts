@@ -1,14 +1,14 @@
 // A user's state machine that fails: no entry is skipped, and nothing more is applied.
 
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex } from "../../src/base/ids.ts";
-import { draftIn } from "../../src/entries/control.ts";
-import { type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { Applier } from "../../src/node/replica/applier.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, LogIndex } from "../../src/core/base/ids.ts";
+import { draftIn } from "../../src/core/entries/control.ts";
+import { type Entry, headOf, LOG_START } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { Applier } from "../../src/core/node/replica/applier.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { entriesAfter } from "../log/driver.ts";
 
 const NOW = 0 as Instant;

@@ -3,16 +3,16 @@
 import { expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import { millis, type Offset, type WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import type { TransactionChange } from "../../src/entries/transactions.ts";
-import { checkpointFile } from "../../src/log/format/file-names.ts";
-import type { NodeOptions } from "../../src/node/protocol.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { ARCHIVE_LEVEL } from "../../src/core/base/features.ts";
+import { millis, type Offset, type WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import type { TransactionChange } from "../../src/core/entries/transactions.ts";
+import { checkpointFile } from "../../src/core/log/format/file-names.ts";
+import type { NodeOptions } from "../../src/core/node/protocol.ts";
 import { runAlone } from "./lone-node.ts";
 
 const ROUND_MS = 500;

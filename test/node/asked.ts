@@ -1,12 +1,12 @@
 // Replaces the replica in tests of the node's parts: keeps each request, so that the test can
 // answer it at any time.
 
-import type { Instant, LogIndex } from "../../src/base/ids.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import type { LogBase, LogEvent, LogRead } from "../../src/log/protocol.ts";
-import type { Then } from "../../src/node/replica/pending.ts";
-import type { BasePlace, ReadPlace } from "../../src/node/replica.ts";
-import type { ReadVerdict, Verdict } from "../../src/raft/protocol.ts";
+import type { Instant, LogIndex } from "../../src/core/base/ids.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import type { LogBase, LogEvent, LogRead } from "../../src/core/log/protocol.ts";
+import type { Then } from "../../src/core/node/replica/pending.ts";
+import type { BasePlace, ReadPlace } from "../../src/core/node/replica.ts";
+import type { ReadVerdict, Verdict } from "../../src/core/raft/protocol.ts";
 
 type Of<Result> = Result extends unknown ? Omit<Result, "readId" | "proposalId"> : never;
 

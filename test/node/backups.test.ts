@@ -2,13 +2,17 @@
 // is gone or an error ends it.
 
 import { beforeEach, expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { MemberId, Offset, RequestId, Term } from "../../src/base/ids.ts";
-import { after, type Instant, type LogIndex } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint } from "../../src/entries/entry.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { BACKUP_TIME_MAX, type BackupSource, Backups } from "../../src/node/requests/backups.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { MemberId, Offset, RequestId, Term } from "../../src/core/base/ids.ts";
+import { after, type Instant, type LogIndex } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint } from "../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import {
+  BACKUP_TIME_MAX,
+  type BackupSource,
+  Backups,
+} from "../../src/core/node/requests/backups.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
 

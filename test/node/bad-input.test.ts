@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { OverlayDisk } from "../../src/adapters/disk/overlay-disk.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -15,18 +15,18 @@ import {
   type NodeId,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { createNode } from "../../src/node/create-node.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
-import { encodeHello } from "../../src/node/peers/wire/wire.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import type { NodeOptions } from "../../src/node/protocol.ts";
-import type { ClockInbox } from "../../src/ports/clock.ts";
-import type { NetworkInbox } from "../../src/ports/network.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { createNode } from "../../src/core/node/create-node.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
+import { encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import type { NodeOptions } from "../../src/core/node/protocol.ts";
+import type { ClockInbox } from "../../src/core/ports/clock.ts";
+import type { NetworkInbox } from "../../src/core/ports/network.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { SETTINGS } from "./node-options.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-bad-"));

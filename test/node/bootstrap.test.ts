@@ -1,14 +1,14 @@
 // When a cluster is founded, by which node, and with which members.
 
 import { describe, expect, test } from "vitest";
-import type { NodeId } from "../../src/base/ids.ts";
-import { memberId } from "../../src/entries/cluster-members.ts";
-import { decodeFrame } from "../../src/log/format/frame.ts";
-import { bootstrapMembership, founderOf } from "../../src/node/membership/bootstrap.ts";
-import type { Greeting } from "../../src/node/peers/links.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import type { BackupFinding } from "../../src/node/protocol.ts";
-import { BOOTSTRAP_TERM, bootstrapEntries } from "../../src/node/replica/first-entry.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { memberId } from "../../src/core/entries/cluster-members.ts";
+import { decodeFrame } from "../../src/core/log/format/frame.ts";
+import { bootstrapMembership, founderOf } from "../../src/core/node/membership/bootstrap.ts";
+import type { Greeting } from "../../src/core/node/peers/links.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import type { BackupFinding } from "../../src/core/node/protocol.ts";
+import { BOOTSTRAP_TERM, bootstrapEntries } from "../../src/core/node/replica/first-entry.ts";
 import { runAlone } from "./lone-node.ts";
 
 const instance = (digit: string) => digit.repeat(32);

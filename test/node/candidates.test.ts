@@ -1,8 +1,8 @@
 // Which nodes found a cluster, and which membership change is next, as tables of gossip and log.
 
 import { describe, expect, test } from "vitest";
-import type { NodeId, WallMs } from "../../src/base/ids.ts";
-import type { Founding } from "../../src/entries/founding.ts";
+import type { NodeId, WallMs } from "../../src/core/base/ids.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
 import {
   type Candidate,
   type ChangeView,
@@ -13,8 +13,8 @@ import {
   type Seen,
   tagsMismatch,
   tagsOf,
-} from "../../src/node/membership/candidates.ts";
-import type { MemberInfo } from "../../src/ports/client-requests.ts";
+} from "../../src/core/node/membership/candidates.ts";
+import type { MemberInfo } from "../../src/core/ports/client-requests.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };

@@ -1,14 +1,14 @@
 // The next step of a membership change, given the current members and the nodes that answer.
 
 import { describe, expect, test } from "vitest";
-import type { NodeId, WallMs } from "../../src/base/ids.ts";
+import type { NodeId, WallMs } from "../../src/core/base/ids.ts";
 import {
   type Member,
   type MemberProcess,
   memberId,
   membershipOf,
-} from "../../src/entries/cluster-members.ts";
-import { type Change, planChange } from "../../src/node/membership/change-plan.ts";
+} from "../../src/core/entries/cluster-members.ts";
+import { type Change, planChange } from "../../src/core/node/membership/change-plan.ts";
 import { naming } from "../naming.ts";
 
 const member = (name: string, instance = "1"): Member => {

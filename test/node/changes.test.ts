@@ -1,7 +1,7 @@
 // Which membership changes a leader begins by itself, and when they wait for others.
 
 import { expect, test } from "vitest";
-import type { Fault } from "../../src/base/faults.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
 import {
   type Instant,
   type LogIndex,
@@ -12,11 +12,11 @@ import {
   type RequestId,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { type Member, memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { Changes } from "../../src/node/membership/changes.ts";
-import { OutputDraft } from "../../src/node/output.ts";
+} from "../../src/core/base/ids.ts";
+import { type Member, memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import { Changes } from "../../src/core/node/membership/changes.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
 
 const member = (name: string, instance = "1"): Member => {
   return { id: memberId(name as NodeId, instance.repeat(32)), address: `${name}:1` };

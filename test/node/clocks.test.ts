@@ -2,9 +2,9 @@
 // an hour has passed.
 
 import { describe, expect, test } from "vitest";
-import { type Instant, type MemberId, millis, type WallMs } from "../../src/base/ids.ts";
-import { LEAP_MS } from "../../src/log/retention/retention.ts";
-import { Clocks } from "../../src/node/duties/clocks.ts";
+import { type Instant, type MemberId, millis, type WallMs } from "../../src/core/base/ids.ts";
+import { LEAP_MS } from "../../src/core/log/retention/retention.ts";
+import { Clocks } from "../../src/core/node/duties/clocks.ts";
 
 const MEMBERS = ["a/1", "b/2", "c/3", "d/4", "e/5"] as MemberId[];
 const TRUE = 1_900_000_000_000;

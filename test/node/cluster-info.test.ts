@@ -1,9 +1,9 @@
 // Which nodes may exchange messages, for every pair of cases.
 
 import { describe, expect, test } from "vitest";
-import type { NodeId, WallMs } from "../../src/base/ids.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { type ClusterInfo, clusterMismatch } from "../../src/node/peers/cluster-info.ts";
+import type { NodeId, WallMs } from "../../src/core/base/ids.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import { type ClusterInfo, clusterMismatch } from "../../src/core/node/peers/cluster-info.ts";
 
 const [LABEL, OTHER_LABEL] = ["1".repeat(32), "2".repeat(32)];
 const name = "a" as NodeId;

@@ -1,12 +1,12 @@
 // Which messages of a peer have an entry from which records were removed.
 
 import { expect, test } from "vitest";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { compactedFrame, sealFrame } from "../../src/log/format/frame.ts";
-import type { PeerPayload } from "../../src/node/peers/wire/wire.ts";
-import { hasCompactedEntry } from "../../src/node/requests/compacted-entries.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { type Entry, headOf, LOG_START } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { compactedFrame, sealFrame } from "../../src/core/log/format/frame.ts";
+import type { PeerPayload } from "../../src/core/node/peers/wire/wire.ts";
+import { hasCompactedEntry } from "../../src/core/node/requests/compacted-entries.ts";
 
 const partition = { id: 1 as PartitionId, offset: 0 as Offset, count: 1 };
 const records = draftOf([{ value: new Uint8Array(9) }], 5 as WallMs);

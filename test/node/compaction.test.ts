@@ -1,7 +1,7 @@
 // When partitions are compacted, and when the deletion of a key may go.
 
 import { expect, test } from "vitest";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
 import type {
   Instant,
   LogIndex,
@@ -10,14 +10,14 @@ import type {
   Offset,
   PartitionId,
   WallMs,
-} from "../../src/base/ids.ts";
-import type { Draft, Entry } from "../../src/entries/entry.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import type { LogRead } from "../../src/log/protocol.ts";
-import { Compacting } from "../../src/node/duties/compaction.ts";
-import type { Replica } from "../../src/node/replica.ts";
+} from "../../src/core/base/ids.ts";
+import type { Draft, Entry } from "../../src/core/entries/entry.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import type { LogRead } from "../../src/core/log/protocol.ts";
+import { Compacting } from "../../src/core/node/duties/compaction.ts";
+import type { Replica } from "../../src/core/node/replica.ts";
 
 const MINUTE = 60_000_000;
 const P1 = 1 as PartitionId;

@@ -3,13 +3,18 @@
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import { millis, type WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { type Draft, type Entry, FRAME_HEADER_BYTES, GZIP_CODEC } from "../../src/entries/entry.ts";
-import { unpackedLengthOf } from "../../src/entries/entry-records.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import { millis, type WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import {
+  type Draft,
+  type Entry,
+  FRAME_HEADER_BYTES,
+  GZIP_CODEC,
+} from "../../src/core/entries/entry.ts";
+import { unpackedLengthOf } from "../../src/core/entries/entry-records.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;

@@ -4,13 +4,13 @@ import { expect, test } from "vitest";
 import type { Answer } from "../../sim/cluster/requests.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { GroupRequest } from "../../src/groups/group-requests.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import type { Instant, Offset, PartitionId, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { GroupRequest } from "../../src/core/groups/group-requests.ts";
 import { runAlone } from "./lone-node.ts";
 
 /** The request for an entry with this content. */

@@ -8,14 +8,14 @@ import {
   type Offset,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { type Draft, headOf } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import type { PartitionExcess } from "../../src/log/retention/retention.ts";
-import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
-import type { Then } from "../../src/node/replica/pending.ts";
-import { State } from "../../src/state/state.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { type Draft, headOf } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import type { PartitionExcess } from "../../src/core/log/retention/retention.ts";
+import { TopicRetention } from "../../src/core/node/duties/topic-retention.ts";
+import type { Then } from "../../src/core/node/replica/pending.ts";
+import { State } from "../../src/core/state/state.ts";
 
 test("the node's age limit is applied to archived records of default", () => {
   const [now, time, term] = [0 as Instant, 0 as WallMs, 1 as Term];

@@ -1,12 +1,12 @@
 // A leader proposes the digest of a sealed segment again if Raft has refused it.
 
 import { expect, test } from "vitest";
-import { type Instant, type LogIndex, NEVER } from "../../src/base/ids.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import type { NodeOptions } from "../../src/node/protocol.ts";
-import { LogComparison } from "../../src/node/repair/log-comparison.ts";
-import type { Then } from "../../src/node/replica/pending.ts";
+import { type Instant, type LogIndex, NEVER } from "../../src/core/base/ids.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import type { NodeOptions } from "../../src/core/node/protocol.ts";
+import { LogComparison } from "../../src/core/node/repair/log-comparison.ts";
+import type { Then } from "../../src/core/node/replica/pending.ts";
 import { SETTINGS } from "./node-options.ts";
 
 const at = (ms: number) => (ms * 1000) as Instant;

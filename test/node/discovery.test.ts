@@ -2,17 +2,21 @@
 // alone removes no member.
 
 import { expect, test } from "vitest";
-import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
+import type { Instant, LogIndex, MemberId, NodeId, WallMs } from "../../src/core/base/ids.ts";
+import { millis } from "../../src/core/base/ids.ts";
 import {
   type Member,
   type MemberProcess,
   memberId,
   membershipOf,
-} from "../../src/entries/cluster-members.ts";
-import { type Seen, tagsOf } from "../../src/node/membership/candidates.ts";
-import { Discovery, type DiscoveryView, ownTags } from "../../src/node/membership/discovery.ts";
-import type { MemberInfo, NodeStatus } from "../../src/ports/client-requests.ts";
+} from "../../src/core/entries/cluster-members.ts";
+import { type Seen, tagsOf } from "../../src/core/node/membership/candidates.ts";
+import {
+  Discovery,
+  type DiscoveryView,
+  ownTags,
+} from "../../src/core/node/membership/discovery.ts";
+import type { MemberInfo, NodeStatus } from "../../src/core/ports/client-requests.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const SIDE = { clusterId: CLUSTER, founding: null, joinsAny: false };

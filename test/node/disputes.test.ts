@@ -2,12 +2,12 @@
 // right, and without a majority none is called wrong.
 
 import { beforeEach, expect, test } from "vitest";
-import { type Instant, type LogIndex, type MemberId, NEVER } from "../../src/base/ids.ts";
-import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
-import type { SegmentDigest } from "../../src/entries/entry.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { type DisputeSource, Disputes } from "../../src/node/repair/disputes.ts";
-import { changeTo } from "../../src/raft/leader/membership-change.ts";
+import { type Instant, type LogIndex, type MemberId, NEVER } from "../../src/core/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { SegmentDigest } from "../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { type DisputeSource, Disputes } from "../../src/core/node/repair/disputes.ts";
+import { changeTo } from "../../src/core/raft/leader/membership-change.ts";
 
 const T0 = 1_000_000 as Instant;
 const [a, b, c] = ["a" as MemberId, "b" as MemberId, "c" as MemberId];

@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 
-import { type Instant, NEVER } from "../../src/base/ids.ts";
-import { Duties, type Duty } from "../../src/node/duties/duties.ts";
+import { type Instant, NEVER } from "../../src/core/base/ids.ts";
+import { Duties, type Duty } from "../../src/core/node/duties/duties.ts";
 
 /** A duty that counts how often it is asked for its deadline. */
 class Counted implements Duty {

@@ -1,7 +1,7 @@
 // Corrupt entries that peers replace: which peer is asked for which frame, which answers are
 // accepted, and what a peer sends.
 import { describe, expect, test } from "vitest";
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -11,18 +11,18 @@ import {
   type NodeId,
   type Offset,
   type Position,
-} from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import type { LogEvent } from "../../src/log/protocol.ts";
-import type { CorruptEntry } from "../../src/log/repair/corrupt-entries.ts";
-import { Segment } from "../../src/log/segment.ts";
-import type { FrameMessage } from "../../src/node/peers/wire/frame-wire.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { EntryRepair } from "../../src/node/repair/entry-repair.ts";
-import type { RaftEvent } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import type { LogEvent } from "../../src/core/log/protocol.ts";
+import type { CorruptEntry } from "../../src/core/log/repair/corrupt-entries.ts";
+import { Segment } from "../../src/core/log/segment.ts";
+import type { FrameMessage } from "../../src/core/node/peers/wire/frame-wire.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { EntryRepair } from "../../src/core/node/repair/entry-repair.ts";
+import type { RaftEvent } from "../../src/core/raft/protocol.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
 

@@ -1,12 +1,12 @@
 // What leaves the tables of the state, on one node in virtual time.
 
 import { expect, test } from "vitest";
-import type { Offset, PartitionId } from "../../src/base/ids.ts";
-import type { SettingChanges } from "../../src/entries/cluster-settings.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control, Draft } from "../../src/entries/entry.ts";
-import { draftOf, TRANSIENT_EPOCH_MIN } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
+import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { SettingChanges } from "../../src/core/entries/cluster-settings.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control, Draft } from "../../src/core/entries/entry.ts";
+import { draftOf, TRANSIENT_EPOCH_MIN } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { runAlone } from "./lone-node.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];

@@ -1,8 +1,8 @@
 // How far the feature level rises by itself, and that no setting lowers it.
 
 import { expect, test } from "vitest";
-import type { RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
+import type { RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
 import { runAlone } from "./lone-node.ts";
 
 test("a setting below the cluster's level causes one warning", () => {

@@ -3,11 +3,11 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { longFetch, type ShortFetch, shortAnswer } from "../../sim/cluster/requests.ts";
-import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { Fetches } from "../../src/node/requests/fetches.ts";
-import type { FoundPartition } from "../../src/state/topic-state.ts";
+import type { Instant, LogIndex, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { Fetches } from "../../src/core/node/requests/fetches.ts";
+import type { FoundPartition } from "../../src/core/state/topic-state.ts";
 import { Asked } from "./asked.ts";
 
 const NOW = 0 as Instant;

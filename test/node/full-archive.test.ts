@@ -2,14 +2,14 @@
 
 import { describe, expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
-import { millis, type Offset, type WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { Disk } from "../../src/ports/disk.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { ARCHIVE_LEVEL } from "../../src/core/base/features.ts";
+import { millis, type Offset, type WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
 import { runAlone } from "./lone-node.ts";
 
 const TIME = WALL_AT_START_MS as WallMs;

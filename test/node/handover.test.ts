@@ -1,9 +1,9 @@
 // To which voter a leader with a problem hands over, and how often it tries.
 import { expect, test } from "vitest";
-import { type Instant, millis } from "../../src/base/ids.ts";
-import type { Condition } from "../../src/base/problems.ts";
-import type { NodeContext } from "../../src/node/context.ts";
-import { Handover } from "../../src/node/health/handover.ts";
+import { type Instant, millis } from "../../src/core/base/ids.ts";
+import type { Condition } from "../../src/core/base/problems.ts";
+import type { NodeContext } from "../../src/core/node/context.ts";
+import { Handover } from "../../src/core/node/health/handover.ts";
 
 /** A leader whose offers all fail. c has more room than b. */
 function leading(own: Condition[], peers: Record<string, Condition[]>, fillsFirst = true) {

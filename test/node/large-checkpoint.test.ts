@@ -1,7 +1,7 @@
 // A checkpoint of a large state is encoded in steps, and taken less often.
 
 import { expect, test } from "vitest";
-import { equalBytes } from "../../src/base/encoding/bytes.ts";
+import { equalBytes } from "../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LogIndex,
@@ -10,15 +10,15 @@ import {
   type PartitionId,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { type Control, headOf } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { LogEvent } from "../../src/log/protocol.ts";
-import { Checkpoints } from "../../src/node/replica/checkpoints.ts";
-import type { Storage } from "../../src/node/replica/storage.ts";
-import { State } from "../../src/state/state.ts";
-import { sorted, withoutPauses } from "../../src/state/steps.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { type Control, headOf } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { LogEvent } from "../../src/core/log/protocol.ts";
+import { Checkpoints } from "../../src/core/node/replica/checkpoints.ts";
+import type { Storage } from "../../src/core/node/replica/storage.ts";
+import { State } from "../../src/core/state/state.ts";
+import { sorted, withoutPauses } from "../../src/core/state/steps.ts";
 
 const nameOf = (nth: number) => `${nth}`.padStart(200, "t");
 

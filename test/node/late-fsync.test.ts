@@ -5,8 +5,8 @@ import { expect, test } from "vitest";
 import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import { indexOfCheckpoint } from "../../src/log/format/file-names.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { indexOfCheckpoint } from "../../src/core/log/format/file-names.ts";
 
 test("A leader begins the checkpoint for a trim after its late fsync, without a heartbeat", () => {
   const plan = planOf({

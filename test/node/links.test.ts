@@ -2,7 +2,7 @@
 // the time.
 
 import { describe, expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -11,14 +11,14 @@ import {
   NEVER,
   type NodeId,
   type Term,
-} from "../../src/base/ids.ts";
-import { memberId, peerIdentity } from "../../src/entries/cluster-members.ts";
-import type { ClusterInfo } from "../../src/node/peers/cluster-info.ts";
-import { Links, type LinksOutput } from "../../src/node/peers/links.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
-import { decodeMessage, encodeHello, type Hello } from "../../src/node/peers/wire/wire.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import { memberId, peerIdentity } from "../../src/core/entries/cluster-members.ts";
+import type { ClusterInfo } from "../../src/core/node/peers/cluster-info.ts";
+import { Links, type LinksOutput } from "../../src/core/node/peers/links.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
+import { decodeMessage, encodeHello, type Hello } from "../../src/core/node/peers/wire/wire.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const OTHER_CLUSTER = "ffffffffffffffffffffffffffffffff";

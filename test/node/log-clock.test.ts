@@ -1,13 +1,13 @@
 // When a leader sets log time back, after wrong clocks that were months ahead were accepted.
 
 import { expect, test } from "vitest";
-import type { Instant, LogIndex, MemberId, WallMs } from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { LEAP_MS } from "../../src/log/retention/retention.ts";
-import { Clocks } from "../../src/node/duties/clocks.ts";
-import { LogClock } from "../../src/node/duties/log-clock.ts";
+import type { Instant, LogIndex, MemberId, WallMs } from "../../src/core/base/ids.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { LEAP_MS } from "../../src/core/log/retention/retention.ts";
+import { Clocks } from "../../src/core/node/duties/clocks.ts";
+import { LogClock } from "../../src/core/node/duties/log-clock.ts";
 
 const TRUE = 1_900_000_000_000;
 const MONTHS = 200 * LEAP_MS;

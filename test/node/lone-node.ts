@@ -4,17 +4,17 @@ import { shortAnswer } from "../../sim/cluster/requests.ts";
 import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import { millis, type NodeId, type RequestId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { createNode } from "../../src/node/create-node.ts";
-import type { NodeHost, Recorder } from "../../src/node/ports.ts";
-import type { NodeOptions } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
-import type { Disk } from "../../src/ports/disk.ts";
-import type { ObjectStorePort } from "../../src/ports/object-store.ts";
-import type { Packing } from "../../src/ports/packing.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import { millis, type NodeId, type RequestId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { createNode } from "../../src/core/node/create-node.ts";
+import type { NodeHost, Recorder } from "../../src/core/node/ports.ts";
+import type { NodeOptions } from "../../src/core/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/core/ports/client-requests.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
+import type { ObjectStorePort } from "../../src/core/ports/object-store.ts";
+import type { Packing } from "../../src/core/ports/packing.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { SETTINGS } from "./node-options.ts";
 
 /** In virtual time. A test's own timeout cannot end a loop that never yields. */

@@ -2,15 +2,15 @@
 // was told of may be the reason.
 
 import { describe, expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, type MemberId, millis, type NodeId } from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import { LOG_START, type LogPoint } from "../../src/entries/entry.ts";
-import { NO_TOPICS } from "../../src/log/retention/trimmed.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import type { RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { LostTrims } from "../../src/node/repair/lost-trims.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, type MemberId, millis, type NodeId } from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { LOG_START, type LogPoint } from "../../src/core/entries/entry.ts";
+import { NO_TOPICS } from "../../src/core/log/retention/trimmed.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import type { RefillMessage } from "../../src/core/node/peers/wire/refill-wire.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { LostTrims } from "../../src/core/node/repair/lost-trims.ts";
 import { Asked } from "./asked.ts";
 
 const [A, B] = ["a/1", "b/2"] as MemberId[] as [MemberId, MemberId];

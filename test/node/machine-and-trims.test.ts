@@ -3,12 +3,12 @@
 
 import { expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import type { Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import type { Disk } from "../../src/ports/disk.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;

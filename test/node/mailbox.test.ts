@@ -3,9 +3,9 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import type { LinkId, RequestId } from "../../src/base/ids.ts";
-import { MAIL_CLASSES, Mailbox, type MailClass } from "../../src/node/mailbox.ts";
-import type { NodeEvent } from "../../src/node/protocol.ts";
+import type { LinkId, RequestId } from "../../src/core/base/ids.ts";
+import { MAIL_CLASSES, Mailbox, type MailClass } from "../../src/core/node/mailbox.ts";
+import type { NodeEvent } from "../../src/core/node/protocol.ts";
 
 const numbered = (link: number): NodeEvent => {
   return { kind: "link-closed", link: link as LinkId, why: "" };

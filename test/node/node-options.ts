@@ -1,7 +1,7 @@
 // The options of whole nodes in tests, except names and addresses.
 
-import { millis } from "../../src/base/ids.ts";
-import type { NodeOptions } from "../../src/node/protocol.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import type { NodeOptions } from "../../src/core/node/protocol.ts";
 
 const MIB = 1024 * 1024;
 

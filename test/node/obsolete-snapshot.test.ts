@@ -2,9 +2,9 @@
 // the snapshot to the log again, and an idle cluster has no further commit that would remove its file.
 
 import { expect, onTestFinished, test, vi } from "vitest";
-import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import { type Instant, type LogIndex, NO_INDEX } from "../../src/base/ids.ts";
-import { Replica } from "../../src/node/replica.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, type LogIndex, NO_INDEX } from "../../src/core/base/ids.ts";
+import { Replica } from "../../src/core/node/replica.ts";
 import { runAlone } from "./lone-node.ts";
 
 test("the log receives a snapshot only if that is ahead of the committed entries", () => {

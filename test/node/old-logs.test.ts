@@ -2,9 +2,9 @@
 
 import { expect, test } from "vitest";
 
-import type { Instant, LogIndex, MemberId, Term } from "../../src/base/ids.ts";
-import { OldLogs } from "../../src/node/before-archive/old-logs.ts";
-import type { Replica } from "../../src/node/replica.ts";
+import type { Instant, LogIndex, MemberId, Term } from "../../src/core/base/ids.ts";
+import { OldLogs } from "../../src/core/node/before-archive/old-logs.ts";
+import type { Replica } from "../../src/core/node/replica.ts";
 
 const DAY = 1440;
 const NOW = 30 * DAY;

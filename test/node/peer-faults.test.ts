@@ -1,7 +1,7 @@
 // How peers that send impossible messages are logged: once a minute each, and a limited number.
 import { describe, expect, test } from "vitest";
-import { type Instant, millis } from "../../src/base/ids.ts";
-import { PeerFaults } from "../../src/node/peers/peer-faults.ts";
+import { type Instant, millis } from "../../src/core/base/ids.ts";
+import { PeerFaults } from "../../src/core/node/peers/peer-faults.ts";
 
 const at = (seconds: number) => millis(seconds * 1000) as number as Instant;
 

@@ -2,13 +2,13 @@
 // node is a real one on the simulator's clock and disk.
 
 import { beforeEach, expect, test, vi } from "vitest";
-import { decodeUtf8, encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { millis, type WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { bodyOf, type Draft, isEmptied } from "../../src/entries/entry.ts";
-import { decodeBatch, draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { Compacting } from "../../src/node/duties/compaction.ts";
+import { decodeUtf8, encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { millis, type WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { bodyOf, type Draft, isEmptied } from "../../src/core/entries/entry.ts";
+import { decodeBatch, draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import { Compacting } from "../../src/core/node/duties/compaction.ts";
 import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;

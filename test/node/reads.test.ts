@@ -2,7 +2,7 @@
 // deadline passes.
 
 import { expect, test } from "vitest";
-import type { Fault } from "../../src/base/faults.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
 import {
   type Instant,
   type LogIndex,
@@ -12,11 +12,11 @@ import {
   type Offset,
   type PartitionId,
   type RequestId,
-} from "../../src/base/ids.ts";
-import type { TopicPlace } from "../../src/entries/topics.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { Reads } from "../../src/node/requests/reads.ts";
-import type { State } from "../../src/state/state.ts";
+} from "../../src/core/base/ids.ts";
+import type { TopicPlace } from "../../src/core/entries/topics.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { Reads } from "../../src/core/node/requests/reads.ts";
+import type { State } from "../../src/core/state/state.ts";
 import { Asked } from "./asked.ts";
 
 const at = (micros: number) => micros as Instant;

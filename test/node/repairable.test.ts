@@ -1,11 +1,11 @@
 // Which members may have their log repaired by peers: those that the others can do without, as far
 // as the rest of the log shows.
 import { expect, test } from "vitest";
-import type { MemberId, NodeId } from "../../src/base/ids.ts";
-import { type Membership, memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { type EntryHead, LOG_START } from "../../src/entries/entry.ts";
-import { mayRepair } from "../../src/node/repair/repairable.ts";
-import { changeTo } from "../../src/raft/leader/membership-change.ts";
+import type { MemberId, NodeId } from "../../src/core/base/ids.ts";
+import { type Membership, memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type EntryHead, LOG_START } from "../../src/core/entries/entry.ts";
+import { mayRepair } from "../../src/core/node/repair/repairable.ts";
+import { changeTo } from "../../src/core/raft/leader/membership-change.ts";
 import { membershipEntry } from "../raft/subject.ts";
 
 const identity = { clusterId: "c1", nodeName: "n1" as NodeId, instanceId: "0a".repeat(16) };

@@ -8,16 +8,16 @@ import {
   NEVER,
   type Offset,
   type WallMs,
-} from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import type { Retained, RetentionLimits } from "../../src/log/retention/retention.ts";
-import { LEAP_MS } from "../../src/log/retention/retention.ts";
-import { Clocks } from "../../src/node/duties/clocks.ts";
-import { Duties } from "../../src/node/duties/duties.ts";
-import { Retention } from "../../src/node/duties/retention.ts";
-import type { Then } from "../../src/node/replica/pending.ts";
-import type { Verdict } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import type { Retained, RetentionLimits } from "../../src/core/log/retention/retention.ts";
+import { LEAP_MS } from "../../src/core/log/retention/retention.ts";
+import { Clocks } from "../../src/core/node/duties/clocks.ts";
+import { Duties } from "../../src/core/node/duties/duties.ts";
+import { Retention } from "../../src/core/node/duties/retention.ts";
+import type { Then } from "../../src/core/node/replica/pending.ts";
+import type { Verdict } from "../../src/core/raft/protocol.ts";
 import { SETTINGS } from "./node-options.ts";
 
 const TRUE = 1_900_000_000_000;

@@ -2,8 +2,13 @@
 // trims it meanwhile, and to a receiver that is slow, has no room, or restarts.
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { concat, equalBytes, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
+import {
+  concat,
+  equalBytes,
+  type FrozenBytes,
+  freeze,
+} from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import type {
   Instant,
   LinkId,
@@ -13,17 +18,20 @@ import type {
   Offset,
   Term,
   WallMs,
-} from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import { CHECKPOINT_HEADER_BYTES } from "../../src/log/format/checkpoint.ts";
-import { incomingFile } from "../../src/log/format/file-names.ts";
-import { OutputDraft } from "../../src/node/output.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { PART_BYTES_MAX, type SnapshotMessage } from "../../src/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { type ReceiverState, Snapshots } from "../../src/node/transfer/snapshots.ts";
-import type { RaftEvent } from "../../src/raft/protocol.ts";
+} from "../../src/core/base/ids.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { CHECKPOINT_HEADER_BYTES } from "../../src/core/log/format/checkpoint.ts";
+import { incomingFile } from "../../src/core/log/format/file-names.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import {
+  PART_BYTES_MAX,
+  type SnapshotMessage,
+} from "../../src/core/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { type ReceiverState, Snapshots } from "../../src/core/node/transfer/snapshots.ts";
+import type { RaftEvent } from "../../src/core/raft/protocol.ts";
 import { openedLog, reopened } from "../log/driver.ts";
 import { naming } from "../naming.ts";
 import { Asked } from "./asked.ts";

@@ -1,9 +1,9 @@
 // When a member that has installed a snapshot withholds a compacted partition. The sender has
 // dropped no tombstone in these cases, but another member may have.
 import { expect, test } from "vitest";
-import { installedAt } from "../../src/log/archive/manifest.ts";
-import { EMPTY_SUMMARY } from "../../src/log/archive/summary.ts";
-import { StaleKeys } from "../../src/node/replica/stale-keys.ts";
+import { installedAt } from "../../src/core/log/archive/manifest.ts";
+import { EMPTY_SUMMARY } from "../../src/core/log/archive/summary.ts";
+import { StaleKeys } from "../../src/core/node/replica/stale-keys.ts";
 
 const HOUR = 3_600_000;
 const topic = { name: "users", partitions: [1], settings: { tombstoneMs: 24 * HOUR } };

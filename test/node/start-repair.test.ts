@@ -1,7 +1,7 @@
 // Lost entries that are fetched from peers: from the leader first, then from others in turn, and
 // only committed ones.
 import { describe, expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LinkId,
@@ -11,14 +11,14 @@ import {
   NEVER,
   type NodeId,
   type Term,
-} from "../../src/base/ids.ts";
-import { membershipOf } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import type { LogEvent, WantedEntries } from "../../src/log/protocol.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { encodeRefill, type RefillMessage } from "../../src/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import { StartRepair } from "../../src/node/repair/start-repair.ts";
+} from "../../src/core/base/ids.ts";
+import { membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import type { LogEvent, WantedEntries } from "../../src/core/log/protocol.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeRefill, type RefillMessage } from "../../src/core/node/peers/wire/refill-wire.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { StartRepair } from "../../src/core/node/repair/start-repair.ts";
 import { entriesAfter } from "../log/driver.ts";
 import { Asked } from "./asked.ts";
 

@@ -1,7 +1,7 @@
 // A node that was asked to stop takes no more requests, whatever it was doing.
 
 import { expect, test } from "vitest";
-import type { Micros, RequestId } from "../../src/base/ids.ts";
+import type { Micros, RequestId } from "../../src/core/base/ids.ts";
 import { runAlone } from "./lone-node.ts";
 
 test("a node that is stopped while it opens its log never serves, and answers requests", () => {

@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 
-import type { Instant, LogIndex, WriteId } from "../../src/base/ids.ts";
-import { SyncTimes } from "../../src/node/replica/sync-times.ts";
+import type { Instant, LogIndex, WriteId } from "../../src/core/base/ids.ts";
+import { SyncTimes } from "../../src/core/node/replica/sync-times.ts";
 
 const index = (value: number) => value as LogIndex;
 const write = (value: number) => value as WriteId;

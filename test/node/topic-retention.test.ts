@@ -1,13 +1,13 @@
 // The leader trims the partitions whose topics have limits, and only what is committed.
 
 import { beforeEach, expect, test } from "vitest";
-import { type Instant, NEVER, type WallMs } from "../../src/base/ids.ts";
-import { withStandards } from "../../src/entries/cluster-settings.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { PartitionExcess } from "../../src/log/retention/retention.ts";
-import { TopicRetention } from "../../src/node/duties/topic-retention.ts";
-import type { Then } from "../../src/node/replica/pending.ts";
+import { type Instant, NEVER, type WallMs } from "../../src/core/base/ids.ts";
+import { withStandards } from "../../src/core/entries/cluster-settings.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { PartitionExcess } from "../../src/core/log/retention/retention.ts";
+import { TopicRetention } from "../../src/core/node/duties/topic-retention.ts";
+import type { Then } from "../../src/core/node/replica/pending.ts";
 
 const HOUR = 3_600_000;
 const at = (seconds: number) => (seconds * 1_000_000) as Instant;

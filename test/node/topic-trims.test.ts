@@ -3,14 +3,14 @@
 
 import { expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import type { LogIndex, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { ClientRequest } from "../../src/ports/client-requests.ts";
-import type { Disk } from "../../src/ports/disk.ts";
-import { State } from "../../src/state/state.ts";
+import type { LogIndex, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { ClientRequest } from "../../src/core/ports/client-requests.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
+import { State } from "../../src/core/state/state.ts";
 import { runAlone } from "./lone-node.ts";
 
 const NOW = 5 as WallMs;

@@ -1,12 +1,12 @@
 // The leader's duty for transactions, on one node in virtual time.
 
 import { expect, test } from "vitest";
-import type { Offset, PartitionId, RequestId, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import type { ProducerChange } from "../../src/entries/transactions.ts";
-import { TRANSACTION_PARTITIONS_MAX } from "../../src/state/transactions/transactions.ts";
+import type { Offset, PartitionId, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import type { ProducerChange } from "../../src/core/entries/transactions.ts";
+import { TRANSACTION_PARTITIONS_MAX } from "../../src/core/state/transactions/transactions.ts";
 import { runAlone } from "./lone-node.ts";
 
 const own = { id: "a", by: { producerId: 7, epoch: 0 } };

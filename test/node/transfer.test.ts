@@ -1,7 +1,7 @@
 // Both ends of a transfer of frames, with a list in place of each log and a network that misbehaves.
 
 import { expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
 import type {
   Instant,
   LogIndex,
@@ -10,20 +10,23 @@ import type {
   NodeId,
   Term,
   WallMs,
-} from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { clockDraft, type Entry, headOf, LOG_START } from "../../src/entries/entry.ts";
-import { EMPTY_SUMMARY } from "../../src/log/archive/summary.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import type { NodeContext } from "../../src/node/context.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { WINDOW_PARTS } from "../../src/node/peers/wire/snapshot-wire.ts";
-import { encodeTransfer, type TransferMessage } from "../../src/node/peers/wire/transfer-wire.ts";
-import { decodeMessage } from "../../src/node/peers/wire/wire.ts";
-import type { Replica } from "../../src/node/replica.ts";
-import { Download } from "../../src/node/transfer/download.ts";
-import { PinBudget } from "../../src/node/transfer/pin-budget.ts";
-import { Uploads } from "../../src/node/transfer/uploads.ts";
+} from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { clockDraft, type Entry, headOf, LOG_START } from "../../src/core/entries/entry.ts";
+import { EMPTY_SUMMARY } from "../../src/core/log/archive/summary.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import type { NodeContext } from "../../src/core/node/context.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { WINDOW_PARTS } from "../../src/core/node/peers/wire/snapshot-wire.ts";
+import {
+  encodeTransfer,
+  type TransferMessage,
+} from "../../src/core/node/peers/wire/transfer-wire.ts";
+import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import type { Replica } from "../../src/core/node/replica.ts";
+import { Download } from "../../src/core/node/transfer/download.ts";
+import { PinBudget } from "../../src/core/node/transfer/pin-budget.ts";
+import { Uploads } from "../../src/core/node/transfer/uploads.ts";
 import { cases } from "../effort.ts";
 
 const PEER = "peer" as MemberId;

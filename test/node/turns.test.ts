@@ -3,10 +3,10 @@
 
 import { expect, test } from "vitest";
 
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import type { OpId } from "../../src/base/ids.ts";
-import type { NodeEvent } from "../../src/node/protocol.ts";
-import type { Disk, DiskInbox } from "../../src/ports/disk.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import type { OpId } from "../../src/core/base/ids.ts";
+import type { NodeEvent } from "../../src/core/node/protocol.ts";
+import type { Disk, DiskInbox } from "../../src/core/ports/disk.ts";
 import { runAlone } from "./lone-node.ts";
 
 /** What a node is told of an operation; null for a completion that never comes. */

@@ -1,8 +1,8 @@
 // The retention of `default` while two of three voters run an earlier build, which reports no settings.
 
 import { expect, test } from "vitest";
-import { EMPTY_SETUP } from "../../src/base/member-setup.ts";
-import { VoterSettings } from "../../src/node/health/voter-settings.ts";
+import { EMPTY_SETUP } from "../../src/core/base/member-setup.ts";
+import { VoterSettings } from "../../src/core/node/health/voter-settings.ts";
 
 const OURS = { "record-limits-differ": "ours" };
 

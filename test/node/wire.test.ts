@@ -2,17 +2,17 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { concat, freeze, hexOf } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import { type DigestMessage, encodeDigest } from "../../src/node/peers/wire/digest-wire.ts";
-import { encodeFrame, type FrameMessage } from "../../src/node/peers/wire/frame-wire.ts";
-import { RouteBytes } from "../../src/node/peers/wire/head.ts";
-import { encodeRaft } from "../../src/node/peers/wire/raft-wire.ts";
-import { decodeMessage, encodeHello } from "../../src/node/peers/wire/wire.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import { concat, freeze, hexOf } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import { type DigestMessage, encodeDigest } from "../../src/core/node/peers/wire/digest-wire.ts";
+import { encodeFrame, type FrameMessage } from "../../src/core/node/peers/wire/frame-wire.ts";
+import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
+import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 const route = new RouteBytes({
   clusterId: "00112233445566778899aabbccddeeff",

@@ -8,30 +8,30 @@ import { SimClock, SimWall, WALL_AT_START_MS } from "../../sim/world/sim-clock.t
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { SIM_STORE_ADDRESS, SimStore, type StoreSettings } from "../../sim/world/sim-store.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import {
   type LinkId,
   millis,
   type NodeId,
   type RequestId,
   type WallMs,
-} from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control, Draft, Entry } from "../../src/entries/entry.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/entries/topics.ts";
-import { createNode } from "../../src/node/create-node.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import type { NodeOptions, Stopped } from "../../src/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../src/ports/client-requests.ts";
-import type { NetworkInbox } from "../../src/ports/network.ts";
-import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
-import type { FoundPartition } from "../../src/state/topic-state.ts";
+} from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control, Draft, Entry } from "../../src/core/entries/entry.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import { createNode } from "../../src/core/node/create-node.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import type { NodeOptions, Stopped } from "../../src/core/node/protocol.ts";
+import type { Answer, ClientRequest } from "../../src/core/ports/client-requests.ts";
+import type { NetworkInbox } from "../../src/core/ports/network.ts";
+import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
+import type { FoundPartition } from "../../src/core/state/topic-state.ts";
 import { SETTINGS } from "../node/node-options.ts";
 
 const DISK = { operationMeanMicros: 40, syncMeanMicros: 500, slowPerMille: 0, capacityBytes: 0 };

@@ -1,7 +1,7 @@
 // Objects leave the store when nothing needs them, and not before.
 
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
 import { AWAY, Cluster, isUpload, range } from "./cluster.ts";
 
 const KEEP_MS = 8000;

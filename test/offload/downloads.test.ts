@@ -1,9 +1,9 @@
 // What readers of offloaded records download: with more partitions than the cache holds, and around bad objects.
 
 import { expect, test } from "vitest";
-import type { LogSizes } from "../../src/base/log-sizes.ts";
-import { onlyEntries } from "../../src/entries/joining/joined-batch.ts";
-import type { StoreResult } from "../../src/ports/object-store.ts";
+import type { LogSizes } from "../../src/core/base/log-sizes.ts";
+import { onlyEntries } from "../../src/core/entries/joining/joined-batch.ts";
+import type { StoreResult } from "../../src/core/ports/object-store.ts";
 import { AWAY, Cluster, range } from "./cluster.ts";
 
 const MISSING: StoreResult = { kind: "failed", reason: "missing", what: "no such key" };

@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { shortAnswer } from "../../sim/cluster/requests.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { TransactionChange } from "../../src/entries/transactions.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { TransactionChange } from "../../src/core/entries/transactions.ts";
 import { AWAY, Cluster, type Member, range } from "./cluster.ts";
 
 const firstOf = (answer: ReturnType<Cluster["read"]>) =>

@@ -5,14 +5,14 @@ import path from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
-import { createNode } from "../../src/exports/node.ts";
-import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import {
   CreateTopics,
   DescribeConfigs,
   IncrementalAlterConfigs,
-} from "../../src/kafka/protocol/topic-apis.ts";
+} from "../../src/api/kafka/protocol/topic-apis.ts";
+import { createNode } from "../../src/exports/node.ts";
+import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { RawClient } from "../kafka/raw-client.ts";
 

@@ -1,13 +1,13 @@
 // Schedules in which a simpler upload would lose records or stall.
 
 import { expect, test } from "vitest";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import { millis } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { bodyOf } from "../../src/entries/entry.ts";
-import { CLUSTER_DEFAULT } from "../../src/entries/topics.ts";
-import { ObjectBuilder } from "../../src/offload/object-builder.ts";
-import type { StoreOperation } from "../../src/ports/object-store.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { bodyOf } from "../../src/core/entries/entry.ts";
+import { CLUSTER_DEFAULT } from "../../src/core/entries/topics.ts";
+import { ObjectBuilder } from "../../src/core/offload/object-builder.ts";
+import type { StoreOperation } from "../../src/core/ports/object-store.ts";
 import { AWAY, Cluster, isUpload, type Member, range } from "./cluster.ts";
 
 const bytesOn = ({ disk }: Member) =>

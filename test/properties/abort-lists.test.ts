@@ -5,17 +5,17 @@
 
 import path from "node:path";
 import { expect, test } from "vitest";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { archivedFrames } from "../../src/backup/offline/archived-frames.ts";
+import { FrameRuns } from "../../src/backup/offline/base-records.ts";
+import { LogFiles } from "../../src/backup/offline/log-files.ts";
+import { newestState } from "../../src/backup/offline/partition-names.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
-import { listedSpanOf } from "../../src/entries/abort-list.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import type { Outcome } from "../../src/entries/transactions.ts";
-import { archivedFrames } from "../../src/offline/archived-frames.ts";
-import { FrameRuns } from "../../src/offline/base-records.ts";
-import { LogFiles } from "../../src/offline/log-files.ts";
-import { newestState } from "../../src/offline/partition-names.ts";
-import type { State } from "../../src/state/state.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { listedSpanOf } from "../../src/core/entries/abort-list.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import type { Outcome } from "../../src/core/entries/transactions.ts";
+import type { State } from "../../src/core/state/state.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "../backup/archived-node.ts";
 import { BUCKET, serveS3 } from "../backup/s3-server.ts";
 import { temporaryFolder } from "../cli/temporary.ts";

@@ -4,10 +4,10 @@
 // files contain.
 import { expect, test } from "vitest";
 
-import type { LogIndex } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { storeFile } from "../../src/log/format/file-names.ts";
-import type { LogOptions } from "../../src/log/protocol.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { storeFile } from "../../src/core/log/format/file-names.ts";
+import type { LogOptions } from "../../src/core/log/protocol.ts";
 import { cases } from "../effort.ts";
 import { Enumeration } from "../log/crash-enumeration.ts";
 import { REPORTED_BY_STATE } from "../log/crash-model.ts";

@@ -8,22 +8,27 @@ import { describe, expect, test } from "vitest";
 import { FileDisk } from "../../src/adapters/disk/file-disk.ts";
 import type { IndexKind } from "../../src/adapters/disk/file-index.ts";
 import { chooseIndex } from "../../src/adapters/disk/index-maps.ts";
-import { assert } from "../../src/base/assert.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex, Offset, Term, WallMs, WriteId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, type LogWrite } from "../../src/entries/entry.ts";
-import { baseOfIndex } from "../../src/log/format/file-names.ts";
-import { Log } from "../../src/log/log.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Instant, LogIndex, Offset, Term, WallMs, WriteId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import {
+  type Entry,
+  LOG_START,
+  type LogPoint,
+  type LogWrite,
+} from "../../src/core/entries/entry.ts";
+import { baseOfIndex } from "../../src/core/log/format/file-names.ts";
+import { Log } from "../../src/core/log/log.ts";
 import type {
   LogEvent,
   LogOpened,
   LogOptions,
   LogRead,
   OpenRefusal,
-} from "../../src/log/protocol.ts";
-import type { Disk } from "../../src/ports/disk.ts";
+} from "../../src/core/log/protocol.ts";
+import type { Disk } from "../../src/core/ports/disk.ts";
 import { INDEX_KINDS } from "../adapters/index-kinds.ts";
 import { until } from "../adapters/peer-end.ts";
 import { directoryImage, RecordingDisk } from "../contract/recording-disk.ts";

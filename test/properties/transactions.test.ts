@@ -10,14 +10,14 @@ import {
   type PartitionId,
   type Term,
   type WallMs,
-} from "../../src/base/ids.ts";
+} from "../../src/core/base/ids.ts";
 import {
   type AbortList,
   abortListDraft,
   decodeAbortList,
   findRange,
-} from "../../src/entries/abort-list.ts";
-import { controlDraft, decodeControl, draftIn, trimOf } from "../../src/entries/control.ts";
+} from "../../src/core/entries/abort-list.ts";
+import { controlDraft, decodeControl, draftIn, trimOf } from "../../src/core/entries/control.ts";
 import {
   type Control,
   clockDraft,
@@ -25,12 +25,16 @@ import {
   type EntryHead,
   FRAME_HEADER_BYTES,
   headOf,
-} from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { markerDraft } from "../../src/entries/transaction-marker.ts";
-import type { Outcome, ProducerEpoch, TransactionChange } from "../../src/entries/transactions.ts";
-import { State } from "../../src/state/state.ts";
-import { ABORTED_RANGES_MAX, EPOCH_MAX } from "../../src/state/transactions/transactions.ts";
+} from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
+import { markerDraft } from "../../src/core/entries/transaction-marker.ts";
+import type {
+  Outcome,
+  ProducerEpoch,
+  TransactionChange,
+} from "../../src/core/entries/transactions.ts";
+import { State } from "../../src/core/state/state.ts";
+import { ABORTED_RANGES_MAX, EPOCH_MAX } from "../../src/core/state/transactions/transactions.ts";
 
 const NOW = 1000 as WallMs;
 const TOPICS = ["s", "t"] as const;

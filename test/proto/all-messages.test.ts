@@ -4,9 +4,9 @@
 import fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, test } from "vitest";
-import { Prng } from "../../src/base/prng.ts";
-import { decodeBatch, encodeBatch } from "../../src/entries/record-batch.ts";
-import { Malformed } from "../../src/proto/fields.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { decodeBatch, encodeBatch } from "../../src/core/entries/record-batch.ts";
 import { newRecords } from "./both-sides.ts";
 import { DECODERS, GENERATED_CODECS, randomMessage } from "./messages.ts";
 import { oddly } from "./odd-encoding.ts";

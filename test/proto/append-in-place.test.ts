@@ -2,15 +2,15 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { encodeBatch, type NewRecord } from "../../src/entries/record-batch.ts";
-import { decodeAppendInPlace, roomFor } from "../../src/proto/append-in-place.ts";
+import { decodeAppendInPlace, roomFor } from "../../src/api/proto/append-in-place.ts";
 import {
   APPEND_RECORDS_MAX,
   decodeAppendRequest,
   encodeAppendRequest,
-} from "../../src/proto/cairn-append.ts";
-import { Malformed } from "../../src/proto/fields.ts";
+} from "../../src/api/proto/cairn-append.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { encodeBatch, type NewRecord } from "../../src/core/entries/record-batch.ts";
 import { cases } from "../effort.ts";
 
 const PLAIN = {

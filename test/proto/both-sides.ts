@@ -2,7 +2,7 @@
 // writes them.
 
 import fc from "fast-check";
-import type { NewRecord } from "../../src/entries/record-batch.ts";
+import type { NewRecord } from "../../src/core/entries/record-batch.ts";
 import { messageType } from "./reference-proto.ts";
 
 /** What protobufjs makes of `bytes`, with numbers for uint64, and absent fields left out. */

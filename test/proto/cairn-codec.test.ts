@@ -2,18 +2,18 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { encodeBatch } from "../../src/entries/record-batch.ts";
 import {
   decodeReadRequest,
   decodeReadResponse,
   encodeReadRequest,
   encodeReadResponse,
   recordsOfBatch,
-} from "../../src/proto/cairn-read.ts";
-import { Malformed } from "../../src/proto/fields.ts";
-import type { BackupResponse, QueryRequest } from "../../src/proto/generated/messages.ts";
-import type { AdminChange, ReadRequest } from "../../src/proto/rpc-messages.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
+} from "../../src/api/proto/cairn-read.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import type { BackupResponse, QueryRequest } from "../../src/api/proto/generated/messages.ts";
+import type { AdminChange, ReadRequest } from "../../src/api/proto/rpc-messages.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
+import { encodeBatch } from "../../src/core/entries/record-batch.ts";
 import {
   blobs,
   newRecords,

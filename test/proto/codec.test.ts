@@ -8,16 +8,16 @@ import {
   decodeAppendResponse,
   encodeAppendRequest,
   encodeAppendResponse,
-} from "../../src/proto/cairn-append.ts";
-import { Malformed } from "../../src/proto/fields.ts";
+} from "../../src/api/proto/cairn-append.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
 import {
   decodeConsumeRequest,
   decodeProduceRequest,
   encodeConsumeResponse,
   encodeProduceResponse,
-} from "../../src/proto/log-v1.ts";
-import type { AppendRequest } from "../../src/proto/rpc-messages.ts";
-import { rpcStatus, type StatusDetail } from "../../src/proto/rpc-status.ts";
+} from "../../src/api/proto/log-v1.ts";
+import type { AppendRequest } from "../../src/api/proto/rpc-messages.ts";
+import { rpcStatus, type StatusDetail } from "../../src/api/proto/rpc-status.ts";
 import { cases } from "../effort.ts";
 import {
   appendRequests,

@@ -18,7 +18,7 @@ test.each([
   ["p.A.a: @max has no use here", message("// @max 3\nstring a = 1;")],
   ["p.A.a: @max needs a number", message("// @max many\nrepeated string a = 1;")],
   ["p.A.a: int64 is not supported", message("int64 a = 1;")],
-  ["p.A.a: src/proto/message.ts has no packed lists", message("repeated uint32 a = 1;")],
+  ["p.A.a: src/api/proto/message.ts has no packed lists", message("repeated uint32 a = 1;")],
   ["p.A.a: a map holds strings", message("map<string, bool> a = 1;")],
   ["p.A: a message with a oneof cannot", message("oneof o { bool a = 1; }\nbool b = 2;")],
   ["p.E: its values must be numbered", `enum E { E_A = 0; E_B = 2; }\n${message("E a = 1;")}`],

@@ -1,13 +1,13 @@
 // All messages that a client or a server decodes, and random contents for any of them.
 
 import type protobuf from "protobufjs";
-import type { Prng } from "../../src/base/prng.ts";
-import * as appends from "../../src/proto/cairn-append.ts";
-import * as reads from "../../src/proto/cairn-read.ts";
-import * as generated from "../../src/proto/generated/messages.ts";
-import * as book from "../../src/proto/log-v1.ts";
-import { NO_RESULT } from "../../src/proto/message.ts";
-import { RPC } from "../../src/proto/rpcs.ts";
+import * as appends from "../../src/api/proto/cairn-append.ts";
+import * as reads from "../../src/api/proto/cairn-read.ts";
+import * as generated from "../../src/api/proto/generated/messages.ts";
+import * as book from "../../src/api/proto/log-v1.ts";
+import { NO_RESULT } from "../../src/api/proto/message.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 import { messageType, methodTypes } from "./reference-proto.ts";
 
 export interface AnyCodec {

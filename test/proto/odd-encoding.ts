@@ -2,7 +2,7 @@
 // that come twice, messages in two parts, and unknown fields of all kinds, groups too.
 
 import protobuf from "protobufjs";
-import type { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/core/base/prng.ts";
 
 interface RawField {
   readonly number: number;

@@ -2,9 +2,9 @@
 // like any other. Confirmations of replaced writes do not count (an ABA problem).
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Instant, LogIndex, WriteId } from "../../src/base/ids.ts";
-import { type Entry, type LogWrite, pointAfter } from "../../src/entries/entry.ts";
-import { Journal } from "../../src/raft/journal.ts";
+import type { Instant, LogIndex, WriteId } from "../../src/core/base/ids.ts";
+import { type Entry, type LogWrite, pointAfter } from "../../src/core/entries/entry.ts";
+import { Journal } from "../../src/core/raft/journal.ts";
 import { cases } from "../effort.ts";
 import {
   appendRequest,

@@ -2,9 +2,9 @@
 // the client determines the deadline.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
-import type { Instant, Micros } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { type Entry, pointAfter } from "../../src/entries/entry.ts";
+import type { Instant, Micros } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { type Entry, pointAfter } from "../../src/core/entries/entry.ts";
 import { naming } from "../naming.ts";
 import {
   appendRequest,

@@ -9,9 +9,9 @@ import {
   type Offset,
   type WallMs,
   type WriteId,
-} from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
+} from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 import { appendRequest, at, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
 
 const FULL = { kind: "disk-full", isFull: true } as const;

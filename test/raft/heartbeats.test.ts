@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 
-import type { Micros } from "../../src/base/ids.ts";
+import type { Micros } from "../../src/core/base/ids.ts";
 import { ms, Subject } from "./subject.ts";
 
 /** Time passes, but messages may still be unread. */

@@ -1,8 +1,8 @@
-// A server whose log lost durable entries, and its leader (src/raft/lost-entries.ts).
+// A server whose log lost durable entries, and its leader (src/core/raft/lost-entries.ts).
 import { expect, it, describe as suite, test } from "vitest";
-import type { LogIndex, MemberId } from "../../src/base/ids.ts";
-import { LossTracker } from "../../src/raft/lost-entries.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { LogIndex, MemberId } from "../../src/core/base/ids.ts";
+import { LossTracker } from "../../src/core/raft/lost-entries.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import { five } from "./roles.ts";
 import {
   appendRequest,

@@ -2,7 +2,7 @@
 // leader falls silent.
 
 import { describe, expect, test } from "vitest";
-import { NEVER } from "../../src/base/ids.ts";
+import { NEVER } from "../../src/core/base/ids.ts";
 import { appendRequest, id, ms, Subject, voteRequest } from "./subject.ts";
 
 /** A follower of b in term 1 that has just heard from it. */

@@ -2,8 +2,12 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { mayFollow } from "../../sim/fuzzers/raft/oracle.ts";
-import { brokenMembership, isJoint, type Membership } from "../../src/entries/cluster-members.ts";
-import { changeTo, leaveJoint } from "../../src/raft/leader/membership-change.ts";
+import {
+  brokenMembership,
+  isJoint,
+  type Membership,
+} from "../../src/core/entries/cluster-members.ts";
+import { changeTo, leaveJoint } from "../../src/core/raft/leader/membership-change.ts";
 import { cases } from "../effort.ts";
 import { memberOf, simple } from "./subject.ts";
 

@@ -1,10 +1,10 @@
 // Membership changes (paper, section 6; thesis, chapter 4), one test per claim.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
-import { type Instant, NEVER } from "../../src/base/ids.ts";
-import { type Membership, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Entry, pointAfter } from "../../src/entries/entry.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { type Instant, NEVER } from "../../src/core/base/ids.ts";
+import { type Membership, NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, pointAfter } from "../../src/core/entries/entry.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import {
   appendRequest,
   at,

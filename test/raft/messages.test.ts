@@ -2,11 +2,11 @@
 // contract of the state machine: one step at a time, and equal events give equal outputs.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Instant, WriteId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { Entry } from "../../src/entries/entry.ts";
-import type { RaftEvent, RaftMessage } from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { Instant, WriteId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { Entry } from "../../src/core/entries/entry.ts";
+import type { RaftEvent, RaftMessage } from "../../src/core/raft/protocol.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import { cases } from "../effort.ts";
 import {
   appendRequest,

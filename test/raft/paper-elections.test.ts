@@ -1,7 +1,7 @@
 // Claims of the paper's sections 6 and 8, and of the thesis, about elections: disruptive servers,
 // pre-votes, check-quorum and learners. claims.md lists the tests of all claims.
 import { describe, expect, test } from "vitest";
-import type { Micros } from "../../src/base/ids.ts";
+import type { Micros } from "../../src/core/base/ids.ts";
 import { appendReply, five, follower, leader, preCandidate, voteReply } from "./roles.ts";
 import { appendRequest, id, logOf, ms, optionsOf, Subject, term, voteRequest } from "./subject.ts";
 

@@ -2,10 +2,10 @@
 // detects commands that are sent again. Producers are the thesis's clients, sequences its serial
 // numbers.
 import { describe, expect, test } from "vitest";
-import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../src/base/ids.ts";
-import type { Draft } from "../../src/entries/entry.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import type { Draft } from "../../src/core/entries/entry.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { appendRequest, draftOf, Subject } from "./subject.ts";
 
 const ANYWHERE = { expectedEndOffset: null };

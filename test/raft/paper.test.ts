@@ -2,8 +2,8 @@
 // (extended version). The test's name is the claim. claims.md lists all claims.
 import { describe, expect, test } from "vitest";
 import { Cluster, type ClusterNode as Node } from "../../sim/fuzzers/raft/cluster.ts";
-import type { Instant, Micros } from "../../src/base/ids.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { Instant, Micros } from "../../src/core/base/ids.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import {
   appendReply,
   candidate,

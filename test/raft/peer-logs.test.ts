@@ -1,9 +1,9 @@
 // Which committed changes of the membership end the report of a peer.
 
 import { expect, test } from "vitest";
-import { type Instant, millis, type NodeId } from "../../src/base/ids.ts";
-import { memberId, membershipOf } from "../../src/entries/cluster-members.ts";
-import { PeerLogs } from "../../src/raft/peer-logs.ts";
+import { type Instant, millis, type NodeId } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { PeerLogs } from "../../src/core/raft/peer-logs.ts";
 import { at, term } from "./subject.ts";
 
 /** "c1" is the first instance of c. */

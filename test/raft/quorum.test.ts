@@ -1,14 +1,14 @@
 // Majorities: tables, and properties compared with a slow version that counts instead of sorting.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { MemberId } from "../../src/base/ids.ts";
+import type { MemberId } from "../../src/core/base/ids.ts";
 import {
   type Electorates,
   electionOutcome,
   jointOutcome,
   majorityOf,
   reachedByQuorum,
-} from "../../src/raft/quorum.ts";
+} from "../../src/core/raft/quorum.ts";
 import { cases } from "../effort.ts";
 
 /** The largest value that more than half of the voters have reached, by trying each. */

@@ -1,8 +1,8 @@
 // The log without its bytes, compared with a plain array of all entries.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Entry, LOG_START, pointAfter } from "../../src/entries/entry.ts";
-import { RaftLog, RECENT_ENTRIES_MAX } from "../../src/raft/raft-log.ts";
+import { type Entry, LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
+import { RaftLog, RECENT_ENTRIES_MAX } from "../../src/core/raft/raft-log.ts";
 import { cases } from "../effort.ts";
 import { at, entriesAfter, logOf, restoredOf, term } from "./subject.ts";
 

@@ -1,10 +1,10 @@
 // How logs become equal: hints after a refusal (Figure 7 and etcd's nine examples), pipelines and
 // their limits, lost messages and lost entries.
 import { describe, expect, test } from "vitest";
-import type { WallMs } from "../../src/base/ids.ts";
-import { clockDraft, type Draft, type Entry, pointAfter } from "../../src/entries/entry.ts";
-import type { RaftMessage, Send } from "../../src/raft/protocol.ts";
-import { RECENT_ENTRIES_MAX } from "../../src/raft/raft-log.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
+import { clockDraft, type Draft, type Entry, pointAfter } from "../../src/core/entries/entry.ts";
+import type { RaftMessage, Send } from "../../src/core/raft/protocol.ts";
+import { RECENT_ENTRIES_MAX } from "../../src/core/raft/raft-log.ts";
 import { naming } from "../naming.ts";
 import {
   appendRequest,

@@ -1,5 +1,5 @@
 // Servers in each role, and replies to them.
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { at, ms, type Situation, Subject, term } from "./subject.ts";
 
 export const follower = (situation: Situation = {}) => new Subject("a", situation).elapse(ms(149));

@@ -1,8 +1,8 @@
 // Servers whose disks were rolled back, and servers that meet a leader which such disks elected.
 
 import { describe, expect, test } from "vitest";
-import type { RaftEvent } from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { RaftEvent } from "../../src/core/raft/protocol.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import {
   appendRequest,
   at,

@@ -29,7 +29,7 @@
 import { Cluster, type ClusterNode } from "../../sim/fuzzers/raft/cluster.ts";
 import { describeStatus } from "../../sim/fuzzers/raft/describe.ts";
 import { storeHardState } from "../../sim/fuzzers/raft/host-moves.ts";
-import type { Instant, MemberId } from "../../src/base/ids.ts";
+import type { Instant, MemberId } from "../../src/core/base/ids.ts";
 import { ms } from "./subject.ts";
 
 const namesIn = (text: string | undefined): string[] =>

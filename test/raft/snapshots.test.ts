@@ -2,9 +2,14 @@
 // that is committed or newer.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
-import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import type { Membership } from "../../src/entries/cluster-members.ts";
-import { type Entry, type LogPoint, pointAfter, type Snapshot } from "../../src/entries/entry.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
+import type { Membership } from "../../src/core/entries/cluster-members.ts";
+import {
+  type Entry,
+  type LogPoint,
+  pointAfter,
+  type Snapshot,
+} from "../../src/core/entries/entry.ts";
 import {
   appendRequest,
   at,

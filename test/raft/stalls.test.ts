@@ -1,7 +1,7 @@
 // A leader whose heartbeats are answered, but whose entries do not arrive.
 
 import { expect, test } from "vitest";
-import { after } from "../../src/base/ids.ts";
+import { after } from "../../src/core/base/ids.ts";
 import { at, id, ms, type Situation, Subject, term } from "./subject.ts";
 
 /** Eight minimum election timeouts, and the heartbeats at which the stall is first and last seen. */

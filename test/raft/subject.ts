@@ -17,9 +17,9 @@ import type {
   Offset,
   Term,
   WriteId,
-} from "../../src/base/ids.ts";
-import { type Membership, membershipOf } from "../../src/entries/cluster-members.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
+} from "../../src/core/base/ids.ts";
+import { type Membership, membershipOf } from "../../src/core/entries/cluster-members.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
 import type {
   RaftEvent,
   RaftMessage,
@@ -30,8 +30,8 @@ import type {
   Send,
   TransferVerdict,
   Verdict,
-} from "../../src/raft/protocol.ts";
-import { Raft } from "../../src/raft/raft.ts";
+} from "../../src/core/raft/protocol.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 
 export {
   at,

@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
 import { WatchedRaft } from "../../sim/fuzzers/raft/watched-raft.ts";
-import { after, millis } from "../../src/base/ids.ts";
+import { after, millis } from "../../src/core/base/ids.ts";
 
 test("a successor that was added in this round is told once in it", () => {
   const options = {

@@ -1,7 +1,7 @@
 // Leadership transfers (thesis, 3.10) complete or fail in time, and no proposal is lost.
 import { describe, expect, test } from "vitest";
 import { Cluster } from "../../sim/fuzzers/raft/cluster.ts";
-import type { Instant } from "../../src/base/ids.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 import {
   appendRequest,
   at,

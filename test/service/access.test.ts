@@ -2,10 +2,9 @@
 // records.
 
 import { describe, expect, test } from "vitest";
-
-import type { Notice } from "../../src/base/notice.ts";
-import { ACCESS, Access, type AccessTable, sufficientFor } from "../../src/service/access.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { ACCESS, Access, type AccessTable, sufficientFor } from "../../src/api/service/access.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 
 const RIGHTS = new Set(["ann * produce", "bob * consume", "eve * admin", "cat cursor/a consume"]);
 const authorizer = {

@@ -5,10 +5,10 @@ import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Instant, WallMs } from "../../src/base/ids.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import type { Instant, WallMs } from "../../src/core/base/ids.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 
 setFlagsFromString("--expose-gc");

@@ -3,13 +3,13 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { BackupDamage, BackupReader, BackupWriter } from "../../src/backup-format/files.ts";
-import { concat, type FrozenBytes, freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/entries/entry.ts";
-import type { BackupBase, BackupPart } from "../../src/ports/client-requests.ts";
-import type { BackupFile } from "../../src/proto/generated/messages.ts";
+import { BackupDamage, BackupReader, BackupWriter } from "../../src/api/backup-format/files.ts";
+import type { BackupFile } from "../../src/api/proto/generated/messages.ts";
+import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
+import type { BackupBase, BackupPart } from "../../src/core/ports/client-requests.ts";
 import { entryAfter } from "../log/driver.ts";
 
 const OWNER = { clusterId: "c1".repeat(16), instanceId: "ab".repeat(16) };

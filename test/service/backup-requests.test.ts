@@ -3,18 +3,18 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { BackupReader } from "../../src/backup-format/files.ts";
-import { concat, freeze } from "../../src/base/encoding/bytes.ts";
-import type { Fault } from "../../src/base/faults.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import type { BackupHead } from "../../src/proto/generated/messages.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
+import { BackupReader } from "../../src/api/backup-format/files.ts";
+import type { BackupHead } from "../../src/api/proto/generated/messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
 import {
   BACKUP_PART_BYTES,
   type BackupMessage,
   joined,
-} from "../../src/service/requests/backups.ts";
+} from "../../src/api/service/requests/backups.ts";
+import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

@@ -3,14 +3,14 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Fault } from "../../src/base/faults.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import { millis } from "../../src/base/ids.ts";
-import { decodeBatch } from "../../src/entries/record-batch.ts";
-import type { ReadRequest } from "../../src/proto/rpc-messages.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
-import type { Batches, BatchSink } from "../../src/service/reads/batch-reads.ts";
+import type { ReadRequest } from "../../src/api/proto/rpc-messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import type { Batches, BatchSink } from "../../src/api/service/reads/batch-reads.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import { decodeBatch } from "../../src/core/entries/record-batch.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

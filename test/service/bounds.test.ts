@@ -8,9 +8,9 @@ import { connect as connectTls } from "node:tls";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 
 import { PortMux } from "../../src/adapters/sockets/port-mux.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { Malformed } from "../../src/proto/fields.ts";
-import { rpcStatus } from "../../src/proto/rpc-status.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import { rpcStatus } from "../../src/api/proto/rpc-status.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { methodTypes } from "../proto/reference-proto.ts";
 import { TestServer, type TestServerOptions } from "./grpc-harness.ts";
 import { MemoryCluster } from "./memory-node.ts";

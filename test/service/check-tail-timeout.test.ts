@@ -3,9 +3,9 @@
 
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { type Instant, type Micros, millis, type WallMs } from "../../src/base/ids.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import { type Instant, type Micros, millis, type WallMs } from "../../src/core/base/ids.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

@@ -3,7 +3,7 @@
 
 import { ChannelCredentials, Client, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeAppendRequest } from "../../src/proto/cairn-append.ts";
+import { encodeAppendRequest } from "../../src/api/proto/cairn-append.ts";
 import { TestServer } from "./grpc-harness.ts";
 import { MemoryCluster } from "./memory-node.ts";
 

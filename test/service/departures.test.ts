@@ -3,11 +3,11 @@
 import { expect, test } from "vitest";
 
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Fault } from "../../src/base/faults.ts";
-import type { Instant, RequestId, WallMs } from "../../src/base/ids.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
-import { AdminRequests } from "../../src/service/requests/admin.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import { AdminRequests } from "../../src/api/service/requests/admin.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { Instant, RequestId, WallMs } from "../../src/core/base/ids.ts";
 import { naming } from "../naming.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";

@@ -3,11 +3,11 @@
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, test } from "vitest";
 import { grpcStatusOf, statusForClient } from "../../src/adapters/grpc/grpc-status.ts";
-import type { Fault, FaultCode } from "../../src/base/faults.ts";
-import type { NodeId, Offset, PartitionId } from "../../src/base/ids.ts";
-import { Malformed } from "../../src/proto/fields.ts";
-import { type RpcStatus, rpcStatus } from "../../src/proto/rpc-status.ts";
-import { reasonOf, statusOf } from "../../src/service/fault-status.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import { type RpcStatus, rpcStatus } from "../../src/api/proto/rpc-status.ts";
+import { reasonOf, statusOf } from "../../src/api/service/fault-status.ts";
+import type { Fault, FaultCode } from "../../src/core/base/faults.ts";
+import type { NodeId, Offset, PartitionId } from "../../src/core/base/ids.ts";
 
 const end = 9 as Offset;
 const start = 2 as Offset;

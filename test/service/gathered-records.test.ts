@@ -4,9 +4,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService, type LogServiceOptions } from "../../src/api/service/log-service.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

@@ -5,14 +5,14 @@ import { describe, expect, test } from "vitest";
 
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import { GossipKeyring, generateGossipKey } from "../../src/adapters/gossip/gossip-keyring.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { millis, type StreamId } from "../../src/base/ids.ts";
 import {
   type EncryptionStage,
   FRAME_BYTES_WAITING_MAX,
   GossipEncryptor,
-} from "../../src/gossip-host/gossip-encryption.ts";
-import { Membership } from "../../src/gossip-host/membership-api.ts";
+} from "../../src/api/gossip-host/gossip-encryption.ts";
+import { Membership } from "../../src/api/gossip-host/membership-api.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { millis, type StreamId } from "../../src/core/base/ids.ts";
 
 const key = generateGossipKey();
 const id = (stream: number) => stream as StreamId;

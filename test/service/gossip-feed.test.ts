@@ -1,9 +1,5 @@
 // What a node does with received events and queries: log lines, answers and subscriptions.
 import { expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { type Instant, millis, type NodeId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { GossipRequestId } from "../../src/gossip/protocol.ts";
 import {
   GossipFeed,
   ITEMS_WAITING_MAX,
@@ -11,9 +7,13 @@ import {
   SUBSCRIBERS_MAX,
   streamFeed,
   streamReplies,
-} from "../../src/gossip-host/gossip-feed.ts";
-import { type QuerySummary, RunningQuery } from "../../src/gossip-host/membership-messages.ts";
-import { Caller } from "../../src/service/caller.ts";
+} from "../../src/api/gossip-host/gossip-feed.ts";
+import { type QuerySummary, RunningQuery } from "../../src/api/gossip-host/membership-messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { type Instant, millis, type NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { GossipRequestId } from "../../src/core/gossip/protocol.ts";
 
 const payload = Uint8Array.of(1, 2, 3);
 const event = (name: string) => ({ name, payload, coalesced: false, time: 7 });

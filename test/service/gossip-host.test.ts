@@ -2,17 +2,17 @@
 // clock.
 import { describe, expect, test } from "vitest";
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
-import type { Address } from "../../src/base/address.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { millis, type NodeId, type StreamId } from "../../src/base/ids.ts";
-import type { Incarnation } from "../../src/gossip/messages.ts";
-import { LAN_PROFILE } from "../../src/gossip/profiles.ts";
-import type { GossipAnswer, GossipRequestId, MemberEvent } from "../../src/gossip/protocol.ts";
 import {
   GossipHost,
   PACKETS_WAITING_MAX,
   STREAM_BYTES_WAITING_MAX,
-} from "../../src/gossip-host/gossip-host.ts";
+} from "../../src/api/gossip-host/gossip-host.ts";
+import type { Address } from "../../src/core/base/address.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { millis, type NodeId, type StreamId } from "../../src/core/base/ids.ts";
+import type { Incarnation } from "../../src/core/gossip/messages.ts";
+import { LAN_PROFILE } from "../../src/core/gossip/profiles.ts";
+import type { GossipAnswer, GossipRequestId, MemberEvent } from "../../src/core/gossip/protocol.ts";
 
 function makeHost() {
   const world = new GossipWorld({ seed: "host", network: USUAL_NETWORK, driftPpmMax: 0 });

@@ -8,16 +8,16 @@ import { afterAll, describe, expect, test } from "vitest";
 
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import { GossipFile } from "../../src/adapters/gossip/gossip-file.ts";
-import { millis } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { Incarnation } from "../../src/gossip/messages.ts";
 import {
   decodeRemembered,
   encodeRemembered,
   type GossipMemory,
   type Remembered,
-} from "../../src/gossip-host/gossip-memory.ts";
-import { Membership, openMembership } from "../../src/gossip-host/membership-api.ts";
+} from "../../src/api/gossip-host/gossip-memory.ts";
+import { Membership, openMembership } from "../../src/api/gossip-host/membership-api.ts";
+import { millis } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { Incarnation } from "../../src/core/gossip/messages.ts";
 
 const remembered: Remembered = {
   incarnation: 7 as Incarnation,

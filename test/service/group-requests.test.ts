@@ -1,10 +1,10 @@
 // Rights, offsets and lag of consumer groups, with a real node behind the service.
 
 import { expect, onTestFinished, test } from "vitest";
+import type { TopicPartition } from "../../src/api/proto/generated/messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import type { Membership } from "../../src/api/service/requests/groups.ts";
 import { connect } from "../../src/client/client.ts";
-import type { TopicPartition } from "../../src/proto/generated/messages.ts";
-import { Caller } from "../../src/service/caller.ts";
-import type { Membership } from "../../src/service/requests/groups.ts";
 import { startCluster } from "../../src/testing/test-cluster.ts";
 import { loneService } from "./lone-service.ts";
 

@@ -3,10 +3,10 @@
 import { createServer, type Server, type Socket } from "node:net";
 import { GrpcServer, type GrpcServerOptions } from "../../src/adapters/grpc/grpc-server.ts";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { Authorizer } from "../../src/ports/authorizer.ts";
-import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
+import { LogService, type LogServiceOptions } from "../../src/api/service/log-service.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { Authorizer } from "../../src/core/ports/authorizer.ts";
 import { type MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

@@ -4,10 +4,10 @@
 import { connect as connectHttp2 } from "node:http2";
 import { status } from "@grpc/grpc-js";
 import { beforeAll, describe, expect, test } from "vitest";
-import type { Fault } from "../../src/base/faults.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { Malformed } from "../../src/proto/fields.ts";
-import { rpcStatus } from "../../src/proto/rpc-status.ts";
+import { Malformed } from "../../src/api/proto/fields.ts";
+import { rpcStatus } from "../../src/api/proto/rpc-status.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import { naming } from "../naming.ts";
 import type { TestServer } from "./grpc-harness.ts";
 import { SecuredServers } from "./secured-servers.ts";

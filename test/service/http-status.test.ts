@@ -1,9 +1,8 @@
 // The HTTP status and the JSON of each error.
 
 import { describe, expect, test } from "vitest";
-
-import type { NodeId } from "../../src/base/ids.ts";
-import { httpAnswerOf } from "../../src/service/fault-status.ts";
+import { httpAnswerOf } from "../../src/api/service/fault-status.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 
 describe("an HTTP status", () => {
   test("of a follower depends on whether there is a leader", () => {

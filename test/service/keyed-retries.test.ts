@@ -1,8 +1,8 @@
 // An append that names a key instead of a partition, repeated after the topic has grown.
 
 import { expect, test } from "vitest";
-import { partitionOfKey } from "../../src/base/partitioner.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { partitionOfKey } from "../../src/core/base/partitioner.ts";
 import { loneService } from "./lone-service.ts";
 
 test("a retry finds its original, and another batch with its sequence is new", async () => {

@@ -3,17 +3,30 @@
 import { expect, test } from "vitest";
 import { Sasl } from "../../src/adapters/kafka/sasl.ts";
 import { deriveCredential } from "../../src/adapters/kafka/users.ts";
-import { type Instant, type LogIndex, millis, type Term, type WallMs } from "../../src/base/ids.ts";
-import { type AccessChange, NO_CHANGE } from "../../src/entries/access.ts";
-import { controlDraft, decodeControl, encodeControl } from "../../src/entries/control.ts";
-import { headOf } from "../../src/entries/entry.ts";
-import type { NodeStatus } from "../../src/ports/client-requests.ts";
-import { ACCESS, Access, DESCRIBE, GRANT, type Need, needOf } from "../../src/service/access.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { RightsLease } from "../../src/service/rights/lease.ts";
-import { validateCredential, validateNewRule } from "../../src/service/rights/validation.ts";
-import { RULES_MAX } from "../../src/state/access.ts";
-import { State } from "../../src/state/state.ts";
+import {
+  ACCESS,
+  Access,
+  DESCRIBE,
+  GRANT,
+  type Need,
+  needOf,
+} from "../../src/api/service/access.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { RightsLease } from "../../src/api/service/rights/lease.ts";
+import { validateCredential, validateNewRule } from "../../src/api/service/rights/validation.ts";
+import {
+  type Instant,
+  type LogIndex,
+  millis,
+  type Term,
+  type WallMs,
+} from "../../src/core/base/ids.ts";
+import { type AccessChange, NO_CHANGE } from "../../src/core/entries/access.ts";
+import { controlDraft, decodeControl, encodeControl } from "../../src/core/entries/control.ts";
+import { headOf } from "../../src/core/entries/entry.ts";
+import type { NodeStatus } from "../../src/core/ports/client-requests.ts";
+import { RULES_MAX } from "../../src/core/state/access.ts";
+import { State } from "../../src/core/state/state.ts";
 import { overTls, rule } from "./rules.ts";
 
 const keys = await deriveCredential("SCRAM-SHA-256", "secret");

@@ -2,11 +2,11 @@
 
 import { SIM_PACKING } from "../../sim/clients/sim-packing.ts";
 import { SERVICE_OPTIONS } from "../../sim/programs/node-service.ts";
-import { KAFKA_LEVEL } from "../../src/base/features.ts";
-import type { WallMs } from "../../src/base/ids.ts";
-import { after, millis } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { LogService } from "../../src/service/log-service.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import { KAFKA_LEVEL } from "../../src/core/base/features.ts";
+import type { WallMs } from "../../src/core/base/ids.ts";
+import { after, millis } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { runAlone } from "../node/lone-node.ts";
 
 /**

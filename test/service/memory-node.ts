@@ -2,7 +2,8 @@
 // usual checks to a log in memory, and a script makes requests fail. `cluster.leader` sets the
 // leader.
 
-import type { Fault } from "../../src/base/faults.ts";
+import { CATCH_UP } from "../../src/api/service/readiness.ts";
+import type { Fault } from "../../src/core/base/faults.ts";
 import type {
   Instant,
   LogIndex,
@@ -11,9 +12,9 @@ import type {
   RequestId,
   Term,
   WallMs,
-} from "../../src/base/ids.ts";
-import { withDefaults, withStandards } from "../../src/entries/cluster-settings.ts";
-import { controlDraft, draftIn } from "../../src/entries/control.ts";
+} from "../../src/core/base/ids.ts";
+import { withDefaults, withStandards } from "../../src/core/entries/cluster-settings.ts";
+import { controlDraft, draftIn } from "../../src/core/entries/control.ts";
 import {
   type Entry,
   type EntryHead,
@@ -21,27 +22,26 @@ import {
   LOG_START,
   pointAfter,
   spanOf,
-} from "../../src/entries/entry.ts";
-import type { Founding } from "../../src/entries/founding.ts";
-import { NO_STORE } from "../../src/entries/offload-settings.ts";
-import { decodeBatch } from "../../src/entries/record-batch.ts";
-import type { TopicInfo, TopicPlace } from "../../src/entries/topics.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import type { ReadFrom } from "../../src/log/protocol.ts";
-import type { NodeHost } from "../../src/node/ports.ts";
-import { Fetches } from "../../src/node/requests/fetches.ts";
-import type { FetchSource } from "../../src/node/requests/partition-scan.ts";
+} from "../../src/core/entries/entry.ts";
+import type { Founding } from "../../src/core/entries/founding.ts";
+import { NO_STORE } from "../../src/core/entries/offload-settings.ts";
+import { decodeBatch } from "../../src/core/entries/record-batch.ts";
+import type { TopicInfo, TopicPlace } from "../../src/core/entries/topics.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import type { ReadFrom } from "../../src/core/log/protocol.ts";
+import type { NodeHost } from "../../src/core/node/ports.ts";
+import { Fetches } from "../../src/core/node/requests/fetches.ts";
+import type { FetchSource } from "../../src/core/node/requests/partition-scan.ts";
 import type {
   Answer,
   BackupPart,
   ClientRequest,
   CursorInfo,
   NodeStatus,
-} from "../../src/ports/client-requests.ts";
-import type { Clients } from "../../src/ports/clients.ts";
-import { CATCH_UP } from "../../src/service/readiness.ts";
-import { State } from "../../src/state/state.ts";
-import type { FoundPartition, RecordFacts } from "../../src/state/topic-state.ts";
+} from "../../src/core/ports/client-requests.ts";
+import type { Clients } from "../../src/core/ports/clients.ts";
+import { State } from "../../src/core/state/state.ts";
+import type { FoundPartition, RecordFacts } from "../../src/core/state/topic-state.ts";
 
 type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
 

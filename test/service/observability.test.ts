@@ -18,9 +18,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi 
 import { LogWatcher, MetricsWatcher, TraceWatcher } from "../../src/adapters/grpc/call-watchers.ts";
 import { isAlive } from "../../src/adapters/grpc/grpc-standard.ts";
 import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
-import type { NodeId } from "../../src/base/ids.ts";
 import { connect } from "../../src/client/client.ts";
 import { beginSpan } from "../../src/client/span.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
 import { SecuredServers } from "./secured-servers.ts";
 import { base64, failureOf, until } from "./stock-client.ts";
 

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "vitest";
-import type { NodeId } from "../../src/base/ids.ts";
-import type { NodeStatus } from "../../src/ports/client-requests.ts";
-import { Readiness } from "../../src/service/readiness.ts";
+import { Readiness } from "../../src/api/service/readiness.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import type { NodeStatus } from "../../src/core/ports/client-requests.ts";
 
 const leader = "n1" as NodeId;
 let status: Pick<NodeStatus, "state" | "leader"> | null;

@@ -14,12 +14,12 @@ import {
 } from "../../src/adapters/access/casbin-authorizer.ts";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { RestServer, type RestServerOptions } from "../../src/adapters/rest/rest-server.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { partitionOfKey } from "../../src/base/partitioner.ts";
-import type { Authorizer } from "../../src/ports/authorizer.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService, type LogServiceOptions } from "../../src/service/log-service.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService, type LogServiceOptions } from "../../src/api/service/log-service.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { partitionOfKey } from "../../src/core/base/partitioner.ts";
+import type { Authorizer } from "../../src/core/ports/authorizer.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 import { base64, until } from "./stock-client.ts";

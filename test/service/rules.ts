@@ -1,7 +1,7 @@
 // Rules and callers for the tests of rights in the log.
 
-import { type AccessRule, CLUSTER_NAME } from "../../src/entries/access.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { type AccessRule, CLUSTER_NAME } from "../../src/core/entries/access.ts";
 
 /** From the form that `cairn access list` prints, such as `allow ann read topic/a* from ::1`. */
 export function rule(text: string): AccessRule {

@@ -7,7 +7,7 @@ import {
   DEFAULT_POLICY,
   openCasbinAuthorizer,
 } from "../../src/adapters/access/casbin-authorizer.ts";
-import type { Authorizer } from "../../src/ports/authorizer.ts";
+import type { Authorizer } from "../../src/core/ports/authorizer.ts";
 import { TestServer, type TestServerOptions } from "./grpc-harness.ts";
 import { MemoryCluster } from "./memory-node.ts";
 import { StockClient } from "./stock-client.ts";

@@ -1,8 +1,8 @@
 // A refusal for size is final, so a node that may have missed a raised limit does not give it.
 
 import { expect, test, vi } from "vitest";
-import { AGEING_LEVEL } from "../../src/base/features.ts";
-import { Caller } from "../../src/service/caller.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import { loneService } from "./lone-service.ts";
 
 test("a deposed leader refuses no record for its size, even at an old feature level", async () => {

@@ -8,7 +8,7 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import type protobuf from "protobufjs";
-import { peerIdentity } from "../../src/entries/cluster-members.ts";
+import { peerIdentity } from "../../src/core/entries/cluster-members.ts";
 
 import { methodTypes } from "../proto/reference-proto.ts";
 import type { Pems } from "./test-certificates.ts";

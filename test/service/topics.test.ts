@@ -3,12 +3,12 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { encodeUtf8 } from "../../src/base/encoding/utf8.ts";
-import type { Instant, NodeId, WallMs } from "../../src/base/ids.ts";
-import { partitionOfKey } from "../../src/base/partitioner.ts";
-import type { AppendRequest, ReadRequest, TopicTarget } from "../../src/proto/rpc-messages.ts";
-import { Caller } from "../../src/service/caller.ts";
-import { LogService } from "../../src/service/log-service.ts";
+import type { AppendRequest, ReadRequest, TopicTarget } from "../../src/api/proto/rpc-messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
+import { LogService } from "../../src/api/service/log-service.ts";
+import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
+import type { Instant, NodeId, WallMs } from "../../src/core/base/ids.ts";
+import { partitionOfKey } from "../../src/core/base/partitioner.ts";
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 

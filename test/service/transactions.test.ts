@@ -1,8 +1,8 @@
 // Transactions as clients without the library see them, with a real node behind the service.
 
 import { expect, test } from "vitest";
-import type { SessionResponse } from "../../src/proto/generated/messages.ts";
-import { Caller } from "../../src/service/caller.ts";
+import type { SessionResponse } from "../../src/api/proto/generated/messages.ts";
+import { Caller } from "../../src/api/service/caller.ts";
 import { loneService } from "./lone-service.ts";
 
 const [root, clerk] = [new Caller("root"), new Caller("clerk")];

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { decodePlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
-import type { Instant } from "../../src/base/ids.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 
 const SCENARIO = new URL("../../scenarios/scrub-finds-a-corrupt-archive.json", import.meta.url);
 

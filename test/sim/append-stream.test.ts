@@ -6,7 +6,7 @@ import type { Call } from "../../sim/clients/history.ts";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { BATCHES_REMEMBERED } from "../../src/state/producers.ts";
+import { BATCHES_REMEMBERED } from "../../src/core/state/producers.ts";
 
 const BATCHES = 256;
 

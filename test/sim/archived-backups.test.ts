@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import type { Observer } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { ARCHIVE_LEVEL } from "../../src/base/features.ts";
+import { ARCHIVE_LEVEL } from "../../src/core/base/features.ts";
 
 const append = { kind: "topic-append", partition: 0, atMs: 1000, records: 2, bytes: 200 } as const;
 const LOAD: NonNullable<PlanDraft["operations"]> = [

@@ -6,9 +6,9 @@ import { BadPlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { type Environment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { drawSeed, runPlan, runPlanAsync } from "../../sim/sim.ts";
 import { World } from "../../sim/world.ts";
+import { decodeReadRequest } from "../../src/api/proto/cairn-read.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
-import { decodeReadRequest } from "../../src/proto/cairn-read.ts";
 import { cases, someOf } from "../effort.ts";
 
 type InjectedFaults = PlanDraft["mishaps"];

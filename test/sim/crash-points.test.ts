@@ -6,8 +6,8 @@ import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import type { Moment } from "../../sim/plan/plan.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { CrashPoint } from "../../src/ports/crash-points.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { CrashPoint } from "../../src/core/ports/crash-points.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 /** What the struck node had said and done before. */
 class Struck implements Observer {

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { runScript } from "../../sim/scripts/run-script.ts";
-import { NEW_TOPIC_SETTINGS as settings } from "../../src/entries/topics.ts";
+import { NEW_TOPIC_SETTINGS as settings } from "../../src/core/entries/topics.ts";
 
 const declaredTopics = ["a", "b", "c"].map((name) => ({ name, partitions: 2, settings }));
 const options = { featureLevelMax: 4 };

@@ -13,8 +13,8 @@ import { BadPlan, type PlanDraft, type PlannedFault, planOf } from "../../sim/pl
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
-import type { NodeId, RequestId } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { NodeId, RequestId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 import { someOf } from "../effort.ts";
 import { situation, trySeeds } from "../seeds.ts";
 

@@ -8,7 +8,7 @@ import type { Profile } from "../../sim/plan/profiles.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
 import { SimFile } from "../../sim/world/sim-file.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 const BYTES = new Uint8Array(2000).fill(7);
 

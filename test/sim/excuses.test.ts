@@ -11,9 +11,9 @@ import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
 import { World } from "../../sim/world.ts";
-import { assert } from "../../src/base/assert.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
+import { assert } from "../../src/core/base/assert.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
 import { runAlone } from "../node/lone-node.ts";
 import { situation, trySeeds } from "../seeds.ts";
 

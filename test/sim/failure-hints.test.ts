@@ -6,8 +6,8 @@ import { expect, test } from "vitest";
 import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { World } from "../../sim/world.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { nameOf } from "../../src/entries/cluster-members.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
 
 /** Tells the first leader that each of its peers has failed, and everybody else, too. */
 class Alarmist implements Observer {

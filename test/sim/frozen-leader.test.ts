@@ -6,8 +6,8 @@ import { outcomeOf, type Program, ProgramHost, sleep } from "../../sim/programs/
 import { clusterPlanOf } from "../../sim/tools/app/app-plan.ts";
 import { provideTimers } from "../../sim/tools/app/runtime/app-timers.ts";
 import { World } from "../../sim/world.ts";
-import type { Instant } from "../../src/base/ids.ts";
 import { type CairnClient, CairnError, type CallOptions } from "../../src/client/client.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 
 const CALLS = {
   append: (client: CairnClient, options: CallOptions) => client.append([{ value: "a" }], options),

@@ -19,7 +19,7 @@ import type { SeedOutcome } from "../../sim/commands/seed-pool.ts";
 import { CoverageMarks } from "../../sim/observe/coverage-marks.ts";
 import { EventCounter } from "../../sim/observe/event-counter.ts";
 import type { RunReport } from "../../sim/run.ts";
-import type { Instant } from "../../src/base/ids.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
 import { applies } from "../mutants/catalogue.ts";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/sim/fuzz.js", import.meta.url));

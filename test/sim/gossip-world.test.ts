@@ -5,9 +5,9 @@ import { describe, expect, test } from "vitest";
 import { GossipWorld, USUAL_NETWORK } from "../../sim/cluster/gossip-world.ts";
 import { withDeterminismGuard } from "../../sim/observe/determinism-guard.ts";
 import type { GossipNetworkProfile } from "../../sim/world/sim-gossip-network.ts";
-import { describeAddress } from "../../src/base/address.ts";
-import { millis } from "../../src/base/ids.ts";
-import { Membership } from "../../src/gossip-host/membership-api.ts";
+import { Membership } from "../../src/api/gossip-host/membership-api.ts";
+import { describeAddress } from "../../src/core/base/address.ts";
+import { millis } from "../../src/core/base/ids.ts";
 
 interface Fleet {
   readonly world: GossipWorld;

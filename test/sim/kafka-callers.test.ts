@@ -9,20 +9,24 @@ import { type Program, ProgramHost, sleep } from "../../sim/programs/program-hos
 import { runPlanAsync } from "../../sim/run-async.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { World } from "../../sim/world.ts";
-import { FEATURE_LEVEL_MAX } from "../../src/base/features.ts";
-import type { Offset, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import type { Control } from "../../src/entries/entry.ts";
-import { encodeKafkaBody, kafkaPrefix } from "../../src/entries/kafka-batch.ts";
-import { draftOf } from "../../src/entries/record-batch.ts";
-import { TOPIC_SETTINGS } from "../../src/entries/topics.ts";
-import { HANDLERS } from "../../src/kafka/broker/handlers.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { OffsetFetch } from "../../src/kafka/protocol/group-apis.ts";
-import { Fetch, InitProducerId, Produce } from "../../src/kafka/protocol/record-apis.ts";
-import type { Api } from "../../src/kafka/protocol/schema.ts";
-import { AlterConfigs, CreateTopics, DeleteTopics } from "../../src/kafka/protocol/topic-apis.ts";
-import { EndTxn, TxnOffsetCommit } from "../../src/kafka/protocol/transaction-apis.ts";
+import { HANDLERS } from "../../src/api/kafka/broker/handlers.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { OffsetFetch } from "../../src/api/kafka/protocol/group-apis.ts";
+import { Fetch, InitProducerId, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
+import type { Api } from "../../src/api/kafka/protocol/schema.ts";
+import {
+  AlterConfigs,
+  CreateTopics,
+  DeleteTopics,
+} from "../../src/api/kafka/protocol/topic-apis.ts";
+import { EndTxn, TxnOffsetCommit } from "../../src/api/kafka/protocol/transaction-apis.ts";
+import { FEATURE_LEVEL_MAX } from "../../src/core/base/features.ts";
+import type { Offset, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import type { Control } from "../../src/core/entries/entry.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../src/core/entries/kafka-batch.ts";
+import { draftOf } from "../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import { errorsIn } from "../kafka/raw-client.ts";
 import { situation, trySeeds } from "../seeds.ts";
 

@@ -5,8 +5,8 @@ import { describe, expect, test } from "vitest";
 import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import type { Stopped } from "../../src/core/node/protocol.ts";
 
 /** Where the logs began that nodes opened after they had loaded a backup, and who founded. */
 class Loads implements Observer {

@@ -11,16 +11,16 @@ import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../sim/run.ts";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
 import { World } from "../../sim/world.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { Instant, NodeId, Offset, RequestId, WallMs } from "../../src/base/ids.ts";
-import type { Notice } from "../../src/base/notice.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { FRAME_HEADER_BYTES } from "../../src/entries/entry.ts";
-import { baseOfStore } from "../../src/log/format/file-names.ts";
-import { sealFrame } from "../../src/log/format/frame.ts";
-import type { LogStatus } from "../../src/log/protocol.ts";
-import type { Stopped } from "../../src/node/protocol.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { Instant, NodeId, Offset, RequestId, WallMs } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { FRAME_HEADER_BYTES } from "../../src/core/entries/entry.ts";
+import { baseOfStore } from "../../src/core/log/format/file-names.ts";
+import { sealFrame } from "../../src/core/log/format/frame.ts";
+import type { LogStatus } from "../../src/core/log/protocol.ts";
+import type { Stopped } from "../../src/core/node/protocol.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
 const APPENDS: PlanDraft["operations"] = [

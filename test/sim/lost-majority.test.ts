@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 
 test("a node that is left without a majority reports that the others have lost their logs", () => {
   const said = new Map<string, Notice>();

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { OldAnswers } from "../../sim/world/old-answers.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 const [N1, N2, N3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
 const VOTE_REQUEST = freeze(Uint8Array.of(1, 2));

@@ -5,7 +5,7 @@ import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import type { Moment } from "../../sim/plan/plan.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { RaftMessage } from "../../src/raft/protocol.ts";
+import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 
 const APPENDS = { kind: "append", client: 0, atMs: 500, times: 100, everyMs: 30 } as const;
 

@@ -11,7 +11,7 @@ import type {
 } from "../../sim/tools/protocol/protocol.ts";
 import { runProtocol } from "../../sim/tools/protocol/protocol-run.ts";
 import { decodeValues, encodeValue } from "../../sim/tools/protocol/stored-values.ts";
-import { concat } from "../../src/base/encoding/bytes.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
 import { watchWarnings } from "./app/helpers.ts";
 
 type Event = ProcessEvent;

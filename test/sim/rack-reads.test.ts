@@ -7,11 +7,11 @@ import { batchesIn } from "../../sim/programs/kafka/kafka-reader.ts";
 import { KafkaSocket } from "../../sim/programs/kafka/kafka-socket.ts";
 import { type Environment, ProgramHost, sleep } from "../../sim/programs/program-host.ts";
 import { World } from "../../sim/world.ts";
-import { EMPTY_BYTES } from "../../src/base/encoding/bytes.ts";
-import { brokerIdsOf } from "../../src/kafka/broker/cluster.ts";
-import { ApiVersions, Metadata } from "../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../src/kafka/protocol/error-codes.ts";
-import { Fetch } from "../../src/kafka/protocol/record-apis.ts";
+import { brokerIdsOf } from "../../src/api/kafka/broker/cluster.ts";
+import { ApiVersions, Metadata } from "../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../src/api/kafka/protocol/record-apis.ts";
+import { EMPTY_BYTES } from "../../src/core/base/encoding/bytes.ts";
 
 const RACKS = ["east", "west", "north"];
 const [LEADER, WEST, NORTH] = [0, 1, 2];

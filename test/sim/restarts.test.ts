@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import { mayFoundAgain, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { Notice } from "../../src/base/notice.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
 
 /** Who founded a cluster, and in which order nodes were started. */
 class Beginnings implements Observer {

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { Observer } from "../../sim/observe/observer.ts";
 import { delay, drop, rot } from "../../sim/plan/rows/parts.ts";
 import { runScript, type ScriptTools } from "../../sim/scripts/run-script.ts";
-import { isJoint } from "../../src/entries/cluster-members.ts";
+import { isJoint } from "../../src/core/entries/cluster-members.ts";
 import { cases } from "../effort.ts";
 
 const SEEDS = Array.from({ length: cases(1) }, (_, nth) => `${nth + 1}`);

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { describeSilentLoss, findSilentLoss } from "../../sim/cluster/silent-loss.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { LOG_START, pointAfter } from "../../src/entries/entry.ts";
+import { LOG_START, pointAfter } from "../../src/core/entries/entry.ts";
 import { entriesAfter, hardStateOf, openedLog } from "../log/driver.ts";
 
 const STORE = "00000000000000000001.store";

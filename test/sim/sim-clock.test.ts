@@ -5,8 +5,8 @@ import { expect, test } from "vitest";
 
 import { SimClock, SimWall } from "../../sim/world/sim-clock.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { Instant } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 
 function makeClock(origin = 0, driftPpm = 0) {
   const timeline = new Timeline();

@@ -10,11 +10,11 @@ import type { CrashKind } from "../../sim/world/disk-view.ts";
 import { SimDisk } from "../../sim/world/sim-disk.ts";
 import { SECTOR_BYTES } from "../../sim/world/sim-file.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { DiskOperation, DiskResult } from "../../src/base/disk.ts";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { OpId, Position } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import { FRAME_HEADER_BYTES, LOG_START } from "../../src/entries/entry.ts";
+import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { OpId, Position } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import { FRAME_HEADER_BYTES, LOG_START } from "../../src/core/entries/entry.ts";
 import { entriesAfter, openedLog } from "../log/driver.ts";
 
 type WithoutId<T> = T extends unknown ? Omit<T, "opId"> : never;

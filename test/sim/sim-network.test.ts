@@ -7,10 +7,10 @@ import { planOf } from "../../sim/plan/plan.ts";
 import type { CrashKind } from "../../sim/world/disk-view.ts";
 import { type SimEndpoint, SimNetwork } from "../../sim/world/sim-network.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import type { LinkId, NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { NetworkInbox } from "../../src/ports/network.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import type { LinkId, NodeId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { NetworkInbox } from "../../src/core/ports/network.ts";
 
 const A = "a" as NodeId;
 const B = "b" as NodeId;

@@ -3,9 +3,9 @@
 import { expect, test } from "vitest";
 import { SimStore } from "../../sim/world/sim-store.ts";
 import { Timeline } from "../../sim/world/timeline.ts";
-import type { NodeId } from "../../src/base/ids.ts";
-import { Prng } from "../../src/base/prng.ts";
-import type { StoreOperation, StoreResult } from "../../src/ports/object-store.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { Prng } from "../../src/core/base/prng.ts";
+import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
 
 const PUT = { kind: "put", prefix: "a/", parts: [new Uint8Array(100)] } as const;
 const CALM = { refusedPerMille: 0, lostAnswerPerMille: 0, latePerMille: 0, shortReadPerMille: 0 };

@@ -5,11 +5,11 @@ import { expect, test } from "vitest";
 
 import { drawUnmixedPlan } from "../../sim/plan/swarm.ts";
 import { World } from "../../sim/world.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import { decodeBatch } from "../../src/entries/record-batch.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import { decodeBatch } from "../../src/core/entries/record-batch.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 
 /** Counts records and chains their bytes: any loss, repetition or swap changes it for good. */
 class Chain implements StateMachine {

@@ -5,11 +5,11 @@ import { describe, expect, test } from "vitest";
 import type { Observer, Stage } from "../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { FrozenBytes } from "../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../src/base/encoding/crc32c.ts";
-import type { EntryHead } from "../../src/entries/entry.ts";
-import { decodeBatch } from "../../src/entries/record-batch.ts";
-import type { StateMachine } from "../../src/state/state-machine.ts";
+import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
+import type { EntryHead } from "../../src/core/entries/entry.ts";
+import { decodeBatch } from "../../src/core/entries/record-batch.ts";
+import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { someOf } from "../effort.ts";
 
 /** A machine that any loss, repetition or swap changes for good. */

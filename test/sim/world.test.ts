@@ -8,7 +8,7 @@ import type { Computer, Observer } from "../../sim/observe/observer.ts";
 import { type PlanDraft, type PlannedFault, planOf } from "../../sim/plan/plan.ts";
 import { drawPlan } from "../../sim/plan/swarm.ts";
 import { runPlan } from "../../sim/run.ts";
-import type { DiskOperation } from "../../src/base/disk.ts";
+import type { DiskOperation } from "../../src/core/base/disk.ts";
 
 const appends = { kind: "append", client: 0, atMs: 500, times: 60, everyMs: 30 } as const;
 

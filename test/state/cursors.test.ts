@@ -2,9 +2,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import type { Control, EntryHead } from "../../src/entries/entry.ts";
-import { State } from "../../src/state/state.ts";
+import type { LogIndex, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import type { Control, EntryHead } from "../../src/core/entries/entry.ts";
+import { State } from "../../src/core/state/state.ts";
 import { cases } from "../effort.ts";
 
 const ANYWHERE = { expectedEndOffset: null };

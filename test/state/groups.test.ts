@@ -2,10 +2,15 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/base/ids.ts";
-import type { GroupChange, GroupMember, MemberProtocol } from "../../src/entries/groups.ts";
-import { decodeGroups, encodeGroups, GROUP_IDLE_MS, GroupTable } from "../../src/state/groups.ts";
-import { History } from "../../src/state/history.ts";
+import type { LogIndex, Offset, PartitionId, WallMs } from "../../src/core/base/ids.ts";
+import type { GroupChange, GroupMember, MemberProtocol } from "../../src/core/entries/groups.ts";
+import {
+  decodeGroups,
+  encodeGroups,
+  GROUP_IDLE_MS,
+  GroupTable,
+} from "../../src/core/state/groups.ts";
+import { History } from "../../src/core/state/history.ts";
 
 const ids = (...partitions: number[]) => partitions as PartitionId[];
 

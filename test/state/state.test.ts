@@ -2,13 +2,13 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { freeze } from "../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/base/ids.ts";
-import { memberId, membershipOf, NO_MEMBERS } from "../../src/entries/cluster-members.ts";
-import { type Control, type EntryHead, LOG_START } from "../../src/entries/entry.ts";
-import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../src/state/producers.ts";
-import { RECENT_ENTRIES } from "../../src/state/recent-batches.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
+import { freeze } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../src/core/base/ids.ts";
+import { memberId, membershipOf, NO_MEMBERS } from "../../src/core/entries/cluster-members.ts";
+import { type Control, type EntryHead, LOG_START } from "../../src/core/entries/entry.ts";
+import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../src/core/state/producers.ts";
+import { RECENT_ENTRIES } from "../../src/core/state/recent-batches.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
 import { cases } from "../effort.ts";
 
 interface Request {

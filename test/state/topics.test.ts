@@ -3,13 +3,13 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/base/ids.ts";
-import { controlDraft } from "../../src/entries/control.ts";
-import { type Control, type Draft, headOf } from "../../src/entries/entry.ts";
-import { TOPIC_SETTINGS, type TopicChange } from "../../src/entries/topics.ts";
-import { keptFromIn } from "../../src/state/checkpoint.ts";
-import { encodeStateAt, State } from "../../src/state/state.ts";
-import { NOTHING_KEPT } from "../../src/state/topic.ts";
+import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/core/base/ids.ts";
+import { controlDraft } from "../../src/core/entries/control.ts";
+import { type Control, type Draft, headOf } from "../../src/core/entries/entry.ts";
+import { TOPIC_SETTINGS, type TopicChange } from "../../src/core/entries/topics.ts";
+import { keptFromIn } from "../../src/core/state/checkpoint.ts";
+import { encodeStateAt, State } from "../../src/core/state/state.ts";
+import { NOTHING_KEPT } from "../../src/core/state/topic.ts";
 import { cases } from "../effort.ts";
 
 const ANYWHERE = { expectedEndOffset: null };

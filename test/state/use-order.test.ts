@@ -2,11 +2,11 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { LogIndex, WallMs } from "../../src/base/ids.ts";
-import { History, VersionedMap } from "../../src/state/history.ts";
-import { IdleClock, idleSince } from "../../src/state/idle-clock.ts";
-import { SettingTable } from "../../src/state/settings.ts";
-import { UseOrder } from "../../src/state/use-order.ts";
+import type { LogIndex, WallMs } from "../../src/core/base/ids.ts";
+import { History, VersionedMap } from "../../src/core/state/history.ts";
+import { IdleClock, idleSince } from "../../src/core/state/idle-clock.ts";
+import { SettingTable } from "../../src/core/state/settings.ts";
+import { UseOrder } from "../../src/core/state/use-order.ts";
 
 interface Row {
   readonly index: LogIndex;

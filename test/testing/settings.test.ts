@@ -2,10 +2,9 @@
 
 import kafkajs from "kafkajs";
 import { expect, test, vi } from "vitest";
-
-import { parseSetting } from "../../src/entries/cluster-settings.ts";
+import { JoinGroup } from "../../src/api/kafka/protocol/group-apis.ts";
+import { parseSetting } from "../../src/core/entries/cluster-settings.ts";
 import { startCluster, type TestCluster } from "../../src/exports/testing.ts";
-import { JoinGroup } from "../../src/kafka/protocol/group-apis.ts";
 import { RawClient } from "../kafka/raw-client.ts";
 
 const { Kafka, logLevel, CompressionTypes, ConfigResourceTypes, ConfigSource } = kafkajs;

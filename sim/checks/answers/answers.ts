@@ -1,7 +1,7 @@
 // Checks each answer to a client when it leaves the node: it rests on entries that a quorum of
 // disks has, and was true at some moment since the request.
 
-import type { Fault } from "../../../src/base/faults.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
 import {
   type LogIndex,
   NO_INDEX,
@@ -10,9 +10,9 @@ import {
   type Offset,
   type RequestId,
   type Term,
-} from "../../../src/base/ids.ts";
-import { type Entry, recordCount } from "../../../src/entries/entry.ts";
-import type { CursorInfo } from "../../../src/ports/client-requests.ts";
+} from "../../../src/core/base/ids.ts";
+import { type Entry, recordCount } from "../../../src/core/entries/entry.ts";
+import type { CursorInfo } from "../../../src/core/ports/client-requests.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { GroupAnswers } from "../answers/groups.ts";

@@ -1,15 +1,15 @@
 // Checks the answers to members that assign partitions themselves: they name a committed
 // generation, pass on what the members have sent, and remove no member before its time.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Instant } from "../../../src/base/ids.ts";
-import type { Generation } from "../../../src/entries/groups.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
+import type { Generation } from "../../../src/core/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   ClassicSyncRequest,
   GroupAnswer,
   GroupRequest,
-} from "../../../src/groups/group-requests.ts";
+} from "../../../src/core/groups/group-requests.ts";
 import { assignmentOf } from "../../clients/classic-member.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -2,14 +2,14 @@
 // that a later one replaces, or that deleted their key long ago; and a deleted key never comes
 // back.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
-import { decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
-import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
-import { isRefillType } from "../../../src/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { Entry, EntryHead } from "../../../src/core/entries/entry.ts";
+import { decodeFrame, FRAME_LIMITS } from "../../../src/core/log/format/frame.ts";
+import { isFrameType } from "../../../src/core/node/peers/wire/frame-wire.ts";
+import { isRefillType } from "../../../src/core/node/peers/wire/refill-wire.ts";
+import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

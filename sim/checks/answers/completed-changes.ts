@@ -1,11 +1,11 @@
 // Checks that a change of members is answered as done only when a committed membership has it,
 // that the leader notes whom an operator has removed, and that it knows its members.
 
-import type { MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
-import { isJoint, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import { UNKNOWN_NAME } from "../../../src/node/membership/change-plan.ts";
-import type { MembershipChange } from "../../../src/ports/client-requests.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { MemberId, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import { isJoint, type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import { UNKNOWN_NAME } from "../../../src/core/node/membership/change-plan.ts";
+import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

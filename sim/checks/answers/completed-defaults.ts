@@ -1,8 +1,8 @@
 // The node fills in what a change of a topic leaves to the cluster's settings.
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
-import type { Draft, EntryHead } from "../../../src/entries/entry.ts";
-import { CLUSTER_DEFAULT, OFFLOAD_NAMES } from "../../../src/entries/topics.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
+import type { Draft, EntryHead } from "../../../src/core/entries/entry.ts";
+import { CLUSTER_DEFAULT, OFFLOAD_NAMES } from "../../../src/core/entries/topics.ts";
 
 /** Whether the entry is the draft's change, apart from values for which the draft asks the cluster. */
 export function isCompleted(

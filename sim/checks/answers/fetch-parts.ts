@@ -1,8 +1,8 @@
 // Splits a fetch of many partitions into fetches of one, to which the same rules apply.
 
-import type { RequestId } from "../../../src/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
-import type { FetchPart } from "../../../src/ports/client-requests.ts";
+import type { RequestId } from "../../../src/core/base/ids.ts";
+import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
+import type { FetchPart } from "../../../src/core/ports/client-requests.ts";
 import { type Answer, type ClientRequest, shortAnswer } from "../../cluster/requests.ts";
 
 export function fetchOf(

@@ -1,11 +1,11 @@
 // Checks what nodes answer about consumer groups, when they answer, and at the end what the members
 // have processed: each partition has one owner in a generation, and no record was skipped.
 
-import type { Fault } from "../../../src/base/faults.ts";
-import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
-import type { GroupChange } from "../../../src/entries/groups.ts";
-import type { Assigned } from "../../../src/groups/group-requests.ts";
-import type { GroupInfo, PartitionPlace } from "../../../src/ports/client-requests.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { NodeId, PartitionId } from "../../../src/core/base/ids.ts";
+import type { GroupChange } from "../../../src/core/entries/groups.ts";
+import type { Assigned } from "../../../src/core/groups/group-requests.ts";
+import type { GroupInfo, PartitionPlace } from "../../../src/core/ports/client-requests.ts";
 import type { Call, Question } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import { describeCall } from "../history/client-log.ts";

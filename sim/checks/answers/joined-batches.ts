@@ -2,17 +2,17 @@
 // and that it stays within the bounds that clients rely on.
 // All other checkers see those entries (sim/cluster/requests.ts), and compare them with the log.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { type Entry, spanOf } from "../../../src/entries/entry.ts";
-import { cairnBatchOf, kafkaBatchOf } from "../../../src/entries/entry-records.ts";
-import type { JoinedBatch, JoinFormat } from "../../../src/entries/joining/joined-batch.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { type Entry, spanOf } from "../../../src/core/entries/entry.ts";
+import { cairnBatchOf, kafkaBatchOf } from "../../../src/core/entries/entry-records.ts";
+import type { JoinedBatch, JoinFormat } from "../../../src/core/entries/joining/joined-batch.ts";
 import {
   type Codecs,
   KAFKA_PREFIX_BYTES,
   readKafkaHead,
   readKafkaRecords,
-} from "../../../src/entries/kafka-batch.ts";
-import { decodeBatch, timeOf } from "../../../src/entries/record-batch.ts";
+} from "../../../src/core/entries/kafka-batch.ts";
+import { decodeBatch, timeOf } from "../../../src/core/entries/record-batch.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { type Answer, splitJoined } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -1,12 +1,12 @@
 // Checks that a running node answers each request that it took, once and in time, whatever its
 // kind. Clients repeat requests that get no answer, so no other checker notices a forgotten one.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
-import { FORWARD } from "../../../src/node/peers/wire/forward-wire.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Instant, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import { FORWARD } from "../../../src/core/node/peers/wire/forward-wire.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -3,14 +3,14 @@
 // Clients repeat such requests or give up, so no other checker notices that the reason was false.
 // refusals.ts checks the reasons that rest on the log.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { Fault } from "../../../src/base/faults.ts";
-import type { NodeId, RequestId } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { indexOfIncoming } from "../../../src/log/format/file-names.ts";
-import { BACKUP_RUNS, type BackupEnd } from "../../../src/node/requests/backups.ts";
-import { FETCHES_FULL } from "../../../src/node/requests/fetches.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { indexOfIncoming } from "../../../src/core/log/format/file-names.ts";
+import { BACKUP_RUNS, type BackupEnd } from "../../../src/core/node/requests/backups.ts";
+import { FETCHES_FULL } from "../../../src/core/node/requests/fetches.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -1,9 +1,9 @@
 // Checks the reasons of refused appends. A refusal is definite, so it must rest on entries that are
 // committed: an uncommitted one may be truncated, and then the reason was never true.
 
-import type { Fault } from "../../../src/base/faults.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { Control } from "../../../src/entries/entry.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Control } from "../../../src/core/entries/entry.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 

@@ -2,8 +2,8 @@
 // answer that the outcome is unknown. It must not refuse it, because the entry may yet be
 // committed.
 
-import { NO_TERM, type RequestId } from "../../../src/base/ids.ts";
-import type { Draft, EntryHead } from "../../../src/entries/entry.ts";
+import { NO_TERM, type RequestId } from "../../../src/core/base/ids.ts";
+import type { Draft, EntryHead } from "../../../src/core/entries/entry.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,14 +2,14 @@
 // moment between the request and the answer, as far as the node knew. A linearizable answer must
 // include everything that any node had committed when the request came.
 
-import type { Fault } from "../../../src/base/faults.ts";
-import type { Instant, LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
-import type { Entry, EntryHead } from "../../../src/entries/entry.ts";
-import { KAFKA_PRODUCER_MIN } from "../../../src/entries/record-batch.ts";
-import type { TopicInfo, TopicPlace } from "../../../src/entries/topics.ts";
-import { isOrdinaryProducer } from "../../../src/kafka/broker/producer-ids.ts";
-import { BACKLOG_FULL } from "../../../src/node/offload/offloading.ts";
-import { needsKeys } from "../../../src/state/topic-state.ts";
+import { isOrdinaryProducer } from "../../../src/api/kafka/broker/producer-ids.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { Instant, LogIndex, NodeId, Offset } from "../../../src/core/base/ids.ts";
+import type { Entry, EntryHead } from "../../../src/core/entries/entry.ts";
+import { KAFKA_PRODUCER_MIN } from "../../../src/core/entries/record-batch.ts";
+import type { TopicInfo, TopicPlace } from "../../../src/core/entries/topics.ts";
+import { BACKLOG_FULL } from "../../../src/core/node/offload/offloading.ts";
+import { needsKeys } from "../../../src/core/state/topic-state.ts";
 import type { Call } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

@@ -2,11 +2,11 @@
 // and only a member itself raises its incarnation. After healing, all running members know which
 // members are alive. sim/world.ts sets the time for that.
 
-import type { Instant, NodeId, RequestId } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { DiscoveryView } from "../../../src/node/membership/discovery.ts";
-import type { MembershipChange } from "../../../src/ports/client-requests.ts";
+import type { Instant, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { DiscoveryView } from "../../../src/core/node/membership/discovery.ts";
+import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,11 +2,11 @@
 // hold only within one log. The events of a node go to the checkers of the log that its disk has;
 // foundings.ts must see them first.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import { indexOfCheckpoint } from "../../../src/log/format/file-names.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import { indexOfCheckpoint } from "../../../src/core/log/format/file-names.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { type Call, History } from "../../clients/history.ts";
 import type { Computer, Founding, Observer, Stage, Violation } from "../../observe/observer.ts";
 import { Observers } from "../../observe/observers.ts";

@@ -4,14 +4,14 @@
 // first, and a node without a log joins the founding whose entries it accepts.
 // each-log.ts checks each log by itself.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex, MemberId, NodeId, RequestId } from "../../../src/base/ids.ts";
-import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Instant, LogIndex, MemberId, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import { type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
 import type { Answer } from "../../cluster/requests.ts";
 import type { Computer, Founding, FoundingLookup, Stage } from "../../observe/observer.ts";

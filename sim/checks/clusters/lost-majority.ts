@@ -1,10 +1,10 @@
 // Checks plans in which the disks of a majority may be emptied: acknowledged records may be gone
 // only if a majority of the voters lost its disks, and then every remaining node must report it.
 
-import type { MemberId } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { MemberId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { AUDITOR_BASE } from "../../clients/workload.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -1,9 +1,9 @@
 // Finds the frames in an archive file by their checksums alone. It knows neither the manifest nor
 // the tables, so a bug in them is not repeated here.
 
-import { viewOf } from "../../../src/base/encoding/bytes.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import { decodeFrame, FRAME_LIMITS, FRAME_VERSION } from "../../../src/log/format/frame.ts";
+import { viewOf } from "../../../src/core/base/encoding/bytes.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import { decodeFrame, FRAME_LIMITS, FRAME_VERSION } from "../../../src/core/log/format/frame.ts";
 
 /** The place of an entry in its file. */
 export interface Framed {

@@ -1,11 +1,11 @@
 // Checks how a node starts on a damaged disk: it reports a lost store, and it does not refuse a log
 // that its peers can repair. A run gives up a node that refuses its disk, so nothing else notices.
 
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { storeFile } from "../../../src/log/format/file-names.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { storeFile } from "../../../src/core/log/format/file-names.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { LostStore } from "../../cluster/named-files.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { PlannedFault } from "../../plan/plan.ts";

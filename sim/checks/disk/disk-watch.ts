@@ -2,9 +2,9 @@
 // the hard state, and how much of each would survive a power loss now. It relies only on the
 // operations that took effect on the disk, never on the node.
 
-import type { DiskOperation } from "../../../src/base/disk.ts";
-import { viewOf } from "../../../src/base/encoding/bytes.ts";
-import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/base/ids.ts";
+import type { DiskOperation } from "../../../src/core/base/disk.ts";
+import { viewOf } from "../../../src/core/base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, NO_TERM, type Term } from "../../../src/core/base/ids.ts";
 import {
   brokenLink,
   type Entry,
@@ -12,8 +12,8 @@ import {
   type HardState,
   type LogPoint,
   pointAfter,
-} from "../../../src/entries/entry.ts";
-import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
+} from "../../../src/core/entries/entry.ts";
+import type { Checkpoint } from "../../../src/core/log/format/checkpoint.ts";
 import {
   baseOfIndex,
   baseOfStore,
@@ -21,23 +21,23 @@ import {
   indexOfCheckpoint,
   indexOfInstall,
   installFile,
-} from "../../../src/log/format/file-names.ts";
+} from "../../../src/core/log/format/file-names.ts";
 import {
   decodeFrame,
   FRAME_LIMITS,
   FRAME_VERSION,
   paddedLength,
-} from "../../../src/log/format/frame.ts";
+} from "../../../src/core/log/format/frame.ts";
 import {
   decodeSlot,
   type HardStateSlot,
   SLOT_POSITIONS,
-} from "../../../src/log/format/hard-state.ts";
-import { SECTOR_BYTES } from "../../../src/log/format/sector.ts";
+} from "../../../src/core/log/format/hard-state.ts";
+import { SECTOR_BYTES } from "../../../src/core/log/format/sector.ts";
 import {
   decodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../../../src/log/format/segment-header.ts";
+} from "../../../src/core/log/format/segment-header.ts";
 import type { DiskView } from "../../world/disk-view.ts";
 import { isArchiveFile } from "./archived-frames.ts";
 import { type Framed, WatchedFile } from "./watched-file.ts";

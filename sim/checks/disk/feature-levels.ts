@@ -1,12 +1,12 @@
 // Checks that a downgrade is either possible or refused: no disk gets a new format before every
 // member accepts it, or before its hard state makes an older release refuse the directory.
 
-import type { DiskOperation } from "../../../src/base/disk.ts";
-import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
-import { decodeHardState } from "../../../src/log/format/hard-state.ts";
-import { splitSections } from "../../../src/state/sections.ts";
+import type { DiskOperation } from "../../../src/core/base/disk.ts";
+import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import { HARD_STATE_FILE } from "../../../src/core/log/format/file-names.ts";
+import { decodeHardState } from "../../../src/core/log/format/hard-state.ts";
+import { splitSections } from "../../../src/core/state/sections.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";

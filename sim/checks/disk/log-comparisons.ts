@@ -1,15 +1,15 @@
 // Checks the work that finds damage which no client has met. Leaders write digests. A node with a
 // forged entry stops for good once it is outvoted, and no other node does.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import type { SegmentDigest } from "../../../src/entries/entry.ts";
-import { baseOfStore } from "../../../src/log/format/file-names.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import type { SegmentDigest } from "../../../src/core/entries/entry.ts";
+import { baseOfStore } from "../../../src/core/log/format/file-names.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { Property } from "../violation.ts";

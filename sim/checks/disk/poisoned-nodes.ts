@@ -1,12 +1,12 @@
 // Checks that a node whose disk refused a change reports it soon, and from the next turn on sends
 // nothing to its peers. It may still serve reads.
 
-import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import { RESERVE_FILE } from "../../../src/log/format/file-names.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import { RESERVE_FILE } from "../../../src/core/log/format/file-names.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Answer } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -1,12 +1,12 @@
 // A log without a node, on a disk of its own that takes no time.
 
-import { assert } from "../../../src/base/assert.ts";
-import type { Instant, WriteId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import type { LogWrite } from "../../../src/entries/entry.ts";
-import { Log } from "../../../src/log/log.ts";
-import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
-import type { Procedure } from "../../../src/offline/procedure.ts";
+import type { Procedure } from "../../../src/backup/offline/procedure.ts";
+import { assert } from "../../../src/core/base/assert.ts";
+import type { Instant, WriteId } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import type { LogWrite } from "../../../src/core/entries/entry.ts";
+import { Log } from "../../../src/core/log/log.ts";
+import type { LogEvent, LogOptions, LogOutput } from "../../../src/core/log/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { SimDisk } from "../../world/sim-disk.ts";
 import { Timeline } from "../../world/timeline.ts";

@@ -2,18 +2,22 @@
 // rebuilds an index, or gets an entry or a snapshot again. That would hide code which writes or
 // reads the wrong bytes.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Fault } from "../../../src/base/faults.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { baseOfIndex, indexOfCheckpoint, storeFile } from "../../../src/log/format/file-names.ts";
-import type { LogStatus } from "../../../src/log/protocol.ts";
-import { isFrameType } from "../../../src/node/peers/wire/frame-wire.ts";
-import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import { WRONG_FRAME } from "../../../src/node/repair/entry-repair.ts";
-import type { Lane } from "../../../src/ports/network.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import {
+  baseOfIndex,
+  indexOfCheckpoint,
+  storeFile,
+} from "../../../src/core/log/format/file-names.ts";
+import type { LogStatus } from "../../../src/core/log/protocol.ts";
+import { isFrameType } from "../../../src/core/node/peers/wire/frame-wire.ts";
+import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import { WRONG_FRAME } from "../../../src/core/node/repair/entry-repair.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

@@ -2,22 +2,22 @@
 // how far readers find a partition compacted. Peers rely on both, but harm follows only after more
 // coincidences than a run has.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
-import { type Entry, isEmptied, isMarker } from "../../../src/entries/entry.ts";
-import { BATCH_BYTES_MAX } from "../../../src/entries/topics.ts";
-import type { AbortedRange } from "../../../src/entries/transactions.ts";
-import { CHECKPOINT_HEADER_BYTES } from "../../../src/log/format/checkpoint.ts";
-import { incomingFile, indexOfIncoming } from "../../../src/log/format/file-names.ts";
-import { COMPACTED } from "../../../src/node/peers/wire/compaction-wire.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/core/base/ids.ts";
+import { type Entry, isEmptied, isMarker } from "../../../src/core/entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
+import type { AbortedRange } from "../../../src/core/entries/transactions.ts";
+import { CHECKPOINT_HEADER_BYTES } from "../../../src/core/log/format/checkpoint.ts";
+import { incomingFile, indexOfIncoming } from "../../../src/core/log/format/file-names.ts";
+import { COMPACTED } from "../../../src/core/node/peers/wire/compaction-wire.ts";
 import {
   isSnapshotType,
   type SnapshotMessage,
-} from "../../../src/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";

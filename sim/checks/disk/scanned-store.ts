@@ -1,19 +1,22 @@
 // The entries of a whole store file, read as recovery reads them; for checkers and tests.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, Position } from "../../../src/base/ids.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Position } from "../../../src/core/base/ids.ts";
 import {
   type Entry,
   type EntryHead,
   FRAME_HEADER_BYTES,
   type LogPoint,
-} from "../../../src/entries/entry.ts";
-import { decodeSegmentHeader, type SegmentHeader } from "../../../src/log/format/segment-header.ts";
+} from "../../../src/core/entries/entry.ts";
+import {
+  decodeSegmentHeader,
+  type SegmentHeader,
+} from "../../../src/core/log/format/segment-header.ts";
 import {
   type ScanOptions,
   StoreScan,
   type StoreVerdict,
-} from "../../../src/log/recovery/store-scan.ts";
+} from "../../../src/core/log/recovery/store-scan.ts";
 
 export interface ScannedEntry {
   readonly entry: Entry;

@@ -1,18 +1,18 @@
 // A log on a copy of a disk, and what its reads must return. The answers are computed from the list
 // of all entries, without indexes, tables or caches.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
   type Offset,
   type WallMs,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Entry, isEmptied, spanOf } from "../../../src/entries/entry.ts";
-import { decodeCopy } from "../../../src/log/archive/manifest.ts";
-import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/log/format/file-names.ts";
-import type { LogOpened, ReadFrom } from "../../../src/log/protocol.ts";
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { type Entry, isEmptied, spanOf } from "../../../src/core/entries/entry.ts";
+import { decodeCopy } from "../../../src/core/log/archive/manifest.ts";
+import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/core/log/format/file-names.ts";
+import type { LogOpened, ReadFrom } from "../../../src/core/log/protocol.ts";
 import { framesIn, isArchiveFile } from "./archived-frames.ts";
 import { QuickLog } from "./quick-log.ts";
 

@@ -3,11 +3,11 @@
 // and be whole after the repair. A run itself has little damage, and gives up a node that refuses
 // its damaged disk.
 
-import { freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { decodeControl } from "../../../src/entries/control.ts";
-import { type Entry, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { decodeControl } from "../../../src/core/entries/control.ts";
+import { type Entry, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import {
   baseOfStore,
   CATALOGUE_FILE,
@@ -15,10 +15,10 @@ import {
   indexOfCheckpoint,
   sealFile,
   topicFile,
-} from "../../../src/log/format/file-names.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
-import type { LogOpened, LogOptions } from "../../../src/log/protocol.ts";
-import { isTrimmed, mayDrop, trimmedIn } from "../../../src/log/retention/trimmed.ts";
+} from "../../../src/core/log/format/file-names.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
+import type { LogOpened, LogOptions } from "../../../src/core/log/protocol.ts";
+import { isTrimmed, mayDrop, trimmedIn } from "../../../src/core/log/retention/trimmed.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { type ScannedEntry, type ScannedStore, scanStore } from "./scanned-store.ts";
 import { Contradiction, TrialLog } from "./trial-log.ts";

@@ -2,19 +2,19 @@
 // and each changes the rest of its run; copies try many moments, above all the unusual ones. Some
 // copies are then damaged (trial-repairs.ts).
 
-import { InvariantViolation } from "../../../src/base/assert.ts";
-import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/base/disk.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import { InvariantViolation } from "../../../src/core/base/assert.ts";
+import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/core/base/disk.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import {
   baseOfStore,
   HARD_STATE_FILE,
   TEMPORARY_SUFFIX,
-} from "../../../src/log/format/file-names.ts";
-import { decodeSlot } from "../../../src/log/format/hard-state.ts";
-import type { LogOpened, LogOptions } from "../../../src/log/protocol.ts";
-import { reserveBytesOf } from "../../../src/node/replica/reserve.ts";
-import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
+} from "../../../src/core/log/format/file-names.ts";
+import { decodeSlot } from "../../../src/core/log/format/hard-state.ts";
+import type { LogOpened, LogOptions } from "../../../src/core/log/protocol.ts";
+import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
+import { keptFromIn, startOffsetIn } from "../../../src/core/state/checkpoint.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";

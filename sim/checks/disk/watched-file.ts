@@ -1,10 +1,10 @@
 // One file as the operations on a disk left it, and the entries or the checkpoint in it.
 
-import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { allocateInSlab } from "../../../src/base/encoding/slab.ts";
-import type { LogPoint } from "../../../src/entries/entry.ts";
-import { type Checkpoint, decodeCheckpoint } from "../../../src/log/format/checkpoint.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { allocateInSlab } from "../../../src/core/base/encoding/slab.ts";
+import type { LogPoint } from "../../../src/core/entries/entry.ts";
+import { type Checkpoint, decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import { type Framed, framesIn } from "./archived-frames.ts";
 
 export type { Framed };

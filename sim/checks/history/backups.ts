@@ -2,17 +2,17 @@
 // acknowledged before it began, its base state matches the entries before it, and no backup was
 // refused without a reason.
 
-import { makesCompacted } from "../../../src/backup-format/files.ts";
-import type { FaultCode } from "../../../src/base/faults.ts";
-import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
+import { makesCompacted } from "../../../src/api/backup-format/files.ts";
+import type { FaultCode } from "../../../src/core/base/faults.ts";
+import type { LogIndex, NodeId } from "../../../src/core/base/ids.ts";
 import {
   type EntryHead,
   LOG_START,
   type LogPoint,
   pointAfter,
   spanOf,
-} from "../../../src/entries/entry.ts";
-import { State } from "../../../src/state/state.ts";
+} from "../../../src/core/entries/entry.ts";
+import { State } from "../../../src/core/state/state.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { isSameHead, printOf } from "../raft/lineage.ts";
 import type { Finding } from "../violation.ts";

@@ -1,8 +1,8 @@
 // Collects the records that were committed and read during a run. At its end, compares the calls
 // of all clients with them.
 
-import type { Offset, PartitionId, RequestId } from "../../../src/base/ids.ts";
-import { type Entry, isMarker } from "../../../src/entries/entry.ts";
+import type { Offset, PartitionId, RequestId } from "../../../src/core/base/ids.ts";
+import { type Entry, isMarker } from "../../../src/core/entries/entry.ts";
 import type { SeenRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";

@@ -1,6 +1,6 @@
 // Selects the calls of clients, and formats them for violations.
 
-import type { ReadFrom } from "../../../src/proto/rpc-messages.ts";
+import type { ReadFrom } from "../../../src/api/proto/rpc-messages.ts";
 import type { Call, RecordId } from "../../clients/history.ts";
 import { describeRecord } from "../../clients/sim-record.ts";
 import type { PartitionModel, TopicBatch } from "../state/topic-model.ts";

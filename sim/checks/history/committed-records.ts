@@ -1,13 +1,13 @@
 // Collects the committed records of a run for history.ts, including those that were
 // trimmed: they are remembered before their file is removed, or when a fault destroys it.
 
-import type { LogIndex } from "../../../src/base/ids.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
 import {
   type EntryHead,
   isMarker,
   type LogPoint,
   recordCount,
-} from "../../../src/entries/entry.ts";
+} from "../../../src/core/entries/entry.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";

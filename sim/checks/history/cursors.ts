@@ -1,9 +1,9 @@
 // Checks cursors against the committed log: acknowledged commits are in it, a cursor moves only as
 // a client asked and from where the client expected it, and reads return a position that is as
-// fresh as required. The model here shares no code with src/state.
+// fresh as required. The model here shares no code with src/core/state.
 
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { CursorInfo } from "../../../src/ports/client-requests.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { CursorInfo } from "../../../src/core/ports/client-requests.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
 import { printOf } from "../raft/lineage.ts";
 import { type Finding, violated } from "../violation.ts";

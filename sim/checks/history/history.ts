@@ -3,7 +3,7 @@
 // append took effect: acknowledged ones exactly once, refused ones never, the others at most once.
 // Reads return the records of their partition in order, and everything agrees with real time.
 
-import type { NodeId } from "../../../src/base/ids.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { Call, Facts, Question, RecordId, SeenRecord } from "../../clients/history.ts";
 import { WORKERS_PREFIX } from "../../plan/programs.ts";
 import { describePartition, isAborted, valueAt } from "../state/topic-model.ts";

@@ -3,13 +3,18 @@
 // time, unless compaction has removed it or the restore has reported it as lost. Of the records that
 // the backup has, it must see all of a transaction or none.
 
+import { makesCompacted } from "../../../src/api/backup-format/files.ts";
+import { OfflineLog } from "../../../src/backup/offline/offline-log.ts";
 import type { RestoredLog } from "../../../src/backup/restore.ts";
-import { makesCompacted } from "../../../src/backup-format/files.ts";
-import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { Failure } from "../../../src/base/failure.ts";
-import type { LogIndex, NodeId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { type AbortList, decodeAbortList, findRange } from "../../../src/entries/abort-list.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { Failure } from "../../../src/core/base/failure.ts";
+import type { LogIndex, NodeId } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import {
+  type AbortList,
+  decodeAbortList,
+  findRange,
+} from "../../../src/core/entries/abort-list.ts";
 import {
   bodyOf,
   type Entry,
@@ -18,17 +23,16 @@ import {
   isMarker,
   type PartitionSpan,
   spanOf,
-} from "../../../src/entries/entry.ts";
-import { OfflineLog } from "../../../src/offline/offline-log.ts";
+} from "../../../src/core/entries/entry.ts";
 import {
   abortedRangeIn,
   type BlockRecords,
   type Directory,
   decodeBlock,
   decodeDirectory,
-} from "../../../src/offload/object-format.ts";
-import type { StoreOperation } from "../../../src/ports/object-store.ts";
-import { State } from "../../../src/state/state.ts";
+} from "../../../src/core/offload/object-format.ts";
+import type { StoreOperation } from "../../../src/core/ports/object-store.ts";
+import { State } from "../../../src/core/state/state.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
 import type { DiskImage } from "../../world/disk-view.ts";

@@ -1,7 +1,7 @@
 // Checks reads whose start the node determines: by time, at the first batch with that time or
 // later; for the last n records, where n are left.
 
-import type { EntryHead } from "../../../src/entries/entry.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import type { Call, Facts, Question } from "../../clients/history.ts";
 import type { Finding, Property } from "../violation.ts";
 import { describeCall } from "./client-log.ts";

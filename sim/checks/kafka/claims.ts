@@ -1,8 +1,8 @@
 // The vocabulary of the tables that say what Kafka's responses claim, and what the error codes mean
 // that are the same in all APIs.
 
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import type { Api, DecodedOf, RequestOf } from "../../../src/kafka/protocol/schema.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import type { Api, DecodedOf, RequestOf } from "../../../src/api/kafka/protocol/schema.ts";
 import type { LogView } from "./log-view.ts";
 
 export type ErrorName = keyof typeof ERROR;

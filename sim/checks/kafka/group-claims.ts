@@ -14,7 +14,7 @@ import {
   OffsetDelete,
   OffsetFetch,
   SyncGroup,
-} from "../../../src/kafka/protocol/group-apis.ts";
+} from "../../../src/api/kafka/protocol/group-apis.ts";
 import { ALWAYS, type Expectation, haveSame, OF_MEMBERS, type Rule, rule } from "./claims.ts";
 import type { LogView } from "./log-view.ts";
 import { leaderIs } from "./topic-claims.ts";

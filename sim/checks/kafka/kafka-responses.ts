@@ -2,8 +2,8 @@
 // after some entry: from the last that any node had committed when the request arrived, to the last
 // when the response left. So neither a deposed leader nor a new one may answer from an older state.
 
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import type { Api } from "../../../src/kafka/protocol/schema.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import type { Computer, KafkaRequest } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";

@@ -1,8 +1,8 @@
 // The committed state after one entry, in the terms of Kafka's protocol.
 
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
-import { brokerIdsOf, numberOfTopicId } from "../../../src/kafka/broker/cluster.ts";
+import { brokerIdsOf, numberOfTopicId } from "../../../src/api/kafka/broker/cluster.ts";
+import type { LogIndex, Term } from "../../../src/core/base/ids.ts";
+import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import type { GroupVersion } from "../state/group-model.ts";
 import { boundsAt, type PartitionModel, stableOffsetAt } from "../state/topic-model.ts";

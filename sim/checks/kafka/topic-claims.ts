@@ -1,19 +1,18 @@
 // What the responses about the cluster, its topics and their records claim.
 
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
 import {
   DescribeCluster,
   DescribeTopicPartitions,
   Metadata,
-} from "../../../src/kafka/protocol/cluster-apis.ts";
+} from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import {
   DeleteRecords,
   Fetch,
   ListOffsets,
   OffsetForLeaderEpoch,
   Produce,
-} from "../../../src/kafka/protocol/record-apis.ts";
-import { type DecodedOf, type Item, NO_UUID } from "../../../src/kafka/protocol/schema.ts";
+} from "../../../src/api/kafka/protocol/record-apis.ts";
+import { type DecodedOf, type Item, NO_UUID } from "../../../src/api/kafka/protocol/schema.ts";
 import {
   AlterConfigs,
   CreatePartitions,
@@ -21,7 +20,8 @@ import {
   DeleteTopics,
   DescribeConfigs,
   IncrementalAlterConfigs,
-} from "../../../src/kafka/protocol/topic-apis.ts";
+} from "../../../src/api/kafka/protocol/topic-apis.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/core/entries/kafka-batch.ts";
 import { ALWAYS, type Expectation, haveSame, type Rule, rule } from "./claims.ts";
 import type { LogView } from "./log-view.ts";
 

@@ -1,6 +1,6 @@
 // What the responses about transactions claim.
 
-import { InitProducerId } from "../../../src/kafka/protocol/record-apis.ts";
+import { InitProducerId } from "../../../src/api/kafka/protocol/record-apis.ts";
 import {
   AddOffsetsToTxn,
   AddPartitionsToTxn,
@@ -10,7 +10,7 @@ import {
   ListTransactions,
   TxnOffsetCommit,
   WriteTxnMarkers,
-} from "../../../src/kafka/protocol/transaction-apis.ts";
+} from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import {
   ALWAYS,
   type Expectation,

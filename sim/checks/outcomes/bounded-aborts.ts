@@ -1,7 +1,7 @@
 // Aborted transactions cost no memory for ever: once they are decided, the state keeps only a few
 // of their ranges. Whether readers still skip the others is checked in history/transactions.ts.
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { type Finding, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 

@@ -2,16 +2,16 @@
 // nobody can read. This compares the files with the committed log, so it does not matter when a
 // record was trimmed, or how often the node has restarted since.
 
-import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
-import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
-import { listedSpanOf } from "../../../src/entries/abort-list.ts";
+import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
+import type { LogIndex, RequestId } from "../../../src/core/base/ids.ts";
+import { listedSpanOf } from "../../../src/core/entries/abort-list.ts";
 import {
   type EntryHead,
   FRAME_HEADER_BYTES,
   isEmptied,
   spanOf,
-} from "../../../src/entries/entry.ts";
-import type { TopicSettings } from "../../../src/entries/topics.ts";
+} from "../../../src/core/entries/entry.ts";
+import type { TopicSettings } from "../../../src/core/entries/topics.ts";
 import {
   baseOfIndex,
   baseOfSeal,
@@ -19,7 +19,7 @@ import {
   indexOfIncoming,
   storeFile,
   TEMPORARY_SUFFIX,
-} from "../../../src/log/format/file-names.ts";
+} from "../../../src/core/log/format/file-names.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";

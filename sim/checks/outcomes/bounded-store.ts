@@ -2,8 +2,8 @@
 // dropped, and dead ones are deleted after their grace. bounded-disk.ts checks that due records are
 // uploaded.
 
-import type { PartitionId } from "../../../src/base/ids.ts";
-import type { StoreOperation } from "../../../src/ports/object-store.ts";
+import type { PartitionId } from "../../../src/core/base/ids.ts";
+import type { StoreOperation } from "../../../src/core/ports/object-store.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";

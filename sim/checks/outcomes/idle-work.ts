@@ -1,7 +1,7 @@
 // Bounded idle work: without clients the disks come to rest, and members send a few frames for each
 // heartbeat of the plan. And no node ever spins, which would take a whole processor.
 
-import { type DiskOperation, isReadOnly } from "../../../src/base/disk.ts";
+import { type DiskOperation, isReadOnly } from "../../../src/core/base/disk.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";

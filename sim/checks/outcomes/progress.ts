@@ -1,8 +1,8 @@
 // Progress: every member ends up with the whole log, and nothing stays unfinished. sim/world.ts
 // checks before this that clients can append, read, and change the members.
 
-import type { DiskOperation } from "../../../src/base/disk.ts";
-import type { LogIndex, Offset } from "../../../src/base/ids.ts";
+import type { DiskOperation } from "../../../src/core/base/disk.ts";
+import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { TopicAnswers } from "../answers/topic-answers.ts";

@@ -2,10 +2,10 @@
 // refused, and a member that takes no more records frees the space of those that were removed.
 // For plans whose disks are small from the start.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import type { LogIndex, NodeId, RequestId } from "../../../src/base/ids.ts";
-import { FRAME_HEADER_BYTES, spanOf } from "../../../src/entries/entry.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import type { LogIndex, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Plan, PlannedFault } from "../../plan/plan.ts";

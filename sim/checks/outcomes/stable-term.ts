@@ -1,8 +1,8 @@
 // A stable term: a healed cluster needs few elections to recover, and none after that.
 
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import { NO_TERM, type NodeId, type Term } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import { NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { isQuorumOf } from "../raft/majorities.ts";
 import { Outcome } from "./outcome.ts";

@@ -2,7 +2,7 @@
 // or be the leader that commits new ones (state machine safety [5.4.3]). Also checks offsets and
 // the sequences of producers. safety.ts checks whether a commit was allowed.
 
-import type { LogIndex, NodeId, Offset, Term } from "../../../src/base/ids.ts";
+import type { LogIndex, NodeId, Offset, Term } from "../../../src/core/base/ids.ts";
 import {
   brokenLink,
   type EntryHead,
@@ -11,8 +11,8 @@ import {
   type LogPoint,
   pointAfter,
   recordCount,
-} from "../../../src/entries/entry.ts";
-import { PRODUCER_IDLE_MS } from "../../../src/state/producers.ts";
+} from "../../../src/core/entries/entry.ts";
+import { PRODUCER_IDLE_MS } from "../../../src/core/state/producers.ts";
 import type { Report } from "../violation.ts";
 import { printOf } from "./lineage.ts";
 

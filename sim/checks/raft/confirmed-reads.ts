@@ -4,9 +4,14 @@
 // Messages count as received when they enter the mailbox, and rounds as begun when a frame shows
 // them. Both errors favour the node.
 
-import { type LogIndex, NO_INDEX, type NodeId, type RequestId } from "../../../src/base/ids.ts";
-import type { Membership } from "../../../src/entries/cluster-members.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import {
+  type LogIndex,
+  NO_INDEX,
+  type NodeId,
+  type RequestId,
+} from "../../../src/core/base/ids.ts";
+import type { Membership } from "../../../src/core/entries/cluster-members.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";

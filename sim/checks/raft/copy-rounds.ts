@@ -1,10 +1,10 @@
 // Checks how a node that starts from a copy of its directory begins to count again without a leader
-// (src/raft/copy.ts). Breaking this rule loses an entry only after several further coincidences, which
+// (src/core/raft/copy.ts). Breaking this rule loses an entry only after several further coincidences, which
 // no seed draws. So the rule itself is checked, by the messages that have reached the node.
 
-import type { MemberId, NodeId, Term } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { MemberId, NodeId, Term } from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

@@ -1,8 +1,8 @@
 // Checks that a node sends its peers nothing before what it promises is durable: votes, candidacies
 // and append replies. This is checked when the message leaves, so it needs no lucky crash.
 
-import type { NodeId, Term } from "../../../src/base/ids.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { NodeId, Term } from "../../../src/core/base/ids.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Property, Report } from "../violation.ts";
 import { printOf } from "./lineage.ts";
 import type { Durability, Safety } from "./safety.ts";

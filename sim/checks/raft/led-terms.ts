@@ -1,12 +1,12 @@
 // Checks that only the leader of a term sends that term's entries and snapshots. What a former
 // leader reads from its log may be entries of its successor.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { NodeId, Term } from "../../../src/base/ids.ts";
-import { isSnapshotType } from "../../../src/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { NodeId, Term } from "../../../src/core/base/ids.ts";
+import { isSnapshotType } from "../../../src/core/node/peers/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 

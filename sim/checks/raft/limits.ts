@@ -1,11 +1,11 @@
 // Checks that a node respects the limits of its options, and that a leader accepts no records for
 // which the cluster has no room.
 
-import type { NodeId } from "../../../src/base/ids.ts";
-import { recordCount } from "../../../src/entries/entry.ts";
-import { isBoundedMail, MAIL_CLASSES } from "../../../src/node/mailbox.ts";
-import type { NodeHost } from "../../../src/node/ports.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import { recordCount } from "../../../src/core/entries/entry.ts";
+import { isBoundedMail, MAIL_CLASSES } from "../../../src/core/node/mailbox.ts";
+import type { NodeHost } from "../../../src/core/node/ports.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";

@@ -2,8 +2,8 @@
 // [5.3]. The entries of one leader are one run, so the log of any term follows from where its run
 // begins and which term comes before; no log has to be copied.
 
-import { type LogIndex, NO_TERM, type NodeId, type Term } from "../../../src/base/ids.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
+import { type LogIndex, NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import type { Report } from "../violation.ts";
 
 /** Where the entries of a term begin, and the entry before them. */

@@ -3,9 +3,9 @@
 // its disk really lost, has to say so to its peers, and must have everything again when it says
 // that it does.
 
-import type { LogIndex, NodeId, Term } from "../../../src/base/ids.ts";
-import type { LogPoint } from "../../../src/entries/entry.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { LogIndex, NodeId, Term } from "../../../src/core/base/ids.ts";
+import type { LogPoint } from "../../../src/core/entries/entry.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { DiskWatch } from "../disk/disk-watch.ts";
 import type { Property, Report } from "../violation.ts";

@@ -1,7 +1,7 @@
 // Whether some nodes are a quorum, for checkers that know nodes by their names.
 
-import type { MemberId, NodeId } from "../../../src/base/ids.ts";
-import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
+import type { MemberId, NodeId } from "../../../src/core/base/ids.ts";
+import { type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
 
 /** A joint membership needs a majority of each half. */
 export function isQuorumOf(

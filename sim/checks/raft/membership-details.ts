@@ -1,7 +1,7 @@
 // Checks what a membership has besides its voters: a step must keep the cluster's identity, the
 // removals of operators and the addresses, and gives a vote only to a member that is to get one.
 
-import type { NodeId } from "../../../src/base/ids.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
 import {
   isJoint,
   isVoterIn,
@@ -9,8 +9,8 @@ import {
   type Member,
   type Membership,
   nameOf,
-} from "../../../src/entries/cluster-members.ts";
-import type { MembershipChange } from "../../../src/ports/client-requests.ts";
+} from "../../../src/core/entries/cluster-members.ts";
+import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
 
 /** What the step changes without a reason; null if there is nothing. */
 export function findUnasked(

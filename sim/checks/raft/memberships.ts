@@ -9,11 +9,11 @@ import {
   NO_INDEX,
   type NodeId,
   type Term,
-} from "../../../src/base/ids.ts";
-import { isVoterIn, type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { MembershipChange } from "../../../src/ports/client-requests.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/base/ids.ts";
+import { isVoterIn, type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Report } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Lineage } from "./lineage.ts";

@@ -2,11 +2,11 @@
 // elections, the logs of leaders, commits and restarts. The cost of a check depends only on what
 // the turn changed.
 
-import type { LogIndex, MemberId, NodeId, Offset, Term } from "../../../src/base/ids.ts";
-import { type Membership, NO_MEMBERS, nameOf } from "../../../src/entries/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
-import type { RaftStatus } from "../../../src/raft/protocol.ts";
-import { NOT_A_MEMBER } from "../../../src/raft/raft-status.ts";
+import type { LogIndex, MemberId, NodeId, Offset, Term } from "../../../src/core/base/ids.ts";
+import { type Membership, NO_MEMBERS, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
+import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
+import { NOT_A_MEMBER } from "../../../src/core/raft/raft-status.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Property, Report } from "../violation.ts";
 import { CommittedLog } from "./committed-log.ts";

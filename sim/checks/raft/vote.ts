@@ -1,8 +1,8 @@
 // A term and the vote in it, by the name of the candidate, so that votes can be compared across
 // directories.
 
-import type { MemberId, NodeId, Term } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
+import type { MemberId, NodeId, Term } from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 
 export interface Vote {
   readonly term: Term;

@@ -1,9 +1,9 @@
 // Finds the voters whose clocks a leader must know. A clock comes with each reply that accepts
 // entries, so a voter that runs may still have sent none.
 
-import type { NodeId, Term } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { NodeId, Term } from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 
 export class AnsweringVoters {

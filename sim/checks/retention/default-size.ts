@@ -1,8 +1,8 @@
 // Checks that the size limit of `default` counts only its own records, once the cluster has had another
 // topic. Their records share its files, also after those topics are deleted.
 
-import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
+import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import { type Finding, violated } from "../violation.ts";
 
 /** Finds a committed trim that leaves less than the limit. Clients may have asked for those up to `requested`. */

@@ -5,12 +5,12 @@
 //
 // A clock's "error" is how far it is ahead of the true time. Times count from the start of the run.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import { type Membership, nameOf } from "../../../src/entries/cluster-members.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import { type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { Checker } from "../checker.ts";

@@ -3,10 +3,10 @@
 // client has asked for do not count. Neither do records that a leader had to judge by
 // wrong clocks, because the nodes with the right ones were not voters.
 
-import type { NodeId, Offset, Term } from "../../../src/base/ids.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { NodeId, Offset, Term } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
@@ -20,7 +20,7 @@ const LEAP_MS_MIN = 2 * 24 * 3_600_000;
 
 /**
  * A node asks for the wall clock again once its own time is off by a second, so a clock with a
- * drift causes no larger error (src/node/duties/clocks.ts).
+ * drift causes no larger error (src/core/node/duties/clocks.ts).
  */
 const DRIFT_MS_MAX = 1000;
 

@@ -3,13 +3,13 @@
 // only when it has been dead for the grace, and a reader hears that it is damaged only if it is.
 // trims.ts checks that local copies stay until then.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { Fault } from "../../../src/base/faults.ts";
-import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/base/ids.ts";
-import { type Entry, isMarker } from "../../../src/entries/entry.ts";
-import { decodeBlock, decodeDirectory } from "../../../src/offload/object-format.ts";
-import { SHORT_READ } from "../../../src/offload/object-reads.ts";
-import type { StoreOperation, StoreResult } from "../../../src/ports/object-store.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { LogIndex, NodeId, PartitionId, RequestId } from "../../../src/core/base/ids.ts";
+import { type Entry, isMarker } from "../../../src/core/entries/entry.ts";
+import { decodeBlock, decodeDirectory } from "../../../src/core/offload/object-format.ts";
+import { SHORT_READ } from "../../../src/core/offload/object-reads.ts";
+import type { StoreOperation, StoreResult } from "../../../src/core/ports/object-store.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";

@@ -2,10 +2,16 @@
 // that exceed the limits. Old limits no longer count once a client knows that they were changed.
 // retention.ts does it for the default topic.
 
-import { earlier, type Instant, type LogIndex, NEVER, NO_INDEX } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
-import type { TopicSettings } from "../../../src/entries/topics.ts";
+import {
+  earlier,
+  type Instant,
+  type LogIndex,
+  NEVER,
+  NO_INDEX,
+} from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
+import type { TopicSettings } from "../../../src/core/entries/topics.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { places } from "../../plan/script.ts";

@@ -3,11 +3,11 @@
 // trim was requested by a client or follows from a limit. A leader may announce a trim to members
 // with full disks before it is committed, and other members may get their logs from those.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/base/ids.ts";
-import type { Control, EntryHead, LogPoint } from "../../../src/entries/entry.ts";
-import type { Lane } from "../../../src/ports/network.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/core/base/ids.ts";
+import type { Control, EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
+import type { Lane } from "../../../src/core/ports/network.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";

@@ -2,11 +2,16 @@
 // which is enough to see every entry that is skipped, repeated, altered or not committed, and every
 // checkpoint that has the machine's state of another entry.
 
-import { type FrozenBytes, getU64, viewOf, writeU64 } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { NodeId } from "../../../src/base/ids.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { StateMachine } from "../../../src/state/state-machine.ts";
+import {
+  type FrozenBytes,
+  getU64,
+  viewOf,
+  writeU64,
+} from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";

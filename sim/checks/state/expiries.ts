@@ -1,8 +1,8 @@
 // Checks each committed entry that removes a producer, a transactional id or a group, against the
-// table in docs/reference/failure-model.md: the living are not pushed out. It shares no code with src/state.
+// table in docs/reference/failure-model.md: the living are not pushed out. It shares no code with src/core/state.
 
-import { type SettingChanges, withStandards } from "../../../src/entries/cluster-settings.ts";
-import { type EntryHead, isMarker, partitionOf } from "../../../src/entries/entry.ts";
+import { type SettingChanges, withStandards } from "../../../src/core/entries/cluster-settings.ts";
+import { type EntryHead, isMarker, partitionOf } from "../../../src/core/entries/entry.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { printOf } from "../raft/lineage.ts";

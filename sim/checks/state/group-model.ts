@@ -1,9 +1,9 @@
 // Consumer groups as the committed entries describe them, at any index. It shares no code with
-// src/state/groups.ts and src/groups. Also checks each generation and each commit in the log.
+// src/core/state/groups.ts and src/core/groups. Also checks each generation and each commit in the log.
 
-import type { LogIndex, PartitionId } from "../../../src/base/ids.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { Generation, GroupChange, GroupCommit } from "../../../src/entries/groups.ts";
+import type { LogIndex, PartitionId } from "../../../src/core/base/ids.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { Generation, GroupChange, GroupCommit } from "../../../src/core/entries/groups.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Property, Report } from "../violation.ts";

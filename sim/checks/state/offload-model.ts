@@ -1,9 +1,9 @@
-// The offloaded objects and the readers' start of each partition, as src/offload/README.md describes
+// The offloaded objects and the readers' start of each partition, as src/core/offload/README.md describes
 // them. The models of topics and of checkpoints each follow the log with one of these. It shares no
-// code with src/state/offload.ts.
+// code with src/core/state/offload.ts.
 
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { OffloadChange, StoredObject } from "../../../src/entries/offload.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { OffloadChange, StoredObject } from "../../../src/core/entries/offload.ts";
 
 /** Some offsets of a partition. */
 export interface Span {

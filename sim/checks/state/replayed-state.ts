@@ -2,12 +2,16 @@
 // between, and compares the state with a model. replicated-state.ts compares the nodes with each
 // other, so it cannot see a bug that all of them have.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import { decodeCheckpoint } from "../../../src/state/checkpoint.ts";
-import { CURSORS_MAX, encodeStateAt, State } from "../../../src/state/state.ts";
-import { decodePages } from "../../../src/state/topics-checkpoint.ts";
+import {
+  EMPTY_BYTES,
+  equalBytes,
+  type FrozenBytes,
+} from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import { decodeCheckpoint } from "../../../src/core/state/checkpoint.ts";
+import { CURSORS_MAX, encodeStateAt, State } from "../../../src/core/state/state.ts";
+import { decodePages } from "../../../src/core/state/topics-checkpoint.ts";
 import type { Finding } from "../violation.ts";
 import { StateModel, type StateParts } from "./state-model.ts";
 

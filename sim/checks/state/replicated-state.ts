@@ -2,13 +2,17 @@
 // cursors, the fence, the members and the start of the log. Every checkpoint, and every node at the
 // end, must have the same state at its index, whether it got there by entries or by a snapshot.
 
-import { InvariantViolation } from "../../../src/base/assert.ts";
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset } from "../../../src/base/ids.ts";
-import type { EntryHead, LogPoint } from "../../../src/entries/entry.ts";
-import type { Checkpoint } from "../../../src/log/format/checkpoint.ts";
-import { decodeCheckpoint, encodeCheckpoint } from "../../../src/state/checkpoint.ts";
-import { encodeStateAt, State } from "../../../src/state/state.ts";
+import { InvariantViolation } from "../../../src/core/base/assert.ts";
+import {
+  EMPTY_BYTES,
+  equalBytes,
+  type FrozenBytes,
+} from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, NodeId, Offset } from "../../../src/core/base/ids.ts";
+import type { EntryHead, LogPoint } from "../../../src/core/entries/entry.ts";
+import type { Checkpoint } from "../../../src/core/log/format/checkpoint.ts";
+import { decodeCheckpoint, encodeCheckpoint } from "../../../src/core/state/checkpoint.ts";
+import { encodeStateAt, State } from "../../../src/core/state/state.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { type Report, violated } from "../violation.ts";
 

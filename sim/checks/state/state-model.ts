@@ -1,10 +1,10 @@
 // What a checkpoint has to contain after each entry of a log, as docs/internals/formats.md describes it. It
-// shares no code with src/state, so that a bug there is not repeated here.
+// shares no code with src/core/state, so that a bug there is not repeated here.
 
-import type { Membership } from "../../../src/entries/cluster-members.ts";
-import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
-import type { Generation, GroupChange, GroupOffset } from "../../../src/entries/groups.ts";
-import type { TopicChange, TopicSettings } from "../../../src/entries/topics.ts";
+import type { Membership } from "../../../src/core/entries/cluster-members.ts";
+import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
+import type { Generation, GroupChange, GroupOffset } from "../../../src/core/entries/groups.ts";
+import type { TopicChange, TopicSettings } from "../../../src/core/entries/topics.ts";
 import { hasExpired } from "./group-model.ts";
 import { OffloadModel } from "./offload-model.ts";
 import { TransactionModel } from "./transaction-model.ts";

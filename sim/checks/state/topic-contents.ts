@@ -1,8 +1,8 @@
 // The records that were ever committed to each partition. Trims, compaction and offloading do not
 // shorten this copy, so a check that reads it needs no exception for them.
 
-import { type EntryHead, isMarker } from "../../../src/entries/entry.ts";
-import { timeOf } from "../../../src/entries/record-batch.ts";
+import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
+import { timeOf } from "../../../src/core/entries/record-batch.ts";
 import type { LoggedRecord } from "../../clients/history.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

@@ -1,15 +1,15 @@
 // Topics and their partitions as the committed entries describe them, at any index. It shares no
-// code with src/state/topic-state.ts, so that a bug there is not repeated here.
+// code with src/core/state/topic-state.ts, so that a bug there is not repeated here.
 
-import type { LogIndex, Offset, PartitionId } from "../../../src/base/ids.ts";
-import { listedSpanOf } from "../../../src/entries/abort-list.ts";
+import type { LogIndex, Offset, PartitionId } from "../../../src/core/base/ids.ts";
+import { listedSpanOf } from "../../../src/core/entries/abort-list.ts";
 import {
   CLUSTER_SETTINGS,
   type ClusterSettingName,
   type SettingChanges,
-} from "../../../src/entries/cluster-settings.ts";
-import { type Control, type EntryHead, isMarker } from "../../../src/entries/entry.ts";
-import type { TopicSettings } from "../../../src/entries/topics.ts";
+} from "../../../src/core/entries/cluster-settings.ts";
+import { type Control, type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
+import type { TopicSettings } from "../../../src/core/entries/topics.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import type { Report } from "../violation.ts";

@@ -1,9 +1,12 @@
 // Which entries decide transactions, as docs/internals/formats.md describes it. The models of topics, groups and
-// checkpoints each follow the log with one of these. It shares no code with src/state.
+// checkpoints each follow the log with one of these. It shares no code with src/core/state.
 
-import type { EntryHead } from "../../../src/entries/entry.ts";
-import type { GroupCommit } from "../../../src/entries/groups.ts";
-import type { TransactionChange, TransactionPhase } from "../../../src/entries/transactions.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import type { GroupCommit } from "../../../src/core/entries/groups.ts";
+import type {
+  TransactionChange,
+  TransactionPhase,
+} from "../../../src/core/entries/transactions.ts";
 
 /** How a transaction ended. Its batches share this object. */
 export interface Decision {

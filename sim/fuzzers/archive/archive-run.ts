@@ -2,13 +2,13 @@
 // other snapshots and repairs, and meet crashes, full disks and harmed files. They drop tombstones
 // without any agreement, as a cluster does while a node is removed.
 
-import { type LogIndex, NO_INDEX, type WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { membershipOf } from "../../../src/entries/cluster-members.ts";
-import type { StartOf } from "../../../src/entries/start-of.ts";
-import { isLive } from "../../../src/log/archive/runs.ts";
-import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/log/format/file-names.ts";
-import type { FramesTarget } from "../../../src/log/protocol.ts";
+import { type LogIndex, NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import type { StartOf } from "../../../src/core/entries/start-of.ts";
+import { isLive } from "../../../src/core/log/archive/runs.ts";
+import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/core/log/format/file-names.ts";
+import type { FramesTarget } from "../../../src/core/log/protocol.ts";
 import { demand } from "../expectations.ts";
 import { bytesOf, PARTITIONS, pointAt, trimOf } from "../log/log-model.ts";
 import { MEMBERS } from "../solo-log.ts";

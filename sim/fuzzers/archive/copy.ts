@@ -1,7 +1,7 @@
 // One copy of the log in the archive's fuzzer, with the checks of what it serves.
 
-import { EMPTY_BYTES, equalBytes } from "../../../src/base/encoding/bytes.ts";
-import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import { EMPTY_BYTES, equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
 import type {
   LogIndex,
   Offset,
@@ -9,14 +9,20 @@ import type {
   Term,
   WallMs,
   WriteId,
-} from "../../../src/base/ids.ts";
-import { NO_INDEX } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Entry, type LogWrite, spanOf } from "../../../src/entries/entry.ts";
-import { HARD_STATE_FILE } from "../../../src/log/format/file-names.ts";
-import { decodeHardState } from "../../../src/log/format/hard-state.ts";
-import type { Log } from "../../../src/log/log.ts";
-import type { LogBase, LogEvent, LogOutput, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
+} from "../../../src/core/base/ids.ts";
+import { NO_INDEX } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { type Entry, type LogWrite, spanOf } from "../../../src/core/entries/entry.ts";
+import { HARD_STATE_FILE } from "../../../src/core/log/format/file-names.ts";
+import { decodeHardState } from "../../../src/core/log/format/hard-state.ts";
+import type { Log } from "../../../src/core/log/log.ts";
+import type {
+  LogBase,
+  LogEvent,
+  LogOutput,
+  LogRead,
+  ReadFrom,
+} from "../../../src/core/log/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { decodeState, hardStateOf } from "../log/log-model.ts";
 import { SlowLog } from "../log/slow-log.ts";

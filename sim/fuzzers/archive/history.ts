@@ -1,17 +1,17 @@
 // The committed entries and trims that all copies of the archive's fuzzer follow. In one partition
 // each entry stands for a value or a tombstone of a key.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
   type Offset,
   type PartitionId,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Entry, type EntryHead, spanOf } from "../../../src/entries/entry.ts";
-import type { StartOf } from "../../../src/entries/start-of.ts";
-import type { Compaction } from "../../../src/log/protocol.ts";
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { type Entry, type EntryHead, spanOf } from "../../../src/core/entries/entry.ts";
+import type { StartOf } from "../../../src/core/entries/start-of.ts";
+import type { Compaction } from "../../../src/core/log/protocol.ts";
 import { type Decided, type Entries, LogModel, PARTITIONS, stateOf } from "../log/log-model.ts";
 
 export const COMPACTED = PARTITIONS[0] as PartitionId;

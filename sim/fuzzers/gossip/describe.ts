@@ -1,19 +1,19 @@
 // Describes gossip's messages, events and outputs in one short line each, for transcripts and
 // failure reports.
 
-import { type Address, describeAddress } from "../../../src/base/address.ts";
-import { unreachable } from "../../../src/base/assert.ts";
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Notice } from "../../../src/base/notice.ts";
-import { readPacket } from "../../../src/gossip/codec/packet-codec.ts";
-import { StreamReader } from "../../../src/gossip/codec/stream-codec.ts";
-import { decodeTags } from "../../../src/gossip/codec/tags.ts";
+import { type Address, describeAddress } from "../../../src/core/base/address.ts";
+import { unreachable } from "../../../src/core/base/assert.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { readPacket } from "../../../src/core/gossip/codec/packet-codec.ts";
+import { StreamReader } from "../../../src/core/gossip/codec/stream-codec.ts";
+import { decodeTags } from "../../../src/core/gossip/codec/tags.ts";
 import type {
   NodeRecord,
   PacketMessage,
   SerfMessage,
   StreamMessage,
-} from "../../../src/gossip/messages.ts";
+} from "../../../src/core/gossip/messages.ts";
 import type {
   Delivery,
   GossipAnswer,
@@ -21,7 +21,7 @@ import type {
   GossipMember,
   GossipOutput,
   MemberEvent,
-} from "../../../src/gossip/protocol.ts";
+} from "../../../src/core/gossip/protocol.ts";
 
 /** Members are written name@incarnation, sequence numbers of pings #n. */
 function describeMessage(message: PacketMessage): string {

@@ -2,8 +2,8 @@
 // members and lose packets; latencies are random with a fixed seed. After every turn it checks that
 // only a member itself has raised its incarnation.
 
-import { type Address, describeAddress } from "../../../src/base/address.ts";
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
+import { type Address, describeAddress } from "../../../src/core/base/address.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type Micros,
@@ -11,13 +11,13 @@ import {
   NEVER,
   type NodeId,
   type StreamId,
-} from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { readPacket } from "../../../src/gossip/codec/packet-codec.ts";
-import { StreamReader } from "../../../src/gossip/codec/stream-codec.ts";
-import { Gossip } from "../../../src/gossip/gossip.ts";
-import type { Incarnation, NodeRecord, PacketMessage } from "../../../src/gossip/messages.ts";
-import { LAN_PROFILE } from "../../../src/gossip/profiles.ts";
+} from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import { readPacket } from "../../../src/core/gossip/codec/packet-codec.ts";
+import { StreamReader } from "../../../src/core/gossip/codec/stream-codec.ts";
+import { Gossip } from "../../../src/core/gossip/gossip.ts";
+import type { Incarnation, NodeRecord, PacketMessage } from "../../../src/core/gossip/messages.ts";
+import { LAN_PROFILE } from "../../../src/core/gossip/profiles.ts";
 import type {
   Delivery,
   GossipAnswer,
@@ -27,7 +27,7 @@ import type {
   GossipRequestId,
   MemberEvent,
   MemberStatus,
-} from "../../../src/gossip/protocol.ts";
+} from "../../../src/core/gossip/protocol.ts";
 import { describeEvent, describeOutput } from "./describe.ts";
 
 export const id = (name: string): NodeId => name as NodeId;

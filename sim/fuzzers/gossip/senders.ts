@@ -1,11 +1,11 @@
 // A fleet whose members send Serf's user events and queries. Each event is delivered at most once, only
 // matching members reply, each of them once, and each query ends once.
 
-import { freeze } from "../../../src/base/encoding/bytes.ts";
-import { encodeUtf8 } from "../../../src/base/encoding/utf8.ts";
-import type { Micros } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import type { Delivery, GossipRequestId } from "../../../src/gossip/protocol.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
+import type { Micros } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import type { Delivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { Fleet, type FleetNode, seconds } from "./fleet.ts";
 

@@ -1,9 +1,9 @@
 // Runs Serf's events and queries while members crash, leave, pause and are cut off, and packets are
 // lost. After the faults, the members must find each other again, and all must get every new event.
 
-import type { Micros } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { LAN_PROFILE } from "../../../src/gossip/profiles.ts";
+import type { Micros } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { LAN_PROFILE } from "../../../src/core/gossip/profiles.ts";
 import { demand } from "../expectations.ts";
 import { type FleetNode, id, seconds } from "./fleet.ts";
 import { nameOf, Senders } from "./senders.ts";

@@ -1,7 +1,7 @@
 // The members of a group whose partitions the server assigns, for the solo run of groups.
 
-import type { Prng } from "../../../src/base/prng.ts";
-import type { Assigned, GroupRequest, Timeouts } from "../../../src/groups/group-requests.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { Assigned, GroupRequest, Timeouts } from "../../../src/core/groups/group-requests.ts";
 import { demandSame } from "../expectations.ts";
 import {
   type Asked,

@@ -1,16 +1,16 @@
 // Checks a group whose partitions the server assigns, in the solo run of groups: who is a member
 // and for how long, what each one owns, and that the leader does its part in time.
 
-import type { PartitionId } from "../../../src/base/ids.ts";
-import type { Generation } from "../../../src/entries/groups.ts";
+import type { PartitionId } from "../../../src/core/base/ids.ts";
+import type { Generation } from "../../../src/core/entries/groups.ts";
 import type {
   Assigned,
   GroupRequest,
   HeartbeatRequest,
   JoinRequest,
   Timeouts,
-} from "../../../src/groups/group-requests.ts";
-import { GROUP_OPTIONS } from "../../../src/groups/groups.ts";
+} from "../../../src/core/groups/group-requests.ts";
+import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import {
   type Asked,

@@ -1,7 +1,11 @@
 // The members of a group that assign partitions themselves, for the solo run of groups.
 
-import type { Prng } from "../../../src/base/prng.ts";
-import type { GroupAnswer, GroupRequest, Timeouts } from "../../../src/groups/group-requests.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type {
+  GroupAnswer,
+  GroupRequest,
+  Timeouts,
+} from "../../../src/core/groups/group-requests.ts";
 import { assignmentOf, bytesOfText } from "../../clients/classic-member.ts";
 import { demand } from "../expectations.ts";
 import {

@@ -1,14 +1,18 @@
 // Checks a group whose members assign the partitions, in the solo run of groups: who is a member
 // and for how long, when all have to join again, and what is passed on to them.
 
-import { EMPTY_BYTES, equalBytes, type FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Generation, ProtocolOffer } from "../../../src/entries/groups.ts";
+import {
+  EMPTY_BYTES,
+  equalBytes,
+  type FrozenBytes,
+} from "../../../src/core/base/encoding/bytes.ts";
+import type { Generation, ProtocolOffer } from "../../../src/core/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,
   Timeouts,
-} from "../../../src/groups/group-requests.ts";
-import { GROUP_OPTIONS } from "../../../src/groups/groups.ts";
+} from "../../../src/core/groups/group-requests.ts";
+import { GROUP_OPTIONS } from "../../../src/core/groups/groups.ts";
 import { demand, demandSame } from "../expectations.ts";
 import {
   type Asked,

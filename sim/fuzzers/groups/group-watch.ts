@@ -1,14 +1,14 @@
 // What the run of consumer groups and the watchers of its two kinds of groups know of each other.
 
-import type { PartitionId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { Generation } from "../../../src/entries/groups.ts";
+import type { PartitionId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { Generation } from "../../../src/core/entries/groups.ts";
 import type {
   GroupAnswer,
   GroupDescription,
   GroupRequest,
   Timeouts,
-} from "../../../src/groups/group-requests.ts";
+} from "../../../src/core/groups/group-requests.ts";
 import { demandSame } from "../expectations.ts";
 
 /** A generation that could not be proposed is tried again after this time. */

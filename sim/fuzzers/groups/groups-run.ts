@@ -2,17 +2,17 @@
 // time, generations are committed late or not at all, topics change, and other leaders take over.
 // Now and then all behave, and then each group must settle.
 
-import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import type { Instant, PartitionId, RequestId, Term } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/entries/groups.ts";
+import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
+import type { Instant, PartitionId, RequestId, Term } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { type Generation, GROUP_MEMBERS_MAX } from "../../../src/core/entries/groups.ts";
 import type {
   ClassicJoinRequest,
   GroupRequest,
   JoinRequest,
-} from "../../../src/groups/group-requests.ts";
-import { GROUP_OPTIONS, Groups } from "../../../src/groups/groups.ts";
-import type { GroupEvent } from "../../../src/groups/protocol.ts";
+} from "../../../src/core/groups/group-requests.ts";
+import { GROUP_OPTIONS, Groups } from "../../../src/core/groups/groups.ts";
+import type { GroupEvent } from "../../../src/core/groups/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { AssignedClients, TOPICS } from "./assigned-clients.ts";
 import { AssignedWatch } from "./assigned-watch.ts";

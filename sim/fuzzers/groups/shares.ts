@@ -1,8 +1,8 @@
 // Checks how partitions are divided among the members of a group.
 
-import type { PartitionId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { assignPartitions } from "../../../src/groups/assignment.ts";
+import type { PartitionId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { assignPartitions } from "../../../src/core/groups/assignment.ts";
 import { demand, demandSame } from "../expectations.ts";
 
 export interface Share {

@@ -1,19 +1,19 @@
 // Damages the files of a log that runs alone, and knows what is damaged. The run accepts a failure
 // only if this damage explains it.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
-import { baseOfStore } from "../../../src/log/format/file-names.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
+import { baseOfStore } from "../../../src/core/log/format/file-names.ts";
 import {
   decodeHead,
   FRAME_LIMITS,
   isBodyWhole,
   paddedLength,
-} from "../../../src/log/format/frame.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../src/log/format/segment-header.ts";
-import type { LogMemory } from "../../../src/log/memory.ts";
+} from "../../../src/core/log/format/frame.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
+import type { LogMemory } from "../../../src/core/log/memory.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import type { SimDisk } from "../../world/sim-disk.ts";
 

@@ -7,15 +7,15 @@
 //   | segment | gap | segment | segment |
 //                  ^ gapEnd    ^ checkpoint
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Fault } from "../../../src/base/faults.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/entries/entry.ts";
-import { checkpointFile, indexOfCheckpoint } from "../../../src/log/format/file-names.ts";
-import { isBodyWhole } from "../../../src/log/format/frame.ts";
-import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/log/protocol.ts";
-import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { FRAME_HEADER_BYTES, type LogPoint } from "../../../src/core/entries/entry.ts";
+import { checkpointFile, indexOfCheckpoint } from "../../../src/core/log/format/file-names.ts";
+import { isBodyWhole } from "../../../src/core/log/format/frame.ts";
+import type { LogOpened, LogOutput, OpenRefusal } from "../../../src/core/log/protocol.ts";
+import type { CorruptEntry } from "../../../src/core/log/repair/corrupt-entries.ts";
 import type { DiskSpell } from "../../world/disk-errors.ts";
 import { demand } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";

@@ -1,10 +1,17 @@
 // What a log should contain, for its solo run: a list of entries, and how far they are committed
 // and trimmed. It has no segments, indexes or caches.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, NodeId, Offset, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { memberId } from "../../../src/entries/cluster-members.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type {
+  LogIndex,
+  NodeId,
+  Offset,
+  PartitionId,
+  Term,
+  WallMs,
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { memberId } from "../../../src/core/entries/cluster-members.ts";
 import {
   clockDraft,
   type Draft,
@@ -14,10 +21,10 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/entries/entry.ts";
-import { draftOf } from "../../../src/entries/record-batch.ts";
-import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
-import type { Trimmed } from "../../../src/log/retention/trimmed.ts";
+} from "../../../src/core/entries/entry.ts";
+import { draftOf } from "../../../src/core/entries/record-batch.ts";
+import { sealFrame, withFrame } from "../../../src/core/log/format/frame.ts";
+import type { Trimmed } from "../../../src/core/log/retention/trimmed.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 
 /** The first one gets most of the records. */

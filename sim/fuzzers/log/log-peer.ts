@@ -1,13 +1,13 @@
 // The peer of a log that runs alone. It has all entries, sends those that the log has lost, asks
 // for the log's base, and checks that a repaired log is complete.
 
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { Entry } from "../../../src/entries/entry.ts";
-import { checkpointFile } from "../../../src/log/format/file-names.ts";
-import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/log/format/frame.ts";
-import type { LogBase, LogOutput, WantedEntries } from "../../../src/log/protocol.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, Offset, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { Entry } from "../../../src/core/entries/entry.ts";
+import { checkpointFile } from "../../../src/core/log/format/file-names.ts";
+import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../../../src/core/log/format/frame.ts";
+import type { LogBase, LogOutput, WantedEntries } from "../../../src/core/log/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import type { LogDamage } from "./log-damage.ts";
 import type { LogFaults } from "./log-faults.ts";

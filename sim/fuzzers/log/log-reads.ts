@@ -2,11 +2,16 @@
 // waits for the disk: the answer must be right for some moment since the request, and must not have
 // an entry that is truncated by now.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Entry, isEmptied, LOG_START, type LogPoint } from "../../../src/entries/entry.ts";
-import type { LogEvent, LogRead, ReadFrom } from "../../../src/log/protocol.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, Offset, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import {
+  type Entry,
+  isEmptied,
+  LOG_START,
+  type LogPoint,
+} from "../../../src/core/entries/entry.ts";
+import type { LogEvent, LogRead, ReadFrom } from "../../../src/core/log/protocol.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { demand } from "../expectations.ts";
 import {

@@ -3,16 +3,16 @@
 // way. Every answer is compared with a list of entries (log-model.ts). With faults, the disk also
 // fails and files are damaged (log-faults.ts), and a peer repairs the log (log-peer.ts).
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { membershipOf } from "../../../src/entries/cluster-members.ts";
-import { LOG_START, type LogPoint, type LogWrite } from "../../../src/entries/entry.ts";
-import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
-import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
-import type { LogOpened, LogOutput, LogReceived } from "../../../src/log/protocol.ts";
-import { lesser, mayDrop, type Trimmed } from "../../../src/log/retention/trimmed.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, Term } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { LOG_START, type LogPoint, type LogWrite } from "../../../src/core/entries/entry.ts";
+import type { CheckpointHeader } from "../../../src/core/log/format/checkpoint.ts";
+import { digestAfter, NO_DIGEST } from "../../../src/core/log/format/digest.ts";
+import type { LogOpened, LogOutput, LogReceived } from "../../../src/core/log/protocol.ts";
+import { lesser, mayDrop, type Trimmed } from "../../../src/core/log/retention/trimmed.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { LogFaults } from "./log-faults.ts";

@@ -2,10 +2,13 @@
 // run, and checks the trims that they find. Limits are drawn at the sizes and ages that the
 // segments have, so that a count that is wrong by one changes the result.
 
-import type { LogIndex, Offset, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { LogEvent, LogMeasured } from "../../../src/log/protocol.ts";
-import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
+import type { LogIndex, Offset, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { LogEvent, LogMeasured } from "../../../src/core/log/protocol.ts";
+import type {
+  PartitionExcess,
+  PartitionLimits,
+} from "../../../src/core/log/retention/retention.ts";
 import { demand } from "../expectations.ts";
 import {
   bytesOf,

@@ -1,9 +1,9 @@
 // The writes of the log's solo run that are not durable yet. They decide what the log may call
 // durable, and what it may contain after a crash.
 
-import type { Term, WriteId } from "../../../src/base/ids.ts";
-import type { LogWrite } from "../../../src/entries/entry.ts";
-import type { LogOpened } from "../../../src/log/protocol.ts";
+import type { Term, WriteId } from "../../../src/core/base/ids.ts";
+import type { LogWrite } from "../../../src/core/entries/entry.ts";
+import type { LogOpened } from "../../../src/core/log/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { bytesOf, decodeState, type Entries, hardStateOf, pointAt } from "./log-model.ts";
 

@@ -1,10 +1,10 @@
 // A log on a simulated disk whose operations complete only when the solo run lets them. Each start
 // draws other sizes for the log and other speeds for the disk.
 
-import { type Instant, NEVER, type NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { Log } from "../../../src/log/log.ts";
-import type { LogEvent, LogOptions, LogOutput } from "../../../src/log/protocol.ts";
+import { type Instant, NEVER, type NodeId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { Log } from "../../../src/core/log/log.ts";
+import type { LogEvent, LogOptions, LogOutput } from "../../../src/core/log/protocol.ts";
 import { drawLogSizes } from "../../plan/configuration.ts";
 import { SimDisk } from "../../world/sim-disk.ts";
 import { Timeline } from "../../world/timeline.ts";

@@ -1,14 +1,14 @@
 // Runs alone the part that feeds a user's state machine. Reads are slow or fail, snapshots replace
 // the log, the node restarts, and the machine throws. It must get each record once and in order.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { type LogIndex, NEVER } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { clockDraft, type EntryHead } from "../../../src/entries/entry.ts";
-import type { LogOpened } from "../../../src/log/protocol.ts";
-import { Applier } from "../../../src/node/replica/applier.ts";
-import type { ReadPlace } from "../../../src/node/replica.ts";
-import type { StateMachine } from "../../../src/state/state-machine.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { type LogIndex, NEVER } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { clockDraft, type EntryHead } from "../../../src/core/entries/entry.ts";
+import type { LogOpened } from "../../../src/core/log/protocol.ts";
+import { Applier } from "../../../src/core/node/replica/applier.ts";
+import type { ReadPlace } from "../../../src/core/node/replica.ts";
+import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 

@@ -1,14 +1,18 @@
 // Runs the backups of a node alone. The log grows and is trimmed, and answers late, while clients
 // read, cancel and fall silent. A backup that reaches its end must be a complete copy.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { LogIndex, RequestId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { type Entry, pointAfter } from "../../../src/entries/entry.ts";
-import { OutputDraft } from "../../../src/node/output.ts";
-import { BACKUP_TIMEOUT, type BackupSource, Backups } from "../../../src/node/requests/backups.ts";
-import type { Answer, BackupBase, BackupPart } from "../../../src/ports/client-requests.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { LogIndex, RequestId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { type Entry, pointAfter } from "../../../src/core/entries/entry.ts";
+import { OutputDraft } from "../../../src/core/node/output.ts";
+import {
+  BACKUP_TIMEOUT,
+  type BackupSource,
+  Backups,
+} from "../../../src/core/node/requests/backups.ts";
+import type { Answer, BackupBase, BackupPart } from "../../../src/core/ports/client-requests.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 

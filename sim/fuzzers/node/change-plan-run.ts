@@ -1,11 +1,11 @@
-// Fuzzes `planChange` (src/node/membership/change-plan.ts), which turns a requested change of members
+// Fuzzes `planChange` (src/core/node/membership/change-plan.ts), which turns a requested change of members
 // into the next step for Raft. Between two changes, nodes fail, move and lose their disks. It checks that
 //
 //   - each step keeps a majority that is up, and touches only the members that the change names;
 //   - a change waits or is refused only for a reason, and otherwise ends with what was asked for.
 
-import type { MemberId, NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+import type { MemberId, NodeId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
 import {
   brokenMembership,
   type Member,
@@ -13,13 +13,13 @@ import {
   memberId,
   membershipOf,
   nameOf,
-} from "../../../src/entries/cluster-members.ts";
-import type { Founding } from "../../../src/entries/founding.ts";
+} from "../../../src/core/entries/cluster-members.ts";
+import type { Founding } from "../../../src/core/entries/founding.ts";
 import {
   type Change,
   type ChangeStep,
   planChange,
-} from "../../../src/node/membership/change-plan.ts";
+} from "../../../src/core/node/membership/change-plan.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
 

@@ -1,4 +1,4 @@
-// Fuzzes the queue of membership changes (src/node/membership/changes.ts). The fuzzer plays everything
+// Fuzzes the queue of membership changes (src/core/node/membership/changes.ts). The fuzzer plays everything
 // around it: the operator, the other nodes, the clock, and Raft, which commits a proposed step when an
 // input says so. It checks that
 //
@@ -6,7 +6,7 @@
 //   - a leader that is left alone makes the automatic changes: it gives the cluster an identity,
 //     replaces a member that has lost its disk, and gives that member its vote back.
 
-import type { Fault } from "../../../src/base/faults.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
 import {
   type Instant,
   type LogIndex,
@@ -17,22 +17,22 @@ import {
   type RequestId,
   type Term,
   type WallMs,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
 import {
   type Member,
   type Membership,
   memberId,
   membershipOf,
   nameOf,
-} from "../../../src/entries/cluster-members.ts";
-import type { Founding } from "../../../src/entries/founding.ts";
-import { Changes, GIVEN_UP } from "../../../src/node/membership/changes.ts";
-import { OutputDraft } from "../../../src/node/output.ts";
-import type { Greeting } from "../../../src/node/peers/links.ts";
-import type { Then } from "../../../src/node/replica/pending.ts";
-import type { Answer, MembershipChange } from "../../../src/ports/client-requests.ts";
-import type { MembershipTarget, Refusal, Verdict } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/entries/cluster-members.ts";
+import type { Founding } from "../../../src/core/entries/founding.ts";
+import { Changes, GIVEN_UP } from "../../../src/core/node/membership/changes.ts";
+import { OutputDraft } from "../../../src/core/node/output.ts";
+import type { Greeting } from "../../../src/core/node/peers/links.ts";
+import type { Then } from "../../../src/core/node/replica/pending.ts";
+import type { Answer, MembershipChange } from "../../../src/core/ports/client-requests.ts";
+import type { MembershipTarget, Refusal, Verdict } from "../../../src/core/raft/protocol.ts";
 import { demand } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
 

@@ -8,22 +8,22 @@ import {
   millis,
   type NodeId,
   type WallMs,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
-import { type Draft, type LogPoint, logTimeOf } from "../../../src/entries/entry.ts";
-import type { Founding } from "../../../src/entries/founding.ts";
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { memberId, membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { type Draft, type LogPoint, logTimeOf } from "../../../src/core/entries/entry.ts";
+import type { Founding } from "../../../src/core/entries/founding.ts";
 import {
   type RetentionLimits,
   retained,
   type SegmentExtent,
-} from "../../../src/log/retention/retention.ts";
-import type { ReportNotice } from "../../../src/node/duties/age-guard.ts";
-import { Clocks } from "../../../src/node/duties/clocks.ts";
-import { LogClock } from "../../../src/node/duties/log-clock.ts";
-import { Retention } from "../../../src/node/duties/retention.ts";
-import type { NodeOptions } from "../../../src/node/protocol.ts";
-import type { Replica } from "../../../src/node/replica.ts";
+} from "../../../src/core/log/retention/retention.ts";
+import type { ReportNotice } from "../../../src/core/node/duties/age-guard.ts";
+import { Clocks } from "../../../src/core/node/duties/clocks.ts";
+import { LogClock } from "../../../src/core/node/duties/log-clock.ts";
+import { Retention } from "../../../src/core/node/duties/retention.ts";
+import type { NodeOptions } from "../../../src/core/node/protocol.ts";
+import type { Replica } from "../../../src/core/node/replica.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand } from "../expectations.ts";
 import { recordsDraft } from "../state/state-proposals.ts";

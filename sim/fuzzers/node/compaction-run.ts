@@ -2,22 +2,22 @@
 // more and less progress, and reads fail, also in the middle of a pass. Each record that a pass
 // removes must have a reason, and in the end nothing that has one may be left.
 
-import { freeze } from "../../../src/base/encoding/bytes.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type LogIndex,
   type MemberId,
   millis,
   type PartitionId,
-} from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { membershipOf } from "../../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../../src/entries/control.ts";
-import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
-import { decodeBatch, draftOf } from "../../../src/entries/record-batch.ts";
-import type { LogRead } from "../../../src/log/protocol.ts";
-import { type CompactedLog, Compacting } from "../../../src/node/duties/compaction.ts";
-import type { Topic } from "../../../src/state/topic.ts";
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
+import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
+import { decodeBatch, draftOf } from "../../../src/core/entries/record-batch.ts";
+import type { LogRead } from "../../../src/core/log/protocol.ts";
+import { type CompactedLog, Compacting } from "../../../src/core/node/duties/compaction.ts";
+import type { Topic } from "../../../src/core/state/topic.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS, SoloLog } from "../solo-log.ts";
 

@@ -2,15 +2,15 @@
 // fail, messages are lost, logs are trimmed and voters change. A node stops if a majority holds the
 // same other entries, and only then.
 
-import type { Instant, LogIndex, MemberId, NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
-import type { Control, Draft, Entry, SegmentDigest } from "../../../src/entries/entry.ts";
-import { digestAfter, NO_DIGEST } from "../../../src/log/format/digest.ts";
-import { OutputDraft } from "../../../src/node/output.ts";
-import { Digests } from "../../../src/node/repair/digests.ts";
-import { Disputes } from "../../../src/node/repair/disputes.ts";
-import type { Replica } from "../../../src/node/replica.ts";
+import type { Instant, LogIndex, MemberId, NodeId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { memberId, membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import type { Control, Draft, Entry, SegmentDigest } from "../../../src/core/entries/entry.ts";
+import { digestAfter, NO_DIGEST } from "../../../src/core/log/format/digest.ts";
+import { OutputDraft } from "../../../src/core/node/output.ts";
+import { Digests } from "../../../src/core/node/repair/digests.ts";
+import { Disputes } from "../../../src/core/node/repair/disputes.ts";
+import type { Replica } from "../../../src/core/node/replica.ts";
 import { demand, demandSame } from "../expectations.ts";
 
 const IDS = [..."abcde"].map((name) => memberId(name as NodeId, "1"));

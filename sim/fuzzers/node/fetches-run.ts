@@ -2,17 +2,23 @@
 // and while the log reads for them. A reader must not miss a record without being told, and must
 // not wait for a record that is there.
 
-import type { Fault } from "../../../src/base/faults.ts";
-import type { LogIndex, Offset, PartitionId, RequestId, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { controlDraft } from "../../../src/entries/control.ts";
-import { type Entry, LOG_START, pointAfter } from "../../../src/entries/entry.ts";
-import { DEFAULT_TOPIC } from "../../../src/entries/topics.ts";
-import type { LogRead, ReadFrom } from "../../../src/log/protocol.ts";
-import { byIndexOfDefault } from "../../../src/log/reads/reader.ts";
-import { Fetches } from "../../../src/node/requests/fetches.ts";
-import type { FetchSource } from "../../../src/node/requests/partition-scan.ts";
-import type { Answer, FetchedPart, FetchPart } from "../../../src/ports/client-requests.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type {
+  LogIndex,
+  Offset,
+  PartitionId,
+  RequestId,
+  WallMs,
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
+import { type Entry, LOG_START, pointAfter } from "../../../src/core/entries/entry.ts";
+import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
+import type { LogRead, ReadFrom } from "../../../src/core/log/protocol.ts";
+import { byIndexOfDefault } from "../../../src/core/log/reads/reader.ts";
+import { Fetches } from "../../../src/core/node/requests/fetches.ts";
+import type { FetchSource } from "../../../src/core/node/requests/partition-scan.ts";
+import type { Answer, FetchedPart, FetchPart } from "../../../src/core/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { type LongAnswer, splitAnswer } from "../../cluster/requests.ts";
 import { demand, demandSame } from "../expectations.ts";

@@ -2,15 +2,15 @@
 // of two clusters and learn right and wrong addresses. A message must reach only the instance that
 // it is meant for. Once the inputs calm down, all links that can work must be up, and stay up.
 
-import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { instanceOf, memberId, peerIdentity } from "../../../src/entries/cluster-members.ts";
-import type { Founding } from "../../../src/entries/founding.ts";
-import type { ClusterInfo, LogReach } from "../../../src/node/peers/cluster-info.ts";
-import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/node/peers/links.ts";
-import { encodeDigest } from "../../../src/node/peers/wire/digest-wire.ts";
-import type { MemberAddress } from "../../../src/node/protocol.ts";
+import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
+import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { instanceOf, memberId, peerIdentity } from "../../../src/core/entries/cluster-members.ts";
+import type { Founding } from "../../../src/core/entries/founding.ts";
+import type { ClusterInfo, LogReach } from "../../../src/core/node/peers/cluster-info.ts";
+import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/core/node/peers/links.ts";
+import { encodeDigest } from "../../../src/core/node/peers/wire/digest-wire.ts";
+import type { MemberAddress } from "../../../src/core/node/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { type End, LinksWire, type Process } from "./links-wire.ts";
 

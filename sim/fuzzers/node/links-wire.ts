@@ -1,11 +1,11 @@
 // The connections of the solo run of links. Each end gets its events in order, as with TCP, but at
 // any later time. A process listens on all addresses that begin with its name.
 
-import { concat, type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LinkId, MemberId, NodeId } from "../../../src/base/ids.ts";
-import type { Founding } from "../../../src/entries/founding.ts";
-import type { Links } from "../../../src/node/peers/links.ts";
-import type { Dial, MemberAddress } from "../../../src/node/protocol.ts";
+import { concat, type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { LinkId, MemberId, NodeId } from "../../../src/core/base/ids.ts";
+import type { Founding } from "../../../src/core/entries/founding.ts";
+import type { Links } from "../../../src/core/node/peers/links.ts";
+import type { Dial, MemberAddress } from "../../../src/core/node/protocol.ts";
 
 export interface Process {
   readonly name: NodeId;

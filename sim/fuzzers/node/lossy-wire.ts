@@ -1,12 +1,12 @@
 // Carries the messages of solo runs between the three members. It loses, repeats and reorders them,
 // and links go down.
 
-import { concat, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LinkId, MemberId, NodeId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { Links } from "../../../src/node/peers/links.ts";
-import { RouteBytes } from "../../../src/node/peers/wire/head.ts";
-import { type DecodedMessage, decodeMessage } from "../../../src/node/peers/wire/wire.ts";
+import { concat, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { LinkId, MemberId, NodeId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { Links } from "../../../src/core/node/peers/links.ts";
+import { RouteBytes } from "../../../src/core/node/peers/wire/head.ts";
+import { type DecodedMessage, decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
 import { MEMBERS } from "../solo-log.ts";
 
 export interface Packet {

@@ -1,24 +1,31 @@
 // Runs the exchange of lost entries between three members alone. Two get corrupt entries and
 // lose the start of their logs, also at the same time. The logs are plain lists that answer late.
 
-import { equalBytes } from "../../../src/base/encoding/bytes.ts";
-import type { Instant, LogIndex, MemberId, Micros, Offset, Term } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { membershipOf } from "../../../src/entries/cluster-members.ts";
+import { equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type {
+  Instant,
+  LogIndex,
+  MemberId,
+  Micros,
+  Offset,
+  Term,
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
 import {
   type Entry,
   headOf,
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/entries/entry.ts";
-import { sealFrame, withFrame } from "../../../src/log/format/frame.ts";
-import type { LogEvent, WantedEntries } from "../../../src/log/protocol.ts";
-import type { CorruptEntry } from "../../../src/log/repair/corrupt-entries.ts";
-import { EntryRepair, SERVED_MAX } from "../../../src/node/repair/entry-repair.ts";
-import { StartRepair } from "../../../src/node/repair/start-repair.ts";
-import type { Replica } from "../../../src/node/replica.ts";
-import type { RaftEvent } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/entries/entry.ts";
+import { sealFrame, withFrame } from "../../../src/core/log/format/frame.ts";
+import type { LogEvent, WantedEntries } from "../../../src/core/log/protocol.ts";
+import type { CorruptEntry } from "../../../src/core/log/repair/corrupt-entries.ts";
+import { EntryRepair, SERVED_MAX } from "../../../src/core/node/repair/entry-repair.ts";
+import { StartRepair } from "../../../src/core/node/repair/start-repair.ts";
+import type { Replica } from "../../../src/core/node/replica.ts";
+import type { RaftEvent } from "../../../src/core/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";

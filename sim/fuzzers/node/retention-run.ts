@@ -2,11 +2,14 @@
 // and goes, also while the log searches or trims wait for their commit. A leader must search in
 // time and with the committed limits, and may trim only by limits that are still in force.
 
-import type { LogIndex, Offset } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import type { PartitionExcess, PartitionLimits } from "../../../src/log/retention/retention.ts";
-import { type RetainedLog, TopicRetention } from "../../../src/node/duties/topic-retention.ts";
-import type { Then } from "../../../src/node/replica/pending.ts";
+import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type {
+  PartitionExcess,
+  PartitionLimits,
+} from "../../../src/core/log/retention/retention.ts";
+import { type RetainedLog, TopicRetention } from "../../../src/core/node/duties/topic-retention.ts";
+import type { Then } from "../../../src/core/node/replica/pending.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";

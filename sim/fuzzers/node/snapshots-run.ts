@@ -6,19 +6,29 @@ import {
   equalBytes,
   type FrozenBytes,
   freeze,
-} from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { Instant, LogIndex, MemberId, Micros, Term, WriteId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { membershipOf } from "../../../src/entries/cluster-members.ts";
-import { LOG_START, type Snapshot } from "../../../src/entries/entry.ts";
-import type { CheckpointHeader } from "../../../src/log/format/checkpoint.ts";
-import type { LogBase, LogReceived } from "../../../src/log/protocol.ts";
-import { UNTRIMMED } from "../../../src/log/retention/trimmed.ts";
-import { OutputDraft } from "../../../src/node/output.ts";
-import { type SnapshotMessage, WINDOW_PARTS } from "../../../src/node/peers/wire/snapshot-wire.ts";
-import { type SnapshotLog, Snapshots } from "../../../src/node/transfer/snapshots.ts";
-import type { RaftEvent } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type {
+  Instant,
+  LogIndex,
+  MemberId,
+  Micros,
+  Term,
+  WriteId,
+} from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { LOG_START, type Snapshot } from "../../../src/core/entries/entry.ts";
+import type { CheckpointHeader } from "../../../src/core/log/format/checkpoint.ts";
+import type { LogBase, LogReceived } from "../../../src/core/log/protocol.ts";
+import { UNTRIMMED } from "../../../src/core/log/retention/trimmed.ts";
+import { OutputDraft } from "../../../src/core/node/output.ts";
+import {
+  type SnapshotMessage,
+  WINDOW_PARTS,
+} from "../../../src/core/node/peers/wire/snapshot-wire.ts";
+import { type SnapshotLog, Snapshots } from "../../../src/core/node/transfer/snapshots.ts";
+import type { RaftEvent } from "../../../src/core/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SlowLog } from "../log/slow-log.ts";
 import { MEMBERS } from "../solo-log.ts";

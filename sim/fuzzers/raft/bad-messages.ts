@@ -1,9 +1,9 @@
 // Invalid messages, made from valid ones by changing a single value. The tests check that they have
 // no effect.
 
-import type { MemberId } from "../../../src/base/ids.ts";
-import type { Entry } from "../../../src/entries/entry.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
+import type { MemberId } from "../../../src/core/base/ids.ts";
+import type { Entry } from "../../../src/core/entries/entry.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 
 type Change = (message: RaftMessage) => RaftMessage | null;
 
@@ -108,7 +108,7 @@ export function badMessage(
     if (bad !== null) made.push({ from, message: bad, what, isCounted });
   }
   made.push({ from: to, message, what: "its own name", isCounted: true });
-  // A copy must take answers from voters that its outdated log does not list (src/raft/copy.ts).
+  // A copy must take answers from voters that its outdated log does not list (src/core/raft/copy.ts).
   if (message.kind.endsWith("-reply") && message.kind !== "copy-reply") {
     made.push({ from: "stranger" as MemberId, message, what: "a stranger", isCounted: true });
   }

@@ -2,19 +2,23 @@
 // random choices, decides every delivery, loss, write, crash, trim and membership change. oracle.ts
 // checks the safety properties after each of them.
 
-import type { Instant, MemberId, Term } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { type Membership, membershipOf, NO_MEMBERS } from "../../../src/entries/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
-import { describeMessage } from "../../../src/raft/describe.ts";
+import type { Instant, MemberId, Term } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import {
+  type Membership,
+  membershipOf,
+  NO_MEMBERS,
+} from "../../../src/core/entries/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/core/entries/entry.ts";
+import { describeMessage } from "../../../src/core/raft/describe.ts";
 import type {
   RaftEvent,
   RaftMessage,
   RaftOptions,
   RaftOutput,
   Send,
-} from "../../../src/raft/protocol.ts";
-import { Raft } from "../../../src/raft/raft.ts";
+} from "../../../src/core/raft/protocol.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
 import { describeEvent, describeMembership, describeOutput, describeStatus } from "./describe.ts";
 import { HostLog } from "./host-log.ts";
 import { MessageOracle } from "./message-oracle.ts";

@@ -1,8 +1,8 @@
 // Runs small clusters of Rafts without nodes around them. This file draws their settings and plans;
 // raft/plans.ts plays them. After each plan a follower runs without a cluster.
 
-import type { Prng } from "../../../src/base/prng.ts";
-import type { RaftOptions } from "../../../src/raft/protocol.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
 import { LoneFollower } from "./lone/lone-follower.ts";
 import { play, type Setting } from "./plans.ts";
 import { ms } from "./samples.ts";

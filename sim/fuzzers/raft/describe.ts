@@ -1,9 +1,13 @@
 // Raft events, outputs and states as one short line each, for transcripts and failure reports.
 
-import { unreachable } from "../../../src/base/assert.ts";
-import { isJoint, type Member, type Membership } from "../../../src/entries/cluster-members.ts";
-import type { LogPoint, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
-import { describeMessage, rangeOf } from "../../../src/raft/describe.ts";
+import { unreachable } from "../../../src/core/base/assert.ts";
+import {
+  isJoint,
+  type Member,
+  type Membership,
+} from "../../../src/core/entries/cluster-members.ts";
+import type { LogPoint, LogWrite, Snapshot } from "../../../src/core/entries/entry.ts";
+import { describeMessage, rangeOf } from "../../../src/core/raft/describe.ts";
 import type {
   RaftEvent,
   RaftOutput,
@@ -12,7 +16,7 @@ import type {
   Send,
   TransferVerdict,
   Verdict,
-} from "../../../src/raft/protocol.ts";
+} from "../../../src/core/raft/protocol.ts";
 
 export function describeEvent(event: RaftEvent): string {
   switch (event.kind) {

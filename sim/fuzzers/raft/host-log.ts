@@ -1,9 +1,9 @@
 // The log as a host keeps it: its start, the membership there, and the entries. Each node has one
 // on disk and one in memory.
 
-import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex } from "../../../src/base/ids.ts";
-import type { Membership } from "../../../src/entries/cluster-members.ts";
+import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Membership } from "../../../src/core/entries/cluster-members.ts";
 import {
   type Entry,
   LOG_START,
@@ -12,8 +12,8 @@ import {
   pointAfter,
   type Snapshot,
   type TermRun,
-} from "../../../src/entries/entry.ts";
-import type { RaftRestored } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/entries/entry.ts";
+import type { RaftRestored } from "../../../src/core/raft/protocol.ts";
 
 export class HostLog {
   start: LogPoint = LOG_START;

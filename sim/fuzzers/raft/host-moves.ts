@@ -1,8 +1,8 @@
 // The events of a plan that come from the host of a Raft: full disks, corrupt entries, readers that
 // leave, bursts of requests, leaders that are cut off, and calm periods with progress.
 
-import type { Instant } from "../../../src/base/ids.ts";
-import { pointAfter } from "../../../src/entries/entry.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
+import { pointAfter } from "../../../src/core/entries/entry.ts";
 import type { Cluster, ClusterNode } from "./cluster.ts";
 import { ms } from "./samples.ts";
 

@@ -1,9 +1,9 @@
 // Checks the duties of a Raft while it leads: what it accepts and commits, how much it sends and
 // when, and when it gives up its role. server-watch.ts checks what holds in every role.
 
-import type { Instant, LogIndex, MemberId } from "../../../src/base/ids.ts";
-import type { Member } from "../../../src/entries/cluster-members.ts";
-import { FRAME_HEADER_BYTES } from "../../../src/entries/entry.ts";
+import type { Instant, LogIndex, MemberId } from "../../../src/core/base/ids.ts";
+import type { Member } from "../../../src/core/entries/cluster-members.ts";
+import { FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import type {
   PeerStatus,
   RaftEvent,
@@ -13,8 +13,8 @@ import type {
   RaftRestored,
   RaftStatus,
   Send,
-} from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+} from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { demand } from "../expectations.ts";
 import { isQuorum } from "./oracle.ts";
 

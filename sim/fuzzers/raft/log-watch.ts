@@ -1,15 +1,15 @@
 // Checks that a Raft and its writes describe the same log, and that a follower acknowledges only
 // what it has compared with the log of its leader.
 
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import type { LogWrite } from "../../../src/entries/entry.ts";
+import type { LogIndex, Term } from "../../../src/core/base/ids.ts";
+import type { LogWrite } from "../../../src/core/entries/entry.ts";
 import type {
   RaftEvent,
   RaftOutput,
   RaftRestored,
   RaftStatus,
-} from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+} from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { demand } from "../expectations.ts";
 
 export class LogWatch {

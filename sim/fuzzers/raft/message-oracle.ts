@@ -2,10 +2,10 @@
 // in that term. oracle.ts checks disks and logs; most errors that are found here would do harm only
 // by a rare coincidence.
 
-import type { MemberId, Term } from "../../../src/base/ids.ts";
-import { describeMessage } from "../../../src/raft/describe.ts";
-import type { RaftEvent, RaftMessage } from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+import type { MemberId, Term } from "../../../src/core/base/ids.ts";
+import { describeMessage } from "../../../src/core/raft/describe.ts";
+import type { RaftEvent, RaftMessage } from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { isQuorum } from "./oracle.ts";
 
 type Demand = (holds: boolean, what: string) => void;

@@ -2,12 +2,12 @@
 // before the state behind it is durable, and the rules of membership changes. It uses none of the
 // code under test, only disks, logs and messages.
 
-import type { MemberId, Term } from "../../../src/base/ids.ts";
-import type { Membership } from "../../../src/entries/cluster-members.ts";
-import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/entries/entry.ts";
-import { describeMessage } from "../../../src/raft/describe.ts";
-import type { RaftMessage, TransferVerdict } from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+import type { MemberId, Term } from "../../../src/core/base/ids.ts";
+import type { Membership } from "../../../src/core/entries/cluster-members.ts";
+import type { Entry, HardState, LogWrite, Snapshot } from "../../../src/core/entries/entry.ts";
+import { describeMessage } from "../../../src/core/raft/describe.ts";
+import type { RaftMessage, TransferVerdict } from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { BrokenPromise } from "../expectations.ts";
 import type { HostLog } from "./host-log.ts";
 

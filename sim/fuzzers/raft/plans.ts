@@ -2,11 +2,11 @@
 // delivery, a crash, a membership change. This file decides how likely each event is; oracle.ts
 // checks the results.
 
-import { Prng } from "../../../src/base/prng.ts";
-import { type Membership, membershipOf } from "../../../src/entries/cluster-members.ts";
-import { describeMessage } from "../../../src/raft/describe.ts";
-import type { RaftOptions } from "../../../src/raft/protocol.ts";
-import { Raft } from "../../../src/raft/raft.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import { type Membership, membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { describeMessage } from "../../../src/core/raft/describe.ts";
+import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { endHostFaults, hostMove, stayCalm } from "./host-moves.ts";

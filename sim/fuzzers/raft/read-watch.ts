@@ -1,9 +1,9 @@
 // Checks that a Raft confirms a linearizable read only with messages that it sent after the read
 // arrived. An earlier confirmation gives a stale read only by a rare coincidence.
 
-import type { MemberId } from "../../../src/base/ids.ts";
-import type { RaftEvent, RaftOutput, RaftStatus } from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+import type { MemberId } from "../../../src/core/base/ids.ts";
+import type { RaftEvent, RaftOutput, RaftStatus } from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { demand } from "../expectations.ts";
 import { isQuorum } from "./oracle.ts";
 

@@ -1,10 +1,10 @@
 // Creates options, logs, entries and proposals for a Raft that runs without a node.
 
-import type { FrozenBytes } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, MemberId, Micros, Term, WallMs } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import type { Member, Membership } from "../../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../../src/entries/control.ts";
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, MemberId, Micros, Term, WallMs } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import type { Member, Membership } from "../../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
 import {
   type Draft,
   type Entry,
@@ -13,8 +13,8 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/entries/entry.ts";
-import type { RaftOptions } from "../../../src/raft/protocol.ts";
+} from "../../../src/core/entries/entry.ts";
+import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
 
 export const ms = (count: number): Micros => (count * 1000) as Micros;
 export const id = (name: string): MemberId => name as MemberId;
@@ -22,7 +22,7 @@ export const memberOf = (name: string): Member => ({ id: id(name), address: "" }
 export const at = (index: number): LogIndex => index as LogIndex;
 export const term = (number: number): Term => number as Term;
 
-/** As sealFrame of src/log, but without a header, which these tests do not need. */
+/** As sealFrame of src/core/log, but without a header, which these tests do not need. */
 export function seal(head: EntryHead, bytes: Uint8Array): FrozenBytes {
   const isBare = bytes.length < FRAME_HEADER_BYTES;
   const frame = isBare ? new Uint8Array(FRAME_HEADER_BYTES) : bytes;

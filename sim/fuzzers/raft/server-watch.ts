@@ -1,16 +1,16 @@
 // Checks what a Raft promises in every role: when it stands for election, what it votes for and
 // commits, and that it answers requests in time. leader-watch.ts checks the duties of a leader.
 
-import { type Instant, NEVER } from "../../../src/base/ids.ts";
-import { DISK_TIMEOUT_FACTOR } from "../../../src/raft/disk-health.ts";
+import { type Instant, NEVER } from "../../../src/core/base/ids.ts";
+import { DISK_TIMEOUT_FACTOR } from "../../../src/core/raft/disk-health.ts";
 import type {
   RaftEvent,
   RaftMessage,
   RaftOptions,
   RaftOutput,
   RaftStatus,
-} from "../../../src/raft/protocol.ts";
-import type { Raft } from "../../../src/raft/raft.ts";
+} from "../../../src/core/raft/protocol.ts";
+import type { Raft } from "../../../src/core/raft/raft.ts";
 import { demand } from "../expectations.ts";
 
 export class ServerWatch {

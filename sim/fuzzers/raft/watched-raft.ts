@@ -1,14 +1,14 @@
 // A Raft that is checked against its contract after each step and each output. The checks see what
 // its host sees, and nothing of other servers; oracle.ts checks the cluster as a whole.
 
-import type { Instant } from "../../../src/base/ids.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
 import type {
   RaftEvent,
   RaftOptions,
   RaftOutput,
   RaftRestored,
-} from "../../../src/raft/protocol.ts";
-import { Raft } from "../../../src/raft/raft.ts";
+} from "../../../src/core/raft/protocol.ts";
+import { Raft } from "../../../src/core/raft/raft.ts";
 import { BrokenPromise, demand } from "../expectations.ts";
 import { describeEvent, describeStatus } from "./describe.ts";
 import { LeaderWatch } from "./leader-watch.ts";

@@ -1,12 +1,12 @@
 // Asks a state everything that a node can ask it, and compares the answers with the model. Many
 // answers are cached or counted, and no checkpoint shows them.
 
-import type { LogIndex, PartitionId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { NO_MEMBERS } from "../../../src/entries/cluster-members.ts";
-import type { TopicPlace } from "../../../src/entries/topics.ts";
-import type { State } from "../../../src/state/state.ts";
-import type { RecordFacts } from "../../../src/state/topic-state.ts";
+import type { LogIndex, PartitionId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { NO_MEMBERS } from "../../../src/core/entries/cluster-members.ts";
+import type { TopicPlace } from "../../../src/core/entries/topics.ts";
+import type { State } from "../../../src/core/state/state.ts";
+import type { RecordFacts } from "../../../src/core/state/topic-state.ts";
 import { hasExpired } from "../../checks/state/group-model.ts";
 import { byName, NEW_PARTITION, type Tables, type Topic } from "../../checks/state/state-model.ts";
 import { demandSame } from "../expectations.ts";

@@ -1,18 +1,18 @@
 // Draws what is proposed to a state: mostly what its tables accept, and often what is wrong in one
 // respect. Names are few, and numbers and texts are unusual for the formats.
 
-import type { LogIndex, NodeId, Offset, PartitionId, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { memberId, membershipOf } from "../../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../../src/entries/control.ts";
-import { type Control, clockDraft, type Draft } from "../../../src/entries/entry.ts";
-import type { GroupChange, GroupMember } from "../../../src/entries/groups.ts";
+import type { LogIndex, NodeId, Offset, PartitionId, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { memberId, membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
+import { type Control, clockDraft, type Draft } from "../../../src/core/entries/entry.ts";
+import type { GroupChange, GroupMember } from "../../../src/core/entries/groups.ts";
 import {
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicSettings,
-} from "../../../src/entries/topics.ts";
-import type { Conditions } from "../../../src/state/state.ts";
+} from "../../../src/core/entries/topics.ts";
+import type { Conditions } from "../../../src/core/state/state.ts";
 import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 
 export const TOPIC_NAMES: readonly string[] = ["b", "Orders", "orders", "a.1"];

@@ -1,9 +1,9 @@
 // Predicts from the tables of the model whether a proposal is accepted. It shares no code with
-// src/state.
+// src/core/state.
 
-import type { Control, Draft } from "../../../src/entries/entry.ts";
-import type { GroupChange } from "../../../src/entries/groups.ts";
-import { ALL_PARTITIONS_MAX, type TopicChange } from "../../../src/entries/topics.ts";
+import type { Control, Draft } from "../../../src/core/entries/entry.ts";
+import type { GroupChange } from "../../../src/core/entries/groups.ts";
+import { ALL_PARTITIONS_MAX, type TopicChange } from "../../../src/core/entries/topics.ts";
 import { hasExpired } from "../../checks/state/group-model.ts";
 import { NEW_PARTITION, type Tables } from "../../checks/state/state-model.ts";
 import { HOUR_MS, type Proposal, type Scene } from "./state-proposals.ts";

@@ -2,10 +2,10 @@
 // released, and the state restarts from checkpoints. Its tables are small, so that they are often
 // full. The model predicts each decision, each answer and each checkpoint.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import type { LogIndex, PartitionId, Term, WallMs } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { controlDraft } from "../../../src/entries/control.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import type { LogIndex, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
 import {
   clockDraft,
   type Draft,
@@ -14,11 +14,11 @@ import {
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../../src/entries/entry.ts";
-import { ALL_PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../src/entries/topics.ts";
-import { keptFromIn, startOffsetIn } from "../../../src/state/checkpoint.ts";
-import { startsIn } from "../../../src/state/starts.ts";
-import { type Admission, encodeStateAt, State } from "../../../src/state/state.ts";
+} from "../../../src/core/entries/entry.ts";
+import { ALL_PARTITIONS_MAX, TOPIC_SETTINGS } from "../../../src/core/entries/topics.ts";
+import { keptFromIn, startOffsetIn } from "../../../src/core/state/checkpoint.ts";
+import { startsIn } from "../../../src/core/state/starts.ts";
+import { type Admission, encodeStateAt, State } from "../../../src/core/state/state.ts";
 import { difference, partsOf } from "../../checks/state/replayed-state.ts";
 import { RECENT_ENTRIES, StateModel } from "../../checks/state/state-model.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";

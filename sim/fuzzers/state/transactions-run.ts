@@ -2,23 +2,23 @@
 // trims cut through their records, and abort lists take over their outcomes. Readers must get exactly
 // the committed records before the first open transaction, and groups the last offset of each commit.
 
-import type { Offset, PartitionId } from "../../../src/base/ids.ts";
-import type { Prng } from "../../../src/base/prng.ts";
-import { abortListDraft } from "../../../src/entries/abort-list.ts";
-import { controlDraft, draftIn, trimOf } from "../../../src/entries/control.ts";
+import type { Offset, PartitionId } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { abortListDraft } from "../../../src/core/entries/abort-list.ts";
+import { controlDraft, draftIn, trimOf } from "../../../src/core/entries/control.ts";
 import {
   type Draft,
   type Entry,
   isMarker,
   LOG_START,
   type PartitionSpan,
-} from "../../../src/entries/entry.ts";
-import { onlyEntries } from "../../../src/entries/joining/joined-batch.ts";
-import { markerDraft } from "../../../src/entries/transaction-marker.ts";
-import type { TransactionChange } from "../../../src/entries/transactions.ts";
-import { Outcomes } from "../../../src/node/replica/outcomes.ts";
-import { type FetchSource, PartitionScan } from "../../../src/node/requests/partition-scan.ts";
-import type { FoundPartition } from "../../../src/state/topic-state.ts";
+} from "../../../src/core/entries/entry.ts";
+import { onlyEntries } from "../../../src/core/entries/joining/joined-batch.ts";
+import { markerDraft } from "../../../src/core/entries/transaction-marker.ts";
+import type { TransactionChange } from "../../../src/core/entries/transactions.ts";
+import { Outcomes } from "../../../src/core/node/replica/outcomes.ts";
+import { type FetchSource, PartitionScan } from "../../../src/core/node/requests/partition-scan.ts";
+import type { FoundPartition } from "../../../src/core/state/topic-state.ts";
 import { type Decision, TransactionModel } from "../../checks/state/transaction-model.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";

@@ -1,6 +1,6 @@
 // Scenes in which the archive travels: to a member that was away, or to one that has lost files.
 
-import { ARCHIVE_LEVEL } from "../../../src/base/features.ts";
+import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
 import { places, type Rows, type Script } from "../script.ts";
 import {
   backup,

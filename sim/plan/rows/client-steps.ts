@@ -2,7 +2,7 @@
 // that narrow moments come often: the first requests at a new leader, the end of a transaction, the
 // loss of a partition.
 
-import { KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import type { Script } from "../script.ts";
 import { crash, cut } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";

@@ -2,7 +2,7 @@
 // The checker of `disk-full` has to allow for a node's headroom, which is half of a small disk. So a
 // wrong count of the used space shows only if it has the time to grow.
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import type { Script } from "../script.ts";
 
 const CAPACITY_BYTES = 300_000;

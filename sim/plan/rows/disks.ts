@@ -1,6 +1,6 @@
 // Rows in which nodes watch their free space, as every agent does.
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import type { Request, Script } from "../script.ts";
 import { LARGE } from "./parts.ts";
 import { addPipeline } from "./transactions.ts";

@@ -2,7 +2,7 @@
 // topic, which may be compacted, limited by retention, trimmed or given more partitions. Kafka's
 // producers and consumers get such a topic too.
 
-import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import { HANDLER_WAYS } from "../programs.ts";
 import type { Rows, Script } from "../script.ts";
 import { cut } from "./parts.ts";

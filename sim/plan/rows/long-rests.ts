@@ -1,6 +1,6 @@
 // Plans in which clients work, rest for long, and return.
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { places, type Script } from "../script.ts";
 import { crash, outage, stepClocks } from "./parts.ts";
 

@@ -1,6 +1,6 @@
-// Rows in which topics move their old records to an object store (src/offload/README.md).
+// Rows in which topics move their old records to an object store (src/core/offload/README.md).
 
-import { AGEING_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { OFFLOAD_STEPS } from "../plan.ts";
 import { places, type Request, type Rows, type Script, type ScriptedFault } from "../script.ts";
 import { LARGE, SMALL_SEGMENTS, topicRead } from "./parts.ts";

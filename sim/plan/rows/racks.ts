@@ -1,6 +1,6 @@
 // Plans in which Kafka's consumers name a rack, and so read from followers.
 
-import { KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import type { Script, ScriptedFault } from "../script.ts";
 import { cut, RETURN_MS } from "./parts.ts";
 

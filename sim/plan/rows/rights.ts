@@ -1,7 +1,7 @@
 // Rights are granted and revoked while a member is away for longer than a revocation may take, or just
 // before a restore loses the revocations.
 
-import { ACCESS_LEVEL } from "../../../src/base/features.ts";
+import { ACCESS_LEVEL } from "../../../src/core/base/features.ts";
 import type { Script } from "../script.ts";
 import { crashOrStop, cut } from "./parts.ts";
 

@@ -1,7 +1,7 @@
 // Rows with transactions (sim/programs/transactions): as a workload under any faults, across a
 // snapshot, and across a restore.
 
-import { AGEING_LEVEL, ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL, ARCHIVE_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import { type ProgramOf, TRANSACTION_FAULTS, TRANSACTION_PROTOCOLS } from "../programs.ts";
 import type { Script } from "../script.ts";
 import { backup, crashOrStop, cut, SMALL_SEGMENTS } from "./parts.ts";

@@ -1,7 +1,7 @@
 // What clients and operators do while the random faults strike. Each workload has its own clients,
 // topics and groups, and spreads its requests over the time that the plan gives it.
 
-import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/base/features.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import { places, type Request, type Rows, type Script, type ScriptedFault } from "../script.ts";
 import { backup, cut, failing, LARGE, limitSegments, rot, seek, topicRead } from "./parts.ts";
 

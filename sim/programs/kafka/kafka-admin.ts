@@ -2,7 +2,7 @@
 // answer. It makes two changes at once, and then asks the leader and its predecessor about them. It
 // asks a new leader in the instant of its election. sim/checks/kafka checks the responses.
 
-import { NO_UUID } from "../../../src/kafka/protocol/schema.ts";
+import { NO_UUID } from "../../../src/api/kafka/protocol/schema.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { type Environment, sleep } from "../program-host.ts";

@@ -1,10 +1,10 @@
 // What Kafka's clients have in common: they ask any broker for the leader, and stay with that one
 // until it fails them.
 
-import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
-import { NO_UUID } from "../../../src/kafka/protocol/schema.ts";
+import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { NO_UUID } from "../../../src/api/kafka/protocol/schema.ts";
 import { type Environment, sleep } from "../program-host.ts";
 import { type KafkaSocket, since, type Versions } from "./kafka-socket.ts";
 import { type FetchRequest, type FetchResponse, RackFetches } from "./rack-fetches.ts";

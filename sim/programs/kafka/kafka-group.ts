@@ -7,8 +7,7 @@
 // - a new owner reads every offset that was acknowledged before;
 // - once the faults are over, all members settle in one generation.
 
-import { decodeTopicLists, encodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import {
   ConsumerGroupDescribe,
   ConsumerGroupHeartbeat,
@@ -19,8 +18,9 @@ import {
   OffsetCommit,
   OffsetFetch,
   SyncGroup,
-} from "../../../src/kafka/protocol/group-apis.ts";
-import type { DecodedOf } from "../../../src/kafka/protocol/schema.ts";
+} from "../../../src/api/kafka/protocol/group-apis.ts";
+import type { DecodedOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { decodeTopicLists, encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { type Environment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";

@@ -1,8 +1,8 @@
 // A Kafka producer with five requests in flight. With idempotence it repeats a batch until it is
 // acknowledged. Without, each error enters the history with the meaning that clients give it.
 
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
 import { type Environment, sleep } from "../program-host.ts";
 import { repeat, report, topicOf } from "../schedule.ts";

@@ -1,18 +1,18 @@
 // A Kafka consumer of all partitions of a topic, without a group. It must get each record once and
 // in order, be told "out of range" only after a trim, and reach the end once the faults are over.
 
-import { assert } from "../../../src/base/assert.ts";
-import { EMPTY_BYTES, readU32, readU64 } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch, ListOffsets } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { ReadRecord } from "../../../src/client/client.ts";
+import { assert } from "../../../src/core/base/assert.ts";
+import { EMPTY_BYTES, readU32, readU64 } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import {
   KAFKA_PREFIX_BYTES,
   type KafkaHead,
   readKafkaHead,
   readKafkaRecords,
-} from "../../../src/entries/kafka-batch.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch, ListOffsets } from "../../../src/kafka/protocol/record-apis.ts";
+} from "../../../src/core/entries/kafka-batch.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";

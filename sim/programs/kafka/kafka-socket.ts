@@ -1,17 +1,17 @@
 // A client's connection to the Kafka broker of a simulated node. Requests travel as bytes, cut at
 // random places. The connection may break at any time, also after the broker has acted.
 
-import { assert } from "../../../src/base/assert.ts";
-import { concat } from "../../../src/base/encoding/bytes.ts";
-import type { Connection as BrokerSide } from "../../../src/kafka/broker/connection.ts";
+import type { Connection as BrokerSide } from "../../../src/api/kafka/broker/connection.ts";
 import {
   decodeResponse,
   encodeRequest,
   readRequest,
   readRequestHeader,
-} from "../../../src/kafka/protocol/messages.ts";
-import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
-import { Reader } from "../../../src/kafka/protocol/wire.ts";
+} from "../../../src/api/kafka/protocol/messages.ts";
+import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { Reader } from "../../../src/api/kafka/protocol/wire.ts";
+import { assert } from "../../../src/core/base/assert.ts";
+import { concat } from "../../../src/core/base/encoding/bytes.ts";
 import type { KafkaRequest } from "../../observe/observer.ts";
 import type { Observers } from "../../observe/observers.ts";
 import type { NodeService } from "../node-service.ts";

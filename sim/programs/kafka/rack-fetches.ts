@@ -1,12 +1,12 @@
 // The fetches of a consumer that names a rack (KIP-392). It follows redirects, and returns to the
 // leader after a failure. It also checks that no follower hides records by staying behind.
 
-import { millis } from "../../../src/base/ids.ts";
-import { ANY_RACK } from "../../../src/base/kafka-addresses.ts";
-import type { TopicPlace } from "../../../src/entries/topics.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
-import type { DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
+import type { DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { millis } from "../../../src/core/base/ids.ts";
+import { ANY_RACK } from "../../../src/core/base/kafka-addresses.ts";
+import type { TopicPlace } from "../../../src/core/entries/topics.ts";
 import type { Environment } from "../program-host.ts";
 import { report } from "../schedule.ts";
 import type { KafkaSocket, Versions } from "./kafka-socket.ts";

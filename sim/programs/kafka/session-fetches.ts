@@ -1,8 +1,8 @@
 // The fetches of a consumer that uses a session (KIP-227). After the first request it names only the
 // partitions whose position has changed. It also pauses partitions, and resumes them later.
 
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Environment } from "../program-host.ts";
 import { report } from "../schedule.ts";
 import type { KafkaSocket } from "./kafka-socket.ts";

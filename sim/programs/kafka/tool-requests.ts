@@ -1,24 +1,24 @@
 // The requests of a Kafka tool, by subject. They change only the tool's own topics, group and
 // transactional id, but read those of other programs too, and abort their transactions.
 
-import type { Prng } from "../../../src/base/prng.ts";
-import { encodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
 import {
   DescribeCluster,
   DescribeTopicPartitions,
   Metadata,
-} from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import * as groups from "../../../src/kafka/protocol/group-apis.ts";
-import * as records from "../../../src/kafka/protocol/record-apis.ts";
+} from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import * as groups from "../../../src/api/kafka/protocol/group-apis.ts";
+import * as records from "../../../src/api/kafka/protocol/record-apis.ts";
 import {
   type Api,
   type DecodedOf,
   type GivenOf,
   NO_UUID,
-} from "../../../src/kafka/protocol/schema.ts";
-import * as topics from "../../../src/kafka/protocol/topic-apis.ts";
-import * as transactions from "../../../src/kafka/protocol/transaction-apis.ts";
+} from "../../../src/api/kafka/protocol/schema.ts";
+import * as topics from "../../../src/api/kafka/protocol/topic-apis.ts";
+import * as transactions from "../../../src/api/kafka/protocol/transaction-apis.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import type { Send } from "../send.ts";
 
 /** What a tool knows when it makes a request. Much of it may be out of date. */

@@ -1,17 +1,17 @@
 // A process that runs transactions in Kafka's old protocol or in version 2. All processes of a worker
 // share a transactional id, except copiers of version 2: as in Kafka Streams, their group fences them.
 
-import { encodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { JoinGroup, OffsetFetch, SyncGroup } from "../../../src/kafka/protocol/group-apis.ts";
-import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
-import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { JoinGroup, OffsetFetch, SyncGroup } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import {
   AddOffsetsToTxn,
   AddPartitionsToTxn,
   EndTxn,
   TxnOffsetCommit,
-} from "../../../src/kafka/protocol/transaction-apis.ts";
+} from "../../../src/api/kafka/protocol/transaction-apis.ts";
+import { encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { KafkaClient } from "../kafka/kafka-client.ts";

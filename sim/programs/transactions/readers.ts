@@ -1,10 +1,10 @@
 // Readers of committed records, in both protocols. Each read enters the history with the offsets
 // that it has passed, so the checker knows which records it hid.
 
-import { EMPTY_BYTES } from "../../../src/base/encoding/bytes.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import type { CairnClient, ReadRecord } from "../../../src/client/client.ts";
-import type { RecordView } from "../../../src/entries/record-batch.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
+import { EMPTY_BYTES } from "../../../src/core/base/encoding/bytes.ts";
+import type { RecordView } from "../../../src/core/entries/record-batch.ts";
 import { UNREADABLE } from "../../checks/history/client-log.ts";
 import type { RecordId } from "../../clients/history.ts";
 import { recordIdOf } from "../../clients/sim-record.ts";

@@ -1,7 +1,7 @@
 // One role of a pipeline, which a series of processes plays. It decides what each transaction writes
 // and which fault strikes in its middle, and it keeps the history. A process adds the protocol.
 
-import { NEVER } from "../../../src/base/ids.ts";
+import { NEVER } from "../../../src/core/base/ids.ts";
 import { nameOf } from "../../clients/client-topics.ts";
 import type { RecordId, Transaction } from "../../clients/history.ts";
 import type { ProgramOf } from "../../plan/programs.ts";

@@ -2,16 +2,16 @@
 // for a checkpoint, so some nodes restore their machine from its snapshot after each entry. All nodes
 // must still have the same snapshot after the same records.
 
-import { type FrozenBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { EntryHead } from "../../../src/entries/entry.ts";
+import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import {
   checkBytes,
   checkNothing,
   checkStateMachine,
   type StateMachine,
-} from "../../../src/state/state-machine.ts";
-import type { Place } from "../../../src/state/topic-state.ts";
+} from "../../../src/core/state/state-machine.ts";
+import type { Place } from "../../../src/core/state/topic-state.ts";
 import type { OwnMachine } from "../../observe/machine-watch.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Until } from "../../scripts/waits.ts";

@@ -1,6 +1,6 @@
 // The options that `simulateApp` and `exploreApp` share, with their defaults and checks.
 
-import type { StateMachine } from "../../../src/state/state-machine.ts";
+import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { MachineOptions } from "./app-machines.ts";
 import type { RunSettings } from "./app-run.ts";
 import type { App } from "./app-tools.ts";

@@ -1,9 +1,9 @@
 // The faults of a run with a user's program: drawn from a seed, or generated and shrunk by fast-check.
 
 import { z } from "zod";
-import { FEATURE_LEVEL_DEFAULT } from "../../../src/base/features.ts";
-import { Prng } from "../../../src/base/prng.ts";
 import { warnOfUnknown } from "../../../src/client/options.ts";
+import { FEATURE_LEVEL_DEFAULT } from "../../../src/core/base/features.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import { validateKinds } from "../../plan/fault-kinds.ts";
 import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";

@@ -1,8 +1,8 @@
 // One run of a user's program against a simulated cluster, in virtual time.
 
 import { syncBuiltinESMExports } from "node:module";
-import { assert } from "../../../src/base/assert.ts";
-import type { Notice } from "../../../src/base/notice.ts";
+import { assert } from "../../../src/core/base/assert.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
 import { safetyCheckersFor } from "../../checks/checkers.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Observer } from "../../observe/observer.ts";

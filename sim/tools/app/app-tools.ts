@@ -1,7 +1,7 @@
 // What a user's program is given in a run. supervisor.ts implements it.
 
 import type { CairnClient, ConnectOptions } from "../../../src/client/client.ts";
-import type { StateMachine } from "../../../src/state/state-machine.ts";
+import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { SimulatedCluster } from "../../scripts/scripted-cluster.ts";
 import type { Until } from "../../scripts/waits.ts";
 import type { KafkaOptions } from "./runtime/kafka-sockets.ts";

@@ -1,8 +1,8 @@
 // Which requests of the two protocols are appends, and which are commits.
 
-import { OffsetCommit } from "../../../src/kafka/protocol/group-apis.ts";
-import { Produce } from "../../../src/kafka/protocol/record-apis.ts";
-import { EndTxn } from "../../../src/kafka/protocol/transaction-apis.ts";
+import { OffsetCommit } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { EndTxn } from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import type { AppPoint } from "./app-plan.ts";
 
 const POINTS_BEFORE = new Map<string | number | null, AppPoint>([

@@ -1,7 +1,7 @@
 // Runs a user's own program under one plan, and checks that the plan determines the run.
 
 import { warnOfUnknown } from "../../../src/client/options.ts";
-import type { StateMachine } from "../../../src/state/state-machine.ts";
+import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import type { MarkCounts } from "../../observe/coverage-marks.ts";
 import { warnOfWeakTest } from "../warnings.ts";
 import { APP_OPTIONS, type AppOptions, settingsOf } from "./app-options.ts";

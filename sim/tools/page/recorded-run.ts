@@ -1,15 +1,19 @@
 // The timeline of real nodes that were recorded (`cairn agent --record DIR`). Each node is replayed
 // with the events that it had, so what the page shows is its state at that time.
 
-import { concat, equalBytes, freeze } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { Instant, NodeId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
-import { Node } from "../../../src/node/node.ts";
-import { decodeMessage } from "../../../src/node/peers/wire/wire.ts";
-import type { NodeEvent, NodeOutput } from "../../../src/node/protocol.ts";
-import type { RaftMessage } from "../../../src/raft/protocol.ts";
-import { decodeRecording, encodeOutput, type Recording } from "../../../src/service/recording.ts";
+import {
+  decodeRecording,
+  encodeOutput,
+  type Recording,
+} from "../../../src/api/service/recording.ts";
+import { concat, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import { Node } from "../../../src/core/node/node.ts";
+import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import type { NodeEvent, NodeOutput } from "../../../src/core/node/protocol.ts";
+import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { plural } from "../../observe/format.ts";
 import type { Ending, Request, Timeline } from "./timeline.ts";
 import { type ShownNode, TimelineRecorder } from "./timeline-recorder.ts";

@@ -1,11 +1,11 @@
 // Watches a run and makes the timeline that the page shows.
 
-import type { Instant, NodeId } from "../../../src/base/ids.ts";
-import { NEVER } from "../../../src/base/ids.ts";
-import { nameOf } from "../../../src/entries/cluster-members.ts";
-import type { Stopped } from "../../../src/node/protocol.ts";
-import { describeMessage } from "../../../src/raft/describe.ts";
-import type { RaftMessage, RaftStatus } from "../../../src/raft/protocol.ts";
+import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
+import { NEVER } from "../../../src/core/base/ids.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import { describeMessage } from "../../../src/core/raft/describe.ts";
+import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Call } from "../../clients/history.ts";
 import { plural } from "../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";

@@ -3,12 +3,17 @@
 
 import { decode, encode } from "@msgpack/msgpack";
 
-import { assert } from "../../../src/base/assert.ts";
-import type { DiskOperation, DiskResult } from "../../../src/base/disk.ts";
-import { EMPTY_BYTES, type FrozenBytes, freeze, viewOf } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
-import type { Instant, LinkId, NodeId, OpId, Position } from "../../../src/base/ids.ts";
-import type { Network } from "../../../src/ports/network.ts";
+import { assert } from "../../../src/core/base/assert.ts";
+import type { DiskOperation, DiskResult } from "../../../src/core/base/disk.ts";
+import {
+  EMPTY_BYTES,
+  type FrozenBytes,
+  freeze,
+  viewOf,
+} from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
+import type { Instant, LinkId, NodeId, OpId, Position } from "../../../src/core/base/ids.ts";
+import type { Network } from "../../../src/core/ports/network.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import { addressOf, type ServerParts, SimServer } from "../../world/server.ts";
 import type { Process, ProcessEvent, ProcessOutput } from "./protocol.ts";

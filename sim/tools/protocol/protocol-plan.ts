@@ -1,7 +1,7 @@
 // Plans for protocols: the faults, networks and disks of clusters, without the faults that need a
 // node of Cairn. An append in the plan is one request of the protocol's clients.
 
-import { Prng } from "../../../src/base/prng.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import { NO_ROWS, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import { drawFaults, drawUnmixedPlan } from "../../plan/swarm.ts";
 import { isCommonKind } from "../../world/common-faults.ts";

@@ -1,10 +1,10 @@
 // Runs a plan with the processes of a protocol: clients ask, faults strike, and after every step
 // the invariant of the protocol must hold.
 
-import type { DiskOperation } from "../../../src/base/disk.ts";
-import type { Instant, NodeId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
 import { warnOfUnknown } from "../../../src/client/options.ts";
+import type { DiskOperation } from "../../../src/core/base/disk.ts";
+import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
 import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";

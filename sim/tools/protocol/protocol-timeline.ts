@@ -1,6 +1,6 @@
 // Makes the timeline that the simulator's page shows of a protocol's run.
 
-import type { NodeId } from "../../../src/base/ids.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import type { Request, Timeline, Transmission } from "../page/timeline.ts";
 import { TimelineRecorder } from "../page/timeline-recorder.ts";

@@ -1,6 +1,6 @@
 // The steps of a protocol's run as rows of text.
 
-import type { NodeId } from "../../../src/base/ids.ts";
+import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { CrashKind } from "../../world/disk-view.ts";
 import type { ProcessHost } from "./process-host.ts";
 import type { ProcessEvent, ProcessOutput } from "./protocol.ts";

@@ -9,8 +9,8 @@
 
 import { decode, encode } from "@msgpack/msgpack";
 
-import { viewOf } from "../../../src/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import { viewOf } from "../../../src/core/base/encoding/bytes.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 
 const HEAD_BYTES = 8;
 

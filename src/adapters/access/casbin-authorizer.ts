@@ -3,7 +3,7 @@
 // error is reported with its line instead of silently denying access.
 
 import { type Enforcer, type Model, newEnforcer, newModelFromString } from "casbin";
-import type { Authorizer } from "../../ports/authorizer.ts";
+import type { Authorizer } from "../../core/ports/authorizer.ts";
 import { type Comparisons, comparisonsOf, definitionIn } from "./comparisons.ts";
 import { DecisionCache } from "./decision-cache.ts";
 import { type PolicyLine, readPolicyLines } from "./policy-lines.ts";

@@ -3,7 +3,7 @@
 
 import { BracketAwareCsvParser } from "casbin";
 
-import { invisibleIn } from "../../base/encoding/invisible.ts";
+import { invisibleIn } from "../../core/base/encoding/invisible.ts";
 
 /** A line of the policy that is neither empty nor a comment. */
 export interface PolicyLine {

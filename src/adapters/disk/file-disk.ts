@@ -1,5 +1,5 @@
 // The Disk port for one flat data directory, with most work done by the thread pool. It keeps the
-// operations on each file in order and translates errors; src/log decides what is written. The
+// operations on each file in order and translates errors; src/core/log decides what is written. The
 // simulated counterpart is sim/world/sim-disk.ts; test/contract/disk.contract.ts tests both.
 //
 // Nearly every write of the log is followed by a sync of the same file. Both are then made with one
@@ -24,11 +24,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { assert, unreachable } from "../../base/assert.ts";
-import type { DiskErrorCode, DiskOperation, DiskResult, FileRange } from "../../base/disk.ts";
-import { freeze } from "../../base/encoding/bytes.ts";
-import type { Disk, DiskInbox } from "../../ports/disk.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { assert, unreachable } from "../../core/base/assert.ts";
+import type { DiskErrorCode, DiskOperation, DiskResult, FileRange } from "../../core/base/disk.ts";
+import { freeze } from "../../core/base/encoding/bytes.ts";
+import type { Disk, DiskInbox } from "../../core/ports/disk.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { blockBytesOf } from "./block-size.ts";
 import { DIRECT_AFTER, DirectReads, DirectWrites } from "./direct-io.ts";
 import type { IndexKind, IndexMaps } from "./file-index.ts";

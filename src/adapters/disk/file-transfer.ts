@@ -5,8 +5,8 @@
 import { read, readSync, writev } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import { type FileRange, READ_GAP_BYTES } from "../../base/disk.ts";
-import type { Position } from "../../base/ids.ts";
+import { type FileRange, READ_GAP_BYTES } from "../../core/base/disk.ts";
+import type { Position } from "../../core/base/ids.ts";
 import { joinedIfSmall } from "../small-parts.ts";
 import type { DirectReads } from "./direct-io.ts";
 

@@ -1,9 +1,9 @@
 // Records the time, bytes and failures of every disk operation in the metrics. It passes operations
 // on to the disk behind it, unchanged.
 
-import type { DiskOperation, DiskResult } from "../../base/disk.ts";
-import type { OpId } from "../../base/ids.ts";
-import type { Disk, DiskInbox } from "../../ports/disk.ts";
+import type { DiskOperation, DiskResult } from "../../core/base/disk.ts";
+import type { OpId } from "../../core/base/ids.ts";
+import type { Disk, DiskInbox } from "../../core/ports/disk.ts";
 import { bytesWrittenBy, type Metrics } from "../telemetry/metrics.ts";
 
 export class MeasuredDisk implements Disk, DiskInbox {

@@ -5,16 +5,16 @@ import { close, open, readdir, stat } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { assert, unreachable } from "../../base/assert.ts";
+import { assert, unreachable } from "../../core/base/assert.ts";
 import {
   type DiskErrorCode,
   type DiskOperation,
   type DiskResult,
   rangesOf,
   readRanges,
-} from "../../base/disk.ts";
-import { equalBytes, freeze } from "../../base/encoding/bytes.ts";
-import type { Disk, DiskInbox } from "../../ports/disk.ts";
+} from "../../core/base/disk.ts";
+import { equalBytes, freeze } from "../../core/base/encoding/bytes.ts";
+import type { Disk, DiskInbox } from "../../core/ports/disk.ts";
 import { readFully } from "./file-transfer.ts";
 
 const openAsync = promisify(open);

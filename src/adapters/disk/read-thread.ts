@@ -6,7 +6,7 @@
 // up, and the caller uses the pool, which reports errors and reads several ranges at once.
 
 import { Worker } from "node:worker_threads";
-import { type FileRange, READ_GAP_BYTES } from "../../base/disk.ts";
+import { type FileRange, READ_GAP_BYTES } from "../../core/base/disk.ts";
 
 /** An idle thread ends after this time, and one that has failed is not replaced sooner. */
 const IDLE_MS = 60_000;

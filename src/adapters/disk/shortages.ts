@@ -3,7 +3,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 const SHORTAGES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE", "ENOMEM", "ENOBUFS", "EAGAIN"]);
 const RETRY_MS = 50;

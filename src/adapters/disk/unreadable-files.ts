@@ -2,8 +2,8 @@
 // that is not available. The reader gets the system's error. Here the operator gets one notice for
 // each file, and the same bytes are read again until that succeeds.
 
-import type { DiskOperation } from "../../base/disk.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { DiskOperation } from "../../core/base/disk.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 export type Read = Extract<DiskOperation, { kind: "read-at" }>;

@@ -1,5 +1,5 @@
 // Stores a gossip member's memory in a file. It is read once, and each update replaces the whole
-// file. The format is in src/gossip-host/gossip-memory.ts.
+// file. The format is in src/api/gossip-host/gossip-memory.ts.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
@@ -8,8 +8,8 @@ import {
   encodeRemembered,
   type GossipMemory,
   type Remembered,
-} from "../../gossip-host/gossip-memory.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+} from "../../api/gossip-host/gossip-memory.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 export class GossipFile implements GossipMemory {

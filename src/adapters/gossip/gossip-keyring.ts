@@ -5,8 +5,8 @@
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 
-import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
-import type { GossipCipher } from "../../ports/gossip-cipher.ts";
+import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
+import type { GossipCipher } from "../../core/ports/gossip-cipher.ts";
 import { replaceFilesSync } from "../disk/durable-files.ts";
 
 const NONCE_BYTES = 12;

@@ -3,10 +3,10 @@
 // retry those.
 
 import type { ServerHttp2Stream } from "node:http2";
-import type { Fault } from "../../base/faults.ts";
-import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
-import { assertSum } from "../../service/memory/budget.ts";
-import { Pace } from "../../service/memory/pace.ts";
+import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
+import { assertSum } from "../../api/service/memory/budget.ts";
+import { Pace } from "../../api/service/memory/pace.ts";
+import type { Fault } from "../../core/base/faults.ts";
 
 /** A call may hold this much without the pool. */
 export const FREE_BYTES: number = 16 * 1024;

@@ -13,7 +13,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import type { Logger } from "pino";
-import { RPC } from "../../proto/rpcs.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { requestIdOf } from "./grpc-gate.ts";

@@ -9,9 +9,9 @@ import type {
 } from "node:http2";
 import { TLSSocket } from "node:tls";
 import { Metadata, status as Status } from "@grpc/grpc-js";
-import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
-import type { Caller } from "../../service/caller.ts";
-import type { LogService } from "../../service/log-service.ts";
+import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
+import type { Caller } from "../../api/service/caller.ts";
+import type { LogService } from "../../api/service/log-service.ts";
 import type { Arrivals, ArrivingCall } from "./arrivals.ts";
 import { showProgress } from "./gathered-writes.ts";
 import { callerOf } from "./grpc-gate.ts";

@@ -1,7 +1,7 @@
 // A call with one request and one answer, on its HTTP/2 stream.
 
 import { status as Status } from "@grpc/grpc-js";
-import type { Caller } from "../../service/caller.ts";
+import type { Caller } from "../../api/service/caller.ts";
 import { TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import { type CallParts, DirectCall, type OpenedStream } from "./direct-call.ts";
 import { frameAll } from "./framed-messages.ts";

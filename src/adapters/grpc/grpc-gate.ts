@@ -13,13 +13,13 @@ import type {
   UntypedHandleCall,
 } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
-import { assert } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
-import { millis } from "../../base/ids.ts";
-import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
-import { Caller, type CallOrigin, type CallSpan } from "../../service/caller.ts";
-import type { LogService } from "../../service/log-service.ts";
-import { NO_MEMORY } from "../../service/memory/charged-reads.ts";
+import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
+import { Caller, type CallOrigin, type CallSpan } from "../../api/service/caller.ts";
+import type { LogService } from "../../api/service/log-service.ts";
+import { NO_MEMORY } from "../../api/service/memory/charged-reads.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { Fault } from "../../core/base/faults.ts";
+import { millis } from "../../core/base/ids.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { gatherWrites, resetStream, streamOf } from "./gathered-writes.ts";
 import type { BegunCall, CallGuard, Connection } from "./grpc-interceptor.ts";

@@ -9,7 +9,7 @@ import {
   type ServerInterceptor,
   status as Status,
 } from "@grpc/grpc-js";
-import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
+import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { FramedMessages } from "./framed-messages.ts";
 import { releaseChunks, streamBelow } from "./gathered-writes.ts";
 import { type SentStatus, statusForClient } from "./grpc-status.ts";

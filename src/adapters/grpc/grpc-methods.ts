@@ -1,44 +1,44 @@
 // Says for each RPC which part of the service answers it. A method that is missing here is a type
 // error.
 
-import type { KnownBackup } from "../../backup-format/files.ts";
-import type { Fault } from "../../base/faults.ts";
-import type { AccessChange } from "../../entries/access.ts";
-import type { FeedMessage, QueryMessage } from "../../gossip-host/gossip-feed.ts";
-import type {
-  CursorInfo,
-  DiskStatus,
-  GroupInfo,
-  MembershipChange,
-} from "../../ports/client-requests.ts";
-import { decodeAppendInPlace } from "../../proto/append-in-place.ts";
+import type { KnownBackup } from "../../api/backup-format/files.ts";
+import type { FeedMessage, QueryMessage } from "../../api/gossip-host/gossip-feed.ts";
+import { decodeAppendInPlace } from "../../api/proto/append-in-place.ts";
 import {
   appendBatchesRequest,
   encodeAppendBatchesResponse,
   encodeAppendResponse,
   targetOf,
-} from "../../proto/cairn-append.ts";
-import { encodeFetchResponse } from "../../proto/cairn-fetch.ts";
-import { decodeReadRequest, encodeReadResponse } from "../../proto/cairn-read.ts";
-import { Malformed } from "../../proto/fields.ts";
-import type { BackupResponse, Cursor, Disk, Group } from "../../proto/generated/messages.ts";
+} from "../../api/proto/cairn-append.ts";
+import { encodeFetchResponse } from "../../api/proto/cairn-fetch.ts";
+import { decodeReadRequest, encodeReadResponse } from "../../api/proto/cairn-read.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import type { BackupResponse, Cursor, Disk, Group } from "../../api/proto/generated/messages.ts";
 import {
   consumeResponseLength,
   decodeConsumeRequest,
   decodeProduceRequest,
   encodeProduceResponse,
   putConsumeResponse,
-} from "../../proto/log-v1.ts";
-import type { Codec } from "../../proto/message.ts";
-import type { AppendRequest, ReadResponse } from "../../proto/rpc-messages.ts";
-import { GET_SERVER_PATH, RPC } from "../../proto/rpcs.ts";
-import type { Caller } from "../../service/caller.ts";
-import type { LogService } from "../../service/log-service.ts";
-import { Responses } from "../../service/memory/responses.ts";
-import type { Faulted } from "../../service/node-requests.ts";
-import type { ConsumedRecord } from "../../service/reads/records.ts";
-import type { AdminRequests } from "../../service/requests/admin.ts";
-import { inSlices, shownTopic } from "../../service/requests/topics.ts";
+} from "../../api/proto/log-v1.ts";
+import type { Codec } from "../../api/proto/message.ts";
+import type { AppendRequest, ReadResponse } from "../../api/proto/rpc-messages.ts";
+import { GET_SERVER_PATH, RPC } from "../../api/proto/rpcs.ts";
+import type { Caller } from "../../api/service/caller.ts";
+import type { LogService } from "../../api/service/log-service.ts";
+import { Responses } from "../../api/service/memory/responses.ts";
+import type { Faulted } from "../../api/service/node-requests.ts";
+import type { ConsumedRecord } from "../../api/service/reads/records.ts";
+import type { AdminRequests } from "../../api/service/requests/admin.ts";
+import { inSlices, shownTopic } from "../../api/service/requests/topics.ts";
+import type { Fault } from "../../core/base/faults.ts";
+import type { AccessChange } from "../../core/entries/access.ts";
+import type {
+  CursorInfo,
+  DiskStatus,
+  GroupInfo,
+  MembershipChange,
+} from "../../core/ports/client-requests.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
 import type { DuplexCall, DuplexListener, ServedMethod, ServedMethods } from "./grpc-gate.ts";
 import { failureOf, grpcStatusOf } from "./grpc-status.ts";

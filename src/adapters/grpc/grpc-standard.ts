@@ -7,10 +7,10 @@ import { createRequire } from "node:module";
 import type { MethodDefinition, Server } from "@grpc/grpc-js";
 import type { PackageDefinition } from "@grpc/proto-loader";
 import type { HealthImplementation, ServingStatus } from "grpc-health-check";
-import type { NodeStatus } from "../../ports/client-requests.ts";
-import { Malformed } from "../../proto/fields.ts";
-import { bytes, message, repeated } from "../../proto/message.ts";
-import { RPC } from "../../proto/rpcs.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import { bytes, message, repeated } from "../../api/proto/message.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
+import type { NodeStatus } from "../../core/ports/client-requests.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 /** The names that a readiness probe may use; "" is the whole server. */

@@ -1,12 +1,16 @@
 // The gRPC status of a fault as grpc-js sends it, with google.rpc details and the leader in
-// trailers. src/service/fault-status.ts decides what each fault looks like.
+// trailers. src/api/service/fault-status.ts decides what each fault looks like.
 
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
-import type { Fault } from "../../base/faults.ts";
-import { Malformed } from "../../proto/fields.ts";
-import type { Failure } from "../../proto/generated/messages.ts";
-import { rpcStatus, STATUS_DETAILS_TRAILER, type StatusDetail } from "../../proto/rpc-status.ts";
-import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../service/fault-status.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import type { Failure } from "../../api/proto/generated/messages.ts";
+import {
+  rpcStatus,
+  STATUS_DETAILS_TRAILER,
+  type StatusDetail,
+} from "../../api/proto/rpc-status.ts";
+import { ERROR_DOMAIN, GRPC, type StatusAnswer, statusOf } from "../../api/service/fault-status.ts";
+import type { Fault } from "../../core/base/faults.ts";
 
 /** The leader's address, in answers of followers that refuse a call. */
 export const LEADER_TRAILER = "cairn-leader";

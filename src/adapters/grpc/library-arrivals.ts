@@ -3,7 +3,7 @@
 
 import { finished } from "node:stream";
 import { type ServerInterceptor, status as Status } from "@grpc/grpc-js";
-import { assert } from "../../base/assert.ts";
+import { assert } from "../../core/base/assert.ts";
 import { type Arrivals, afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import { streamBelow } from "./gathered-writes.ts";
 import { grpcStatusOf } from "./grpc-status.ts";

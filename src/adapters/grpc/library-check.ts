@@ -5,7 +5,7 @@
 import type { Http2Server } from "node:http2";
 import { PassThrough } from "node:stream";
 import { Server, ServerCredentials, ServerInterceptingCall } from "@grpc/grpc-js";
-import { describeError, Failure } from "../../base/failure.ts";
+import { describeError, Failure } from "../../core/base/failure.ts";
 
 /** The newest release that the tests have passed with. */
 export const TESTED_GRPC_VERSION = "1.14.7";

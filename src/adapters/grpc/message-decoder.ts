@@ -1,7 +1,7 @@
 // Splits the chunks of an HTTP/2 stream into gRPC messages. A message within one chunk is a view of
 // it. A longer one is copied once, into memory that its receiver may keep and overwrite.
 
-import { roomFor } from "../../proto/append-in-place.ts";
+import { roomFor } from "../../api/proto/append-in-place.ts";
 import { MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
 
 /** Short chunks are joined, because each takes 200 bytes of memory besides its own. */

@@ -1,18 +1,18 @@
 // The kinds of gRPC methods. Each decodes requests, calls the service and encodes its answers, and
 // passes on cancellation and back-pressure.
 
-import { assert } from "../../base/assert.ts";
-import type { Fault } from "../../base/faults.ts";
-import { Malformed } from "../../proto/fields.ts";
-import { type ProduceSink, ProduceStream } from "../../service/appends/produce-stream.ts";
-import type { Caller } from "../../service/caller.ts";
-import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import { type ProduceSink, ProduceStream } from "../../api/service/appends/produce-stream.ts";
+import type { Caller } from "../../api/service/caller.ts";
+import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
 import {
   type ResponseFormat,
   type ResponseMemory,
   Responses,
-} from "../../service/memory/responses.ts";
-import type { Faulted } from "../../service/node-requests.ts";
+} from "../../api/service/memory/responses.ts";
+import type { Faulted } from "../../api/service/node-requests.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { Fault } from "../../core/base/faults.ts";
 import type { FramedMessages } from "./framed-messages.ts";
 import { endDeadline } from "./gathered-writes.ts";
 import type {

@@ -3,8 +3,8 @@
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { type Metadata, status as Status } from "@grpc/grpc-js";
-import type { Fault } from "../../base/faults.ts";
-import type { Login } from "../../service/caller.ts";
+import type { Login } from "../../api/service/caller.ts";
+import type { Fault } from "../../core/base/faults.ts";
 import { NO_PASSWORD, type PasswordLogins } from "../sockets/password-logins.ts";
 import { type Arrivals, afterEachChunk, TOO_MUCH_ARRIVES } from "./arrivals.ts";
 import type { BegunCall } from "./grpc-interceptor.ts";

@@ -1,6 +1,6 @@
 // Writes the messages of a server's stream to gRPC, and waits while too many are unsent.
 
-import type { Responses } from "../../service/memory/responses.ts";
+import type { Responses } from "../../api/service/memory/responses.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES } from "./framed-messages.ts";
 import { gatherWrites } from "./gathered-writes.ts";
 import type { WritableCall } from "./grpc-gate.ts";

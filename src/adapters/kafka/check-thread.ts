@@ -1,7 +1,7 @@
 // The program of a thread that checks batches. It answers its jobs in order.
 
 import { parentPort } from "node:worker_threads";
-import { type CheckJob, checkBatches } from "../../kafka/broker/records/batch-checks.ts";
+import { type CheckJob, checkBatches } from "../../api/kafka/broker/records/batch-checks.ts";
 import { REAL_PACKING } from "../packing.ts";
 
 parentPort?.on("message", (job: CheckJob) =>

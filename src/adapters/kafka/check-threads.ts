@@ -2,8 +2,12 @@
 // work, and it ends when it has been idle for a while. If one fails, its jobs run on the main thread.
 
 import { Worker } from "node:worker_threads";
-import type { CheckJob, CheckThreads, Verdict } from "../../kafka/broker/records/batch-checks.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type {
+  CheckJob,
+  CheckThreads,
+  Verdict,
+} from "../../api/kafka/broker/records/batch-checks.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 export interface CheckThreadOptions {
   readonly threadsMax: number;

@@ -1,19 +1,19 @@
-// The listeners for Kafka clients: they join sockets, TLS and timers to one broker of src/kafka.
+// The listeners for Kafka clients: they join sockets, TLS and timers to one broker of src/api/kafka.
 
 import { randomInt } from "node:crypto";
 import { createServer, type Server, type Socket } from "node:net";
 import { availableParallelism } from "node:os";
 import path from "node:path";
 import type { TLSSocket } from "node:tls";
-import { assert } from "../../base/assert.ts";
-import { Broker, type BrokerLimits } from "../../kafka/broker/broker.ts";
-import type { Connection } from "../../kafka/broker/connection.ts";
-import type { BrokerContext } from "../../kafka/broker/handler.ts";
-import type { Listener } from "../../kafka/broker/listener.ts";
-import type { Passwords } from "../../kafka/broker/passwords.ts";
-import { LOGIN_FAILED } from "../../kafka/broker/passwords.ts";
-import { TimeIndex } from "../../kafka/broker/records/time-index.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { Broker, type BrokerLimits } from "../../api/kafka/broker/broker.ts";
+import type { Connection } from "../../api/kafka/broker/connection.ts";
+import type { BrokerContext } from "../../api/kafka/broker/handler.ts";
+import type { Listener } from "../../api/kafka/broker/listener.ts";
+import type { Passwords } from "../../api/kafka/broker/passwords.ts";
+import { LOGIN_FAILED } from "../../api/kafka/broker/passwords.ts";
+import { TimeIndex } from "../../api/kafka/broker/records/time-index.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { readInto } from "../peers/socket-reads.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import type { ConnectionTable } from "../sockets/connection-table.ts";

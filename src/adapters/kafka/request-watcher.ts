@@ -2,9 +2,9 @@
 // `kafka/Produce`, and the code is OK or the first error in the response.
 
 import type { Logger } from "pino";
-import type { RequestWatcher } from "../../kafka/broker/connection.ts";
-import { Disconnect } from "../../kafka/broker/handler.ts";
-import { ERROR } from "../../kafka/protocol/error-codes.ts";
+import type { RequestWatcher } from "../../api/kafka/broker/connection.ts";
+import { Disconnect } from "../../api/kafka/broker/handler.ts";
+import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 
 export interface Observers {

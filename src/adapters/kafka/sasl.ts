@@ -3,8 +3,8 @@
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Passwords, SaslExchange, SaslStep } from "../../kafka/broker/passwords.ts";
-import type { RightsLease } from "../../service/rights/lease.ts";
+import type { Passwords, SaslExchange, SaslStep } from "../../api/kafka/broker/passwords.ts";
+import type { RightsLease } from "../../api/service/rights/lease.ts";
 import { HashQueue } from "./hash-queue.ts";
 import {
   type Credential,

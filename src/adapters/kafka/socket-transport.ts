@@ -3,7 +3,7 @@
 // be idle meanwhile.
 
 import type { Duplex } from "node:stream";
-import type { Transport } from "../../kafka/broker/connection.ts";
+import type { Transport } from "../../api/kafka/broker/connection.ts";
 import { joinedIfSmall } from "../small-parts.ts";
 
 const SLICE_BYTES = 128 * 1024;

@@ -3,8 +3,8 @@
 
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type SearchContext, TimeSearch } from "../../kafka/broker/records/time-search.ts";
-import { Caller } from "../../service/caller.ts";
+import { type SearchContext, TimeSearch } from "../../api/kafka/broker/records/time-search.ts";
+import { Caller } from "../../api/service/caller.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 const OPENING_POLL_MS = 200;

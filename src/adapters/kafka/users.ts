@@ -9,7 +9,7 @@ import {
   SCRAM,
   type StoredCredential,
   USER_NAME,
-} from "../../entries/access.ts";
+} from "../../core/entries/access.ts";
 
 export { ITERATIONS, SALT_BYTES, SCRAM, USER_NAME };
 export type ScramMechanism = keyof typeof SCRAM;

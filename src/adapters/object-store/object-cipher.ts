@@ -10,7 +10,7 @@
 
 import { createCipheriv, createDecipheriv, createHash, createHmac, hkdfSync } from "node:crypto";
 import { setImmediate as nextRound } from "node:timers/promises";
-import { concat } from "../../base/encoding/bytes.ts";
+import { concat } from "../../core/base/encoding/bytes.ts";
 import { hashInThread } from "./hash-thread.ts";
 
 export const CHUNK_BYTES: number = 64 * 1024;

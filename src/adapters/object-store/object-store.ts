@@ -2,7 +2,7 @@
 // that failed for a reason that may pass, with growing pauses and a limit. Each operation has all
 // its bytes in memory, so it can be repeated. A download continues where it broke off.
 
-import { equalBytes } from "../../base/encoding/bytes.ts";
+import { equalBytes } from "../../core/base/encoding/bytes.ts";
 
 export interface StoredObject {
   readonly key: string;

@@ -1,10 +1,10 @@
-// The node's port to object storage (src/ports/object-store.ts), on top of a bucket or a folder.
+// The node's port to object storage (src/core/ports/object-store.ts), on top of a bucket or a folder.
 // It names and encrypts objects, retries briefly, and ends requests that are silent. Longer retries
 // are the node's business.
 
 import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freeze } from "../../base/encoding/bytes.ts";
+import { freeze } from "../../core/base/encoding/bytes.ts";
 import type {
   ObjectStorePort,
   StoreFailure,
@@ -12,7 +12,7 @@ import type {
   StoreOperation,
   StoreRequest,
   StoreResult,
-} from "../../ports/object-store.ts";
+} from "../../core/ports/object-store.ts";
 import { chunksOf, nameOfContent, type ObjectKey, storedRangeOf } from "./object-cipher.ts";
 import { Download, type RangeStore, StoreError, type Watch } from "./object-store.ts";
 import { SilenceLimit } from "./silence-limit.ts";

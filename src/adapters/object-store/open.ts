@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { quoted } from "../../base/encoding/shell-word.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { FolderStore } from "./folder-store.ts";

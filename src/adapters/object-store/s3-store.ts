@@ -7,7 +7,7 @@
 import http from "node:http";
 import https from "node:https";
 import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
-import { concat } from "../../base/encoding/bytes.ts";
+import { concat } from "../../core/base/encoding/bytes.ts";
 import { lookup } from "../sockets/name-lookups.ts";
 import { chunksOf, hashOf } from "./object-cipher.ts";
 import {

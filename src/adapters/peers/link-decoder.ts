@@ -1,10 +1,10 @@
 // Splits a stream of bytes into frames: a big-endian u32 with the length, then that many bytes.
-// src/node/peers/wire/wire.ts decodes the frames.
+// src/core/node/peers/wire/wire.ts decodes the frames.
 //
 // Each frame gets memory of its own. The socket reads most of a long frame straight into it, and
 // all other bytes into one buffer that is used again, so receiving leaves no garbage.
 
-import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
+import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
 
 export const LENGTH_BYTES = 4;
 /** The most that TLS delivers at once. */

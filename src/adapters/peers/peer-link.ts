@@ -7,8 +7,8 @@
 
 import type { Socket } from "node:net";
 
-import { assert } from "../../base/assert.ts";
-import type { FrozenBytes } from "../../base/encoding/bytes.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { FrozenBytes } from "../../core/base/encoding/bytes.ts";
 import { joinedIfSmall } from "../small-parts.ts";
 import { LENGTH_BYTES, LinkDecoder } from "./link-decoder.ts";
 import { readInto } from "./socket-reads.ts";

@@ -1,5 +1,5 @@
 // The Network port over TCP: dials and accepts links to peers, with TLS if there are certificates.
-// src/node/peers/links.ts decides which peers to dial and which identity may speak for a member.
+// src/core/node/peers/links.ts decides which peers to dial and which identity may speak for a member.
 //
 // A connection begins with the byte 0x01, before TLS, by which port-mux.ts tells it from gRPC. Both
 // ends must show a certificate of the configured authority. On the accepting side a tls.Server that
@@ -15,11 +15,11 @@ import {
   type Server,
   type TLSSocket,
 } from "node:tls";
-import { splitHostPort } from "../../base/address.ts";
-import { assert } from "../../base/assert.ts";
-import type { LinkId, NodeId } from "../../base/ids.ts";
-import type { Lane, Network, NetworkInbox } from "../../ports/network.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { splitHostPort } from "../../core/base/address.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { LinkId, NodeId } from "../../core/base/ids.ts";
+import type { Lane, Network, NetworkInbox } from "../../core/ports/network.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { SharedInterval } from "../shared-interval.ts";
 import { lookup } from "../sockets/name-lookups.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
@@ -270,7 +270,7 @@ export class PeerLinks implements Network {
       socket: dialing.socket,
       secureContext: this.#dialContext,
       rejectUnauthorized: false,
-      // whyUntrusted checks the authority, and src/node/peers/links.ts which member the certificate
+      // whyUntrusted checks the authority, and src/core/node/peers/links.ts which member the certificate
       // names.
       checkServerIdentity: () => undefined,
     });

@@ -1,8 +1,8 @@
 // Errors of the REST endpoints, as JSON. Most are faults of the log; some come from HTTP itself.
 
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
-import type { Fault } from "../../base/faults.ts";
-import { GRPC, type HttpError, httpAnswerOf } from "../../service/fault-status.ts";
+import { GRPC, type HttpError, httpAnswerOf } from "../../api/service/fault-status.ts";
+import type { Fault } from "../../core/base/faults.ts";
 import { hasBody } from "../sockets/http-rules.ts";
 
 /** A refusal for which the log has no fault. `reason` is stable, as in the error of a fault. */

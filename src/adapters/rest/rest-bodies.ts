@@ -4,10 +4,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { finished } from "node:stream";
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
-import type { Fault } from "../../base/faults.ts";
-import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
-import { assertSum } from "../../service/memory/budget.ts";
-import { Pace } from "../../service/memory/pace.ts";
+import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
+import { assertSum } from "../../api/service/memory/budget.ts";
+import { Pace } from "../../api/service/memory/pace.ts";
+import type { Fault } from "../../core/base/faults.ts";
 import { HttpRefusal, MALFORMED, TOO_LARGE, UNIMPLEMENTED } from "./rest-answers.ts";
 
 export interface BodyLimits {

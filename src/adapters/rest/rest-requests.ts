@@ -1,10 +1,10 @@
 // Parses the requests of the REST endpoints, and encodes records as JSON.
 
-import type { Fault } from "../../base/faults.ts";
-import { isCount } from "../../base/ids.ts";
-import { type NewRecord, type RecordHeader, withExtras } from "../../entries/record-batch.ts";
-import { APPEND_RECORDS_MAX } from "../../proto/cairn-append.ts";
-import type { ConsumedRecord } from "../../service/reads/records.ts";
+import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
+import type { ConsumedRecord } from "../../api/service/reads/records.ts";
+import type { Fault } from "../../core/base/faults.ts";
+import { isCount } from "../../core/base/ids.ts";
+import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
 
 /** A request without its body. */
 export type RestRequest =

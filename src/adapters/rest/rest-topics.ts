@@ -1,14 +1,14 @@
 // The REST endpoints of topics: finds the partition that a request means. rest-server.ts answers.
 
 import { setImmediate as pause } from "node:timers/promises";
-import type { Fault } from "../../base/faults.ts";
-import { partitionOfKey } from "../../base/partitioner.ts";
-import type { NewRecord } from "../../entries/record-batch.ts";
-import type { PartitionInfo, TopicInfo } from "../../entries/topics.ts";
-import type { TopicTarget } from "../../proto/rpc-messages.ts";
-import type { Caller } from "../../service/caller.ts";
-import type { LogService } from "../../service/log-service.ts";
-import { inSlices, shownTopic } from "../../service/requests/topics.ts";
+import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
+import type { Caller } from "../../api/service/caller.ts";
+import type { LogService } from "../../api/service/log-service.ts";
+import { inSlices, shownTopic } from "../../api/service/requests/topics.ts";
+import type { Fault } from "../../core/base/faults.ts";
+import { partitionOfKey } from "../../core/base/partitioner.ts";
+import type { NewRecord } from "../../core/entries/record-batch.ts";
+import type { PartitionInfo, TopicInfo } from "../../core/entries/topics.ts";
 import { isFault, malformed, numberOf } from "./rest-requests.ts";
 
 export interface Place extends PartitionInfo {

@@ -4,7 +4,7 @@
 
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
-import { isReset, RESET_POLL_MS } from "../../base/reset-socket.ts";
+import { isReset, RESET_POLL_MS } from "../../core/base/reset-socket.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 /** A client on a slow link has this long to read the last responses. */

@@ -4,7 +4,7 @@
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
-import { Failure } from "../../base/failure.ts";
+import { Failure } from "../../core/base/failure.ts";
 
 /**
  * Below the range from which systems choose the ports of outgoing connections (Linux: 32768, RFC

@@ -3,10 +3,10 @@
 
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { Fault } from "../../base/faults.ts";
-import type { SaslStep } from "../../kafka/broker/passwords.ts";
-import type { Login } from "../../service/caller.ts";
-import { BUSY_RETRY_MS } from "../../service/in-flight.ts";
+import type { SaslStep } from "../../api/kafka/broker/passwords.ts";
+import type { Login } from "../../api/service/caller.ts";
+import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
+import type { Fault } from "../../core/base/faults.ts";
 import { hasPlace } from "../kafka/hash-queue.ts";
 import type { Sasl } from "../kafka/sasl.ts";
 import { tcpOf } from "../tls/tls-acceptor.ts";

@@ -3,7 +3,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { PEER_BYTE } from "../peers/peer-links.ts";
 import { listenOn } from "./listening.ts";
 import { RefusalLog } from "./refusal-log.ts";

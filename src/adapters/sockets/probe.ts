@@ -1,7 +1,7 @@
 // Tells whether anything listens at an address.
 
 import { connect } from "node:net";
-import { splitHostPort } from "../../base/address.ts";
+import { splitHostPort } from "../../core/base/address.ts";
 
 /** Opens a TCP connection and closes it. The kernel accepts one even for a process that is busy. */
 export function acceptsConnection(address: string, timeoutMs: number): Promise<boolean> {

@@ -1,7 +1,7 @@
 // Logs refused connections without flooding the log. The first is logged for each reason, then at
 // most one per second, and less and less often while refusals continue.
 
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 const QUIET_MS = 1000;
 const QUIET_MS_MAX = 60_000;

@@ -3,7 +3,7 @@
 // network. It shows no records.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { type Condition, explainProblem } from "../../base/problems.ts";
+import { type Condition, explainProblem } from "../../core/base/problems.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
 import { closeIfUnread } from "../sockets/stalled-clients.ts";

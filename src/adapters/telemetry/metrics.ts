@@ -4,9 +4,9 @@
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
 
-import type { DiskOperation } from "../../base/disk.ts";
-import type { Notice } from "../../base/notice.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { DiskOperation } from "../../core/base/disk.ts";
+import type { Notice } from "../../core/base/notice.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 const RPC_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 const DISK_SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1, 5];

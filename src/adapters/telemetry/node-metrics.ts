@@ -2,11 +2,11 @@
 // its gossip. They have the same sources as `cairn status` and `cairn members`.
 
 import { Counter, Gauge, type Registry } from "prom-client";
-import { kindOfLag } from "../../base/dead-letters.ts";
-import { AGENT_PROBLEMS, type ClusterFinding, CONDITION_CODES } from "../../base/problems.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
-import type { NodeHost } from "../../node/ports.ts";
-import type { DiskStatus, NodeStatus } from "../../ports/client-requests.ts";
+import { kindOfLag } from "../../core/base/dead-letters.ts";
+import { AGENT_PROBLEMS, type ClusterFinding, CONDITION_CODES } from "../../core/base/problems.ts";
+import { nameOf } from "../../core/entries/cluster-members.ts";
+import type { NodeHost } from "../../core/node/ports.ts";
+import type { DiskStatus, NodeStatus } from "../../core/ports/client-requests.ts";
 import { OverdueRetries } from "./overdue-retries.ts";
 
 /** The state of gossip. */

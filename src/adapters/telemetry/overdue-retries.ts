@@ -1,7 +1,7 @@
 // Counts the retries that have waited for longer than their delay. The state has no times of records,
 // so each scrape remembers where the retry topics end: what was there one delay ago is due now.
 
-import type { RetryProgress } from "../../node/topic-metrics.ts";
+import type { RetryProgress } from "../../core/node/topic-metrics.ts";
 
 interface Sample {
   readonly atMs: number;

@@ -1,20 +1,19 @@
 // Records a run (`agent --record DIR`). Each turn is written before the next begins, so that the
-// file is complete up to the last turn, even after kill -9. src/service/recording.ts defines the
+// file is complete up to the last turn, even after kill -9. src/api/service/recording.ts defines the
 // format.
 
 import { closeSync, mkdirSync, openSync, readdirSync, writeSync } from "node:fs";
 import { join } from "node:path";
-
-import type { Instant } from "../../base/ids.ts";
-import type { Recorder } from "../../node/ports.ts";
-import type { NodeEvent, NodeOptions, NodeOutput } from "../../node/protocol.ts";
 import {
   encodeEvents,
   encodeOutput,
   encodeStart,
   encodeTurn,
   RECORDING_SUFFIX,
-} from "../../service/recording.ts";
+} from "../../api/service/recording.ts";
+import type { Instant } from "../../core/base/ids.ts";
+import type { Recorder } from "../../core/node/ports.ts";
+import type { NodeEvent, NodeOptions, NodeOutput } from "../../core/node/protocol.ts";
 
 export class RecordingWriter implements Recorder {
   /** The file of this run. */

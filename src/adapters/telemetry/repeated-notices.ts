@@ -2,8 +2,8 @@
 // logged; of the rest only the last, with the number of those left out. The metrics count every
 // notice.
 
-import type { Notice } from "../../base/notice.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Notice } from "../../core/base/notice.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { SharedInterval } from "../shared-interval.ts";
 
 /** Notices of one kind that are logged per window. */

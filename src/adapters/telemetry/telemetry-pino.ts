@@ -2,8 +2,8 @@
 
 import type { Logger } from "pino";
 
-import type { Notice } from "../../base/notice.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Notice } from "../../core/base/notice.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 /** Keys that pino writes itself. A fact with such a name gets an underscore. */
 const PINO_KEYS: ReadonlySet<string> = new Set(["level", "time", "pid", "hostname", "name", "msg"]);

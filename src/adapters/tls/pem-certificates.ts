@@ -3,7 +3,7 @@
 
 import { X509Certificate } from "node:crypto";
 
-import { describeOthers, isCertificate, partsOfPem } from "../../base/encoding/pem.ts";
+import { describeOthers, isCertificate, partsOfPem } from "../../core/base/encoding/pem.ts";
 
 /** The first bytes of UTF-16 texts, which some Windows programs write. */
 const UTF_16 = ["\u00ff\u00fe", "\u00fe\u00ff"];

@@ -4,7 +4,7 @@
 
 import type { TLSSocket } from "node:tls";
 
-import { authorityOf, signerOf } from "../../base/authority-names.ts";
+import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
 import { commonNameIn, readCertificates } from "./pem-certificates.ts";
 
 /** OpenSSL's errors for a certificate of an unknown authority. */

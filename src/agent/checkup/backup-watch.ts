@@ -1,12 +1,12 @@
 // Checks whether this member could restore the newest backup. It reads the manifest and lists the
 // objects, but downloads none. While other members take the backups, nothing else would show that.
 
+import type { DirectStore } from "../../api/service/requests/offload.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf } from "../../backup/bucket/manifest.ts";
-import { writerOf } from "../../entries/offload.ts";
-import type { NodeHost } from "../../node/ports.ts";
-import type { StoreResult } from "../../ports/object-store.ts";
-import type { DirectStore } from "../../service/requests/offload.ts";
+import { writerOf } from "../../core/entries/offload.ts";
+import type { NodeHost } from "../../core/node/ports.ts";
+import type { StoreResult } from "../../core/ports/object-store.ts";
 import type { AgentBackups } from "../agent-backups.ts";
 import type { Warning } from "./start-warnings.ts";
 

@@ -1,17 +1,17 @@
-// Derives a cluster's problems (src/base/problems.ts) from what one member knows. It is a pure function.
+// Derives a cluster's problems (src/core/base/problems.ts) from what one member knows. It is a pure function.
 
-import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
-import { parseKafkaAddresses } from "../../base/kafka-addresses.ts";
-import type { ReportedSetup } from "../../base/member-setup.ts";
+import { LIST_RIGHTS, type Need, topicNeed } from "../../api/service/access.ts";
+import { FEATURE_LEVEL_MAX } from "../../core/base/features.ts";
+import { parseKafkaAddresses } from "../../core/base/kafka-addresses.ts";
+import type { ReportedSetup } from "../../core/base/member-setup.ts";
 import {
   type ClusterFinding,
   findingOf,
   isProblem,
   type ProblemCode,
-} from "../../base/problems.ts";
-import type { Survey } from "../../node/health/setups.ts";
-import type { MemberInfo } from "../../ports/client-requests.ts";
-import { LIST_RIGHTS, type Need, topicNeed } from "../../service/access.ts";
+} from "../../core/base/problems.ts";
+import type { Survey } from "../../core/node/health/setups.ts";
+import type { MemberInfo } from "../../core/ports/client-requests.ts";
 import { isLoopbackAddress } from "../config/member-names.ts";
 
 export interface UserSurvey {

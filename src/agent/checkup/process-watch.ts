@@ -6,8 +6,8 @@ import { readFile, rm } from "node:fs/promises";
 import path from "node:path";
 import { getHeapStatistics } from "node:v8";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { type Condition, explainProblem } from "../../base/problems.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { type Condition, explainProblem } from "../../core/base/problems.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 
 export const WATCH_EVERY_MS = 5000;
 /** Memory is low from the first share of its limit on, until it falls below the second. */

@@ -2,8 +2,8 @@
 // start logs them, `cairn agent --check` prints them, and the checkup reports them to the doctor.
 
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import type { ProblemCode } from "../../base/problems.ts";
-import { timeText } from "../../notation/topic-settings.ts";
+import type { ProblemCode } from "../../core/base/problems.ts";
+import { timeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { isTemporaryPlace } from "../config/data-dir.ts";
 import { bracketed, isLoopback, isUnspecified, splitAddress } from "../config/member-names.ts";

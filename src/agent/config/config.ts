@@ -2,9 +2,9 @@
 // Checks the rules between settings.
 
 import path from "node:path";
-import { AGEING_LEVEL } from "../../base/features.ts";
-import { CLUSTER_SETTING_NAMES, type SettingChanges } from "../../entries/cluster-settings.ts";
-import type { EncryptionStage } from "../../gossip-host/gossip-encryption.ts";
+import type { EncryptionStage } from "../../api/gossip-host/gossip-encryption.ts";
+import { AGEING_LEVEL } from "../../core/base/features.ts";
+import { CLUSTER_SETTING_NAMES, type SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import { type PodName, podNameOf } from "../stateful-set.ts";

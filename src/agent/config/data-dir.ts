@@ -5,9 +5,9 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, statSync } from "node
 import { homedir, tmpdir } from "node:os";
 import path from "node:path";
 
-import { baseOfStore, HARD_STATE_FILE, MANIFEST_FILE } from "../../log/format/file-names.ts";
-import { decodeManifest } from "../../log/format/manifest.ts";
-import type { Identity } from "../../log/protocol.ts";
+import { baseOfStore, HARD_STATE_FILE, MANIFEST_FILE } from "../../core/log/format/file-names.ts";
+import { decodeManifest } from "../../core/log/format/manifest.ts";
+import type { Identity } from "../../core/log/protocol.ts";
 
 /** Throws the system's error if the user has no home directory. */
 export function defaultDataDir(): string {

@@ -3,7 +3,7 @@
 // setting and where its value came from.
 
 import { hostname } from "node:os";
-import { editDistance } from "../../base/edit-distance.ts";
+import { editDistance } from "../../core/base/edit-distance.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import { parseConfigFile } from "./config-file.ts";

@@ -2,7 +2,7 @@
 // names, and `kafka-addr` one without a name.
 
 import { hostname } from "node:os";
-import { formatKafkaAddresses } from "../../base/kafka-addresses.ts";
+import { formatKafkaAddresses } from "../../core/base/kafka-addresses.ts";
 import type { GivenSettings } from "./given-settings.ts";
 import {
   type Place,

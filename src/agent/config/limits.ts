@@ -2,7 +2,7 @@
 // in the configuration file. `npm run docs` copies their comments into the reference.
 
 import { z } from "zod";
-import { parseCount, parseSize, parseTime } from "../../base/encoding/units.ts";
+import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
 import { refuse } from "./setting-values.ts";
 
 interface Limit {

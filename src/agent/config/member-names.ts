@@ -3,7 +3,7 @@
 
 import { createHash } from "node:crypto";
 
-import { splitHostPort } from "../../base/address.ts";
+import { splitHostPort } from "../../core/base/address.ts";
 
 /** The default port of Serf's agents. */
 export const GOSSIP_PORT = 7946;

@@ -3,13 +3,13 @@
 
 import type { GrpcServerOptions } from "../../adapters/grpc/grpc-server.ts";
 import type { RestServerOptions } from "../../adapters/rest/rest-server.ts";
-import { type Micros, millis, type NodeId } from "../../base/ids.ts";
-import { ENTRY_OBJECT_BYTES } from "../../entries/entry.ts";
-import { BATCH_BYTES_MAX } from "../../entries/topics.ts";
-import type { NodeOptions } from "../../node/protocol.ts";
-import { uncommittedBytesMaxOf } from "../../node/replica/reserve.ts";
-import type { LogServiceOptions } from "../../service/log-service.ts";
-import { PRODUCERS_MAX } from "../../state/producers.ts";
+import type { LogServiceOptions } from "../../api/service/log-service.ts";
+import { type Micros, millis, type NodeId } from "../../core/base/ids.ts";
+import { ENTRY_OBJECT_BYTES } from "../../core/entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../core/entries/topics.ts";
+import type { NodeOptions } from "../../core/node/protocol.ts";
+import { uncommittedBytesMaxOf } from "../../core/node/replica/reserve.ts";
+import { PRODUCERS_MAX } from "../../core/state/producers.ts";
 import type { AgentConfig } from "./config.ts";
 
 const KIB = 1024;

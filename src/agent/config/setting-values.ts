@@ -4,16 +4,16 @@
 import path from "node:path";
 import { z } from "zod";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
-import { splitHostPort } from "../../base/address.ts";
-import { parseCount, parseSize, parseTime } from "../../base/encoding/units.ts";
-import { ANY_RACK } from "../../base/kafka-addresses.ts";
+import { splitHostPort } from "../../core/base/address.ts";
+import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
+import { ANY_RACK } from "../../core/base/kafka-addresses.ts";
 import {
   CLUSTER_SETTINGS,
   type ClusterSettingName,
   parseSetting,
-} from "../../entries/cluster-settings.ts";
-import { encodeTags } from "../../gossip/codec/tags.ts";
-import { OWN_TAGS } from "../../node/membership/candidates.ts";
+} from "../../core/entries/cluster-settings.ts";
+import { encodeTags } from "../../core/gossip/codec/tags.ts";
+import { OWN_TAGS } from "../../core/node/membership/candidates.ts";
 import { clusterIdOf, GOSSIP_PORT, isName, NAME_RULE, splitAddress } from "./member-names.ts";
 import { fileNamed } from "./typed-text.ts";
 

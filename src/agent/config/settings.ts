@@ -3,13 +3,13 @@
 // reference. config.ts checks how the settings fit together.
 
 import { z } from "zod";
-import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../base/features.ts";
+import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../core/base/features.ts";
 import {
   CLUSTER_SETTING_NAMES,
   CLUSTER_SETTINGS,
   type ClusterSettingName,
   formatSetting,
-} from "../../entries/cluster-settings.ts";
+} from "../../core/entries/cluster-settings.ts";
 import { listenerList, protocolMap } from "./kafka-listeners.ts";
 import { limits } from "./limits.ts";
 import { MEMORY_BYTES_MIN } from "./memory-shares.ts";

@@ -1,7 +1,7 @@
 // Parses the setting `topics`, such as `orders:3:retention=7d,prices:cleanup=compact`.
 
 import { z } from "zod";
-import { Failure } from "../../base/failure.ts";
+import { Failure } from "../../core/base/failure.ts";
 import {
   CLUSTER_DEFAULT,
   DEFAULT_TOPIC,
@@ -10,9 +10,9 @@ import {
   PARTITIONS_MAX,
   validateTopicName,
   validateTopicSettings,
-} from "../../entries/topics.ts";
-import type { DeclaredTopic } from "../../node/protocol.ts";
-import { type SettingFlags, settingsOf } from "../../notation/topic-settings.ts";
+} from "../../core/entries/topics.ts";
+import type { DeclaredTopic } from "../../core/node/protocol.ts";
+import { type SettingFlags, settingsOf } from "../../terminal/notation/topic-settings.ts";
 import { refuse } from "./setting-values.ts";
 
 const RULE = "expected NAME[:PARTITIONS][:SETTING=VALUE],... such as orders:3:retention=7d,audit";

@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import path from "node:path";
 
-import { invisibleIn } from "../../base/encoding/invisible.ts";
+import { invisibleIn } from "../../core/base/encoding/invisible.ts";
 
 /** What is wrong with the text of a setting, or null. `place` is where it was typed. */
 export function validateText(text: string, place: "environment" | "elsewhere"): string | null {

@@ -10,9 +10,9 @@ import {
   PolicyError,
 } from "../../adapters/access/casbin-authorizer.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import type { Authorizer } from "../../ports/authorizer.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import { validateRule, warningOfRule } from "../../service/access.ts";
+import { validateRule, warningOfRule } from "../../api/service/access.ts";
+import type { Authorizer } from "../../core/ports/authorizer.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";

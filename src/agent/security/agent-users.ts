@@ -2,12 +2,12 @@
 
 import { Sasl } from "../../adapters/kafka/sasl.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
-import { EVERY, subjectOfRule } from "../../entries/access.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Access } from "../../service/access.ts";
-import type { LogService } from "../../service/log-service.ts";
-import type { RightsLease } from "../../service/rights/lease.ts";
-import { isOnePassword } from "../../service/rights/validation.ts";
+import type { Access } from "../../api/service/access.ts";
+import type { LogService } from "../../api/service/log-service.ts";
+import type { RightsLease } from "../../api/service/rights/lease.ts";
+import { isOnePassword } from "../../api/service/rights/validation.ts";
+import { EVERY, subjectOfRule } from "../../core/entries/access.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import type { UserSurvey } from "../checkup/diagnosis.ts";
 import { ANONYMOUS } from "../config/kafka-listeners.ts";
 import { Reloader } from "./reload.ts";

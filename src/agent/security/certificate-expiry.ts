@@ -3,7 +3,7 @@
 import type { X509Certificate } from "node:crypto";
 
 import { commonNameIn } from "../../adapters/tls/pem-certificates.ts";
-import { DAY_MS } from "../../base/encoding/utc.ts";
+import { DAY_MS } from "../../core/base/encoding/utc.ts";
 
 /** "Soon" is this long before the end, but at most a third of the certificate's lifetime. */
 const SOON_DAYS = 30;

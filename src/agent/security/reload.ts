@@ -4,8 +4,8 @@
 
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import { DAY_MS } from "../../base/encoding/utc.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { DAY_MS } from "../../core/base/encoding/utc.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { describeError } from "../../terminal/exit.ts";
 import { expiryOf } from "./certificate-expiry.ts";
 

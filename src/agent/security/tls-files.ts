@@ -8,8 +8,8 @@ import {
   readCertificates,
   writeCertificates,
 } from "../../adapters/tls/pem-certificates.ts";
-import { describeOthers, partsOfPem } from "../../base/encoding/pem.ts";
-import { peerIdentity } from "../../entries/cluster-members.ts";
+import { describeOthers, partsOfPem } from "../../core/base/encoding/pem.ts";
+import { peerIdentity } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readBytes } from "../../terminal/text-file.ts";
 import type { TlsFiles } from "../config/config.ts";

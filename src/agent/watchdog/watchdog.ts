@@ -4,7 +4,7 @@
 import { Worker } from "node:worker_threads";
 import type { Logger } from "pino";
 import { SharedInterval } from "../../adapters/shared-interval.ts";
-import { describeError } from "../../base/failure.ts";
+import { describeError } from "../../core/base/failure.ts";
 import { isJournalOutput, JOURNAL_PREFIXES } from "../systemd.ts";
 
 const TICK_MS = 1000;

@@ -5,8 +5,8 @@ import type {
   ObjectStore,
   StoredObject,
 } from "../../adapters/object-store/object-store.ts";
-import { assert } from "../../base/assert.ts";
-import { Failure } from "../../base/failure.ts";
+import { assert } from "../../core/base/assert.ts";
+import { Failure } from "../../core/base/failure.ts";
 import type { BackupKeys } from "./keys.ts";
 import {
   BACKUPS_PREFIX,

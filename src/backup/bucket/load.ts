@@ -7,20 +7,20 @@ import path from "node:path";
 import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { readFully } from "../../adapters/disk/file-transfer.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
-import { Failure } from "../../base/failure.ts";
-import type { LogIndex, NodeId } from "../../base/ids.ts";
-import { FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
-import type { Founding } from "../../entries/founding.ts";
+import { Failure } from "../../core/base/failure.ts";
+import type { LogIndex, NodeId } from "../../core/base/ids.ts";
+import { FRAME_HEADER_BYTES, type LogPoint } from "../../core/entries/entry.ts";
+import type { Founding } from "../../core/entries/founding.ts";
 import {
   baseOfStore,
   indexOfCheckpoint,
   MANIFEST_FILE,
   storeFile,
-} from "../../log/format/file-names.ts";
-import { SEGMENT_HEADER_BYTES } from "../../log/format/segment-header.ts";
-import { offlineOptions } from "../../offline/offline-log.ts";
-import { finish } from "../../offline/procedure.ts";
+} from "../../core/log/format/file-names.ts";
+import { SEGMENT_HEADER_BYTES } from "../../core/log/format/segment-header.ts";
 import { BackupCheck } from "../check.ts";
+import { offlineOptions } from "../offline/offline-log.ts";
+import { finish } from "../offline/procedure.ts";
 import { loadInto } from "../restore.ts";
 import { sha256Of } from "../sha256.ts";
 import type { BackupBucket } from "./bucket.ts";

@@ -10,11 +10,11 @@
 
 import { z } from "zod";
 import type { StoredObject } from "../../adapters/object-store/object-store.ts";
-import { BACKUP_FILE_NAME } from "../../backup-format/files.ts";
-import { hexOfCrc } from "../../backup-format/manifest.ts";
-import { crc32c } from "../../base/encoding/crc32c.ts";
-import { encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { Failure } from "../../base/failure.ts";
+import { BACKUP_FILE_NAME } from "../../api/backup-format/files.ts";
+import { hexOfCrc } from "../../api/backup-format/manifest.ts";
+import { crc32c } from "../../core/base/encoding/crc32c.ts";
+import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";
+import { Failure } from "../../core/base/failure.ts";
 import { type BackupKey, type BackupKeys, macOf } from "./keys.ts";
 
 export const CLUSTER_KEY = "cluster.json";

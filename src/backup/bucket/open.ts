@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RetryingStore, type StoreError } from "../../adapters/object-store/object-store.ts";
 import { openS3, type StorePlace } from "../../adapters/object-store/open.ts";
-import { Failure } from "../../base/failure.ts";
+import { Failure } from "../../core/base/failure.ts";
 import { BackupBucket } from "./bucket.ts";
 import { BackupKeys } from "./keys.ts";
 import { splitBackupAddress } from "./manifest.ts";

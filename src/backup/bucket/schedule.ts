@@ -2,8 +2,8 @@
 // cluster do so: each checks the bucket first, where an object says whether another member is
 // taking one. This only saves work: two backups at once do no harm.
 
-import { describeError } from "../../base/failure.ts";
-import type { Notice } from "../../base/notice.ts";
+import { describeError } from "../../core/base/failure.ts";
+import type { Notice } from "../../core/base/notice.ts";
 import type { BackupBucket } from "./bucket.ts";
 import type { TakenBackup } from "./upload.ts";
 

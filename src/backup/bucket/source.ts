@@ -1,26 +1,26 @@
 // Reads a backup from object storage as the files of a backup directory, which `cairn restore`
 // knows. Every object is checked against the manifest, decrypted, and checked again as a file.
 
-import { versionOf } from "../../backup-format/files.ts";
+import { versionOf } from "../../api/backup-format/files.ts";
 import {
   BACKUP_MANIFEST_FILE,
   type BackedUpFile,
   type BackupManifest,
   encodeBackupManifest,
   hexOfCrc,
-} from "../../backup-format/manifest.ts";
-import { type FrozenBytes, freeze, viewOf } from "../../base/encoding/bytes.ts";
-import { crc32c } from "../../base/encoding/crc32c.ts";
-import { Failure } from "../../base/failure.ts";
-import type { WallMs } from "../../base/ids.ts";
-import { type Entry, type LogPoint, pointAfter } from "../../entries/entry.ts";
-import { storeFile } from "../../log/format/file-names.ts";
-import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../log/format/frame.ts";
+} from "../../api/backup-format/manifest.ts";
+import { type FrozenBytes, freeze, viewOf } from "../../core/base/encoding/bytes.ts";
+import { crc32c } from "../../core/base/encoding/crc32c.ts";
+import { Failure } from "../../core/base/failure.ts";
+import type { WallMs } from "../../core/base/ids.ts";
+import { type Entry, type LogPoint, pointAfter } from "../../core/entries/entry.ts";
+import { storeFile } from "../../core/log/format/file-names.ts";
+import { decodeFrame, FRAME_LIMITS, paddedLength } from "../../core/log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../../log/format/segment-header.ts";
+} from "../../core/log/format/segment-header.ts";
 import type { ArchivedFile, BackupSource } from "../check.ts";
 import { sha256Of } from "../sha256.ts";
 import type { BackupBucket } from "./bucket.ts";

@@ -25,35 +25,35 @@ import {
   NOTHING_KNOWN,
   rangeOfFrames,
   versionOf,
-} from "../../backup-format/files.ts";
-import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
-import { Failure } from "../../base/failure.ts";
-import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
+} from "../../api/backup-format/files.ts";
+import type { BackupHead } from "../../api/proto/generated/messages.ts";
+import type { BackupMessage } from "../../api/service/requests/backups.ts";
+import { concat, type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
+import { Failure } from "../../core/base/failure.ts";
+import { type LogIndex, NO_INDEX } from "../../core/base/ids.ts";
 import {
   type Entry,
   isSamePoint,
   LOG_START,
   type LogPoint,
   pointAfter,
-} from "../../entries/entry.ts";
+} from "../../core/entries/entry.ts";
 import {
   type ArchiveSummary,
   decodeSummary,
   encodeSummary,
   joined,
-} from "../../log/archive/summary.ts";
-import { decodeCheckpoint } from "../../log/format/checkpoint.ts";
-import { storeFile } from "../../log/format/file-names.ts";
-import { paddedLength } from "../../log/format/frame.ts";
+} from "../../core/log/archive/summary.ts";
+import { decodeCheckpoint } from "../../core/log/format/checkpoint.ts";
+import { storeFile } from "../../core/log/format/file-names.ts";
+import { paddedLength } from "../../core/log/format/frame.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
-} from "../../log/format/segment-header.ts";
-import type { BackupHead } from "../../proto/generated/messages.ts";
-import type { BackupMessage } from "../../service/requests/backups.ts";
-import { PRODUCERS_MAX } from "../../state/producers.ts";
-import { State } from "../../state/state.ts";
+} from "../../core/log/format/segment-header.ts";
+import { PRODUCERS_MAX } from "../../core/state/producers.ts";
+import { State } from "../../core/state/state.ts";
 import type { ArchivedFile } from "../check.ts";
 import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";

@@ -1,6 +1,6 @@
 // What a restore to a time could not bring back exactly.
 
-import type { Control } from "../../entries/entry.ts";
+import type { Control } from "../../core/entries/entry.ts";
 
 /** The offsets from the first to the last record that a partition lacks. */
 export interface Gap {

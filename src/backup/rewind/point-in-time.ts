@@ -6,11 +6,11 @@
 // The state at the cut says that b exists. Records before the base can be missing in the same way.
 // If the cut is before the base, among archived frames, rewind.ts takes over.
 
-import type { BackupContent } from "../../backup-format/files.ts";
-import { exactUtcText } from "../../base/encoding/utc.ts";
-import { Failure } from "../../base/failure.ts";
-import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import { trimOf } from "../../entries/control.ts";
+import type { BackupContent } from "../../api/backup-format/files.ts";
+import { exactUtcText } from "../../core/base/encoding/utc.ts";
+import { Failure } from "../../core/base/failure.ts";
+import type { LogIndex, Offset, PartitionId } from "../../core/base/ids.ts";
+import { trimOf } from "../../core/entries/control.ts";
 import {
   type Entry,
   LOG_START,
@@ -18,14 +18,14 @@ import {
   partitionOf,
   pointAfter,
   spanOf,
-} from "../../entries/entry.ts";
-import type { ArchiveSummary } from "../../log/archive/summary.ts";
-import type { Checkpoint } from "../../log/format/checkpoint.ts";
-import type { Procedure } from "../../offline/procedure.ts";
-import { PRODUCERS_MAX } from "../../state/producers.ts";
-import { State } from "../../state/state.ts";
+} from "../../core/entries/entry.ts";
+import type { ArchiveSummary } from "../../core/log/archive/summary.ts";
+import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
+import { PRODUCERS_MAX } from "../../core/state/producers.ts";
+import { State } from "../../core/state/state.ts";
 import type { BackupCheck } from "../check.ts";
 import type { ObjectCheck } from "../objects.ts";
+import type { Procedure } from "../offline/procedure.ts";
 import { type Gap, type Losses, noLosses } from "./losses.ts";
 import { Rewind, stateOf } from "./rewind.ts";
 import { RewoundAborts } from "./rewound-aborts.ts";

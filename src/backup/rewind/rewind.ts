@@ -7,13 +7,18 @@
 // the frames and from both states. It keeps the index of the later one, as if the entries after the
 // cut had changed nothing.
 
-import { assert } from "../../base/assert.ts";
-import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
-import { exactUtcText } from "../../base/encoding/utc.ts";
-import { Failure } from "../../base/failure.ts";
-import { DEFAULT_PARTITION, type LogIndex, type Offset, type PartitionId } from "../../base/ids.ts";
-import { type SettingChanges, withStandards } from "../../entries/cluster-settings.ts";
-import { trimOf } from "../../entries/control.ts";
+import { assert } from "../../core/base/assert.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../core/base/encoding/bytes.ts";
+import { exactUtcText } from "../../core/base/encoding/utc.ts";
+import { Failure } from "../../core/base/failure.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+} from "../../core/base/ids.ts";
+import { type SettingChanges, withStandards } from "../../core/entries/cluster-settings.ts";
+import { trimOf } from "../../core/entries/control.ts";
 import {
   type Entry,
   type EntryHead,
@@ -22,16 +27,16 @@ import {
   partitionOf,
   pointAfter,
   spanOf,
-} from "../../entries/entry.ts";
-import type { TopicSettings } from "../../entries/topics.ts";
-import type { Checkpoint } from "../../log/format/checkpoint.ts";
-import type { Procedure } from "../../offline/procedure.ts";
-import { decodeEarlierMachine, encodeEarlierMachine } from "../../state/earlier-machine.ts";
-import { PRODUCERS_MAX } from "../../state/producers.ts";
-import { encodeStateAt, State, type StateAt } from "../../state/state.ts";
-import { firstKept, type Partition, type Topic } from "../../state/topic.ts";
-import { pagesOf } from "../../state/topic-pages.ts";
+} from "../../core/entries/entry.ts";
+import type { TopicSettings } from "../../core/entries/topics.ts";
+import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
+import { decodeEarlierMachine, encodeEarlierMachine } from "../../core/state/earlier-machine.ts";
+import { PRODUCERS_MAX } from "../../core/state/producers.ts";
+import { encodeStateAt, State, type StateAt } from "../../core/state/state.ts";
+import { firstKept, type Partition, type Topic } from "../../core/state/topic.ts";
+import { pagesOf } from "../../core/state/topic-pages.ts";
 import type { ObjectCheck } from "../objects.ts";
+import type { Procedure } from "../offline/procedure.ts";
 import type { Losses } from "./losses.ts";
 import type { RewoundAborts } from "./rewound-aborts.ts";
 import { RewoundObjects } from "./rewound-objects.ts";

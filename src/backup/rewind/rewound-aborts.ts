@@ -7,19 +7,19 @@
 // The abort lists before the cut stay in the restored log as far as none is missing. The ranges of
 // the others return to the state, and the new leader lists them again.
 
-import { Failure } from "../../base/failure.ts";
-import type { Offset, PartitionId } from "../../base/ids.ts";
-import { type AbortList, decodeAbortList } from "../../entries/abort-list.ts";
+import { Failure } from "../../core/base/failure.ts";
+import type { Offset, PartitionId } from "../../core/base/ids.ts";
+import { type AbortList, decodeAbortList } from "../../core/entries/abort-list.ts";
 import {
   bodyOf,
   type Entry,
   isEmptied,
   isMarker,
   type PartitionSpan,
-} from "../../entries/entry.ts";
-import type { AbortedRange } from "../../entries/transactions.ts";
-import { ListCoverage } from "../../offline/list-coverage.ts";
-import type { State } from "../../state/state.ts";
+} from "../../core/entries/entry.ts";
+import type { AbortedRange } from "../../core/entries/transactions.ts";
+import type { State } from "../../core/state/state.ts";
+import { ListCoverage } from "../offline/list-coverage.ts";
 
 export const END = Number.MAX_SAFE_INTEGER as Offset;
 

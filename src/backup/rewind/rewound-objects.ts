@@ -5,17 +5,17 @@
 // An archive lacks those entries. The later state has the rows, also of objects that are dead by now,
 // and the directory of each object has the rest.
 
-import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import type { Procedure } from "../../offline/procedure.ts";
-import { type ObjectStore, readDirectory, readEach } from "../../offline/stored-objects.ts";
-import type { Directory } from "../../offload/object-format.ts";
+import type { LogIndex, Offset, PartitionId } from "../../core/base/ids.ts";
+import type { Directory } from "../../core/offload/object-format.ts";
 import type {
   ObjectRow,
   OffloadCheckpoint,
   OffloadedPartition,
-} from "../../state/offload-checkpoint.ts";
-import type { State } from "../../state/state.ts";
-import type { Topic } from "../../state/topic.ts";
+} from "../../core/state/offload-checkpoint.ts";
+import type { State } from "../../core/state/state.ts";
+import type { Topic } from "../../core/state/topic.ts";
+import type { Procedure } from "../offline/procedure.ts";
+import { type ObjectStore, readDirectory, readEach } from "../offline/stored-objects.ts";
 
 export class RewoundObjects {
   readonly #earlier: State;

@@ -14,19 +14,19 @@
 // A record is known to be undecided only if its partition lacks no frame up to the producer's next
 // one after the cut. The restore reports all other records that it hides.
 
-import { assert } from "../../base/assert.ts";
-import type { LogIndex, Offset, PartitionId } from "../../base/ids.ts";
-import { byProducerAndOffset } from "../../entries/abort-list.ts";
-import { type EntryHead, isMarker } from "../../entries/entry.ts";
-import type { AbortedRange, ProducerEpoch } from "../../entries/transactions.ts";
-import type { State } from "../../state/state.ts";
-import type { Partition } from "../../state/topic.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { LogIndex, Offset, PartitionId } from "../../core/base/ids.ts";
+import { byProducerAndOffset } from "../../core/entries/abort-list.ts";
+import { type EntryHead, isMarker } from "../../core/entries/entry.ts";
+import type { AbortedRange, ProducerEpoch } from "../../core/entries/transactions.ts";
+import type { State } from "../../core/state/state.ts";
+import type { Partition } from "../../core/state/topic.ts";
 import {
   NO_TRANSACTIONS,
   type TransactionalProducer,
   type TransactionsCheckpoint,
-} from "../../state/transactions/checkpoint.ts";
-import { prefixLength } from "../../state/transactions/ranges.ts";
+} from "../../core/state/transactions/checkpoint.ts";
+import { prefixLength } from "../../core/state/transactions/ranges.ts";
 import { END, type PartitionAborts, without } from "./rewound-aborts.ts";
 
 /** A leader may need this long to abort a transaction that has timed out. */

@@ -15,7 +15,7 @@ import {
   clientBase,
 } from "../../agent/security/certificate-files.ts";
 import type { Profile } from "../../client/profile.ts";
-import type { SettingChanges } from "../../entries/cluster-settings.ts";
+import type { SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import {
   createAuthority,

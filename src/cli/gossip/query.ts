@@ -1,7 +1,7 @@
 // `cairn query`: sends a query to members by gossip, and prints acks and responses as they arrive.
 
+import { RELAY_FACTOR_MAX } from "../../api/gossip-host/membership-messages.ts";
 import type { QueryMessage } from "../../client/client.ts";
-import { RELAY_FACTOR_MAX } from "../../gossip-host/membership-messages.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";

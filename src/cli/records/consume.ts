@@ -11,9 +11,9 @@ import {
   type TopicReadOptions,
 } from "../../client/client.ts";
 import { startsOfLast } from "../../client/reads/last-records.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import { type Place, placeOf } from "../../notation/place.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { type Place, placeOf } from "../../terminal/notation/place.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
 import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";

@@ -3,7 +3,7 @@
 // before it, as Windows writes them. So `produce < a; produce < b` reads back as `cat a b`, and no
 // record has characters that belong to the file.
 
-import { concat } from "../../base/encoding/bytes.ts";
+import { concat } from "../../core/base/encoding/bytes.ts";
 
 /** How a line ends: with a newline, with the two characters of Windows, or with nothing. */
 export type LineEnd = "lf" | "crlf" | "none";

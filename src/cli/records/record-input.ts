@@ -1,8 +1,8 @@
 // Makes a record of each line that `cairn produce` reads.
 
 import type { RecordToAppend } from "../../client/client.ts";
-import { recordOfJson } from "../../notation/record-json.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { recordOfJson } from "../../terminal/notation/record-json.ts";
 import { separatorOf } from "./escapes.ts";
 import { headersOf, type Line } from "./lines.ts";
 

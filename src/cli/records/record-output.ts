@@ -1,10 +1,10 @@
 // Makes the bytes that `cairn consume` writes for each record.
 
-import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import type { ReadRecord } from "../../client/client.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import { jsonOf } from "../../notation/record-json.ts";
+import { EMPTY_BYTES } from "../../core/base/encoding/bytes.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { jsonOf } from "../../terminal/notation/record-json.ts";
 import { separatorOf, unescaped } from "./escapes.ts";
 import { around } from "./lines.ts";
 

@@ -1,5 +1,7 @@
 // `cairn access`: changes, lists and explains the users and rules in the log.
 
+import { revokeCommand } from "../../api/service/rights/commands.ts";
+import { inFile } from "../../api/service/rights/validation.ts";
 import type { AccessChanges, AccessList } from "../../client/access.ts";
 import {
   type AccessRule,
@@ -9,9 +11,7 @@ import {
   NOT_ENABLED,
   PRINCIPAL_PREFIX,
   subjectOfRule,
-} from "../../entries/access.ts";
-import { revokeCommand } from "../../service/rights/commands.ts";
-import { inFile } from "../../service/rights/validation.ts";
+} from "../../core/entries/access.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";

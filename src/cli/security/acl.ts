@@ -12,7 +12,7 @@ import {
 } from "../../adapters/access/casbin-authorizer.ts";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { openRules } from "../../agent/security/agent-security.ts";
-import { ACTIONS, sufficientFor, WHOLE_LOG } from "../../service/access.ts";
+import { ACTIONS, sufficientFor, WHOLE_LOG } from "../../api/service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 

@@ -2,8 +2,8 @@
 // clients and one for peers), and one per client. They use ECDSA P-256 and are written as PEM
 // files; only the owner can read the keys.
 
-import { DAY_MS } from "../../base/encoding/utc.ts";
-import { PEER_SUFFIX, peerIdentity } from "../../entries/cluster-members.ts";
+import { DAY_MS } from "../../core/base/encoding/utc.ts";
+import { PEER_SUFFIX, peerIdentity } from "../../core/entries/cluster-members.ts";
 import "reflect-metadata";
 
 import { webcrypto } from "node:crypto";
@@ -21,7 +21,7 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { readKey } from "../../agent/security/tls-files.ts";
-import { quoted } from "../../base/encoding/shell-word.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 
 type CryptoKey = webcrypto.CryptoKey;

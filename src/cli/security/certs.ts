@@ -14,8 +14,8 @@ import {
   clientBase,
   serverBase,
 } from "../../agent/security/certificate-files.ts";
-import { authorityOf, signerOf } from "../../base/authority-names.ts";
-import { PEER_SUFFIX } from "../../entries/cluster-members.ts";
+import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
+import { PEER_SUFFIX } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT, OutputClosed } from "../../terminal/exit.ts";
 import { paint, printResult } from "../../terminal/terminal.ts";
 import { readBytes, whyUnreadable } from "../../terminal/text-file.ts";

@@ -1,7 +1,8 @@
 // Turns the flags of `cairn access allow`, `deny` and `revoke` into rules.
 
-import { waitingGroupOf } from "../../base/dead-letters.ts";
-import { retryTopicPrefix, retryTransactionName } from "../../client/groups/retry-topics.ts";
+import { operationsOn } from "../../api/service/access.ts";
+import { retryTopicPrefix, retryTransactionName } from "../../client/workers/retry-topics.ts";
+import { waitingGroupOf } from "../../core/base/dead-letters.ts";
 import {
   type AccessRule,
   CLUSTER_NAME,
@@ -9,9 +10,8 @@ import {
   type Operation,
   PRINCIPAL_PREFIX,
   type ResourceType,
-} from "../../entries/access.ts";
-import { validateTopicName } from "../../entries/topics.ts";
-import { operationsOn } from "../../service/access.ts";
+} from "../../core/entries/access.ts";
+import { validateTopicName } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 
 export interface RuleFlags {

@@ -6,7 +6,7 @@ import { buffer } from "node:stream/consumers";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { credentialsOf, formatUsers, USER_NAME, type Users } from "../../adapters/kafka/users.ts";
 import { readUsers } from "../../agent/security/users-file.ts";
-import { ROLE_PREFIX } from "../../service/access.ts";
+import { ROLE_PREFIX } from "../../api/service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { Output, printNote } from "../../terminal/terminal.ts";
 import { decodeText } from "../../terminal/text-file.ts";

@@ -3,16 +3,16 @@
 
 import { StoreError } from "../../adapters/object-store/object-store.ts";
 import type { UploadSettings } from "../../adapters/object-store/open.ts";
+import type { BackupMessage } from "../../api/service/requests/backups.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import { openBucket, randomSuffix } from "../../backup/bucket/open.ts";
 import { namedBackup } from "../../backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../backup/bucket/upload.ts";
+import { filesAndBytes } from "../../backup/offline/log-files.ts";
 import { stopperOf } from "../../client/abort-signals.ts";
 import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
-import { filesAndBytes } from "../../offline/log-files.ts";
-import type { BackupMessage } from "../../service/requests/backups.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Output, printNote } from "../../terminal/terminal.ts";
 

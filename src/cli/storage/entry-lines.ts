@@ -1,14 +1,14 @@
 // How `cairn log dump` prints an entry, from a data directory or from an offloaded object.
 
 import { REAL_PACKING } from "../../adapters/packing.ts";
-import type { PartitionId, Position } from "../../base/ids.ts";
-import { listedSpanOf } from "../../entries/abort-list.ts";
-import { describeAccessChange } from "../../entries/access.ts";
-import { type EntryHead, isMarker, spanOf } from "../../entries/entry.ts";
-import { recordsOfBody } from "../../entries/entry-records.ts";
-import { headersJsonOf, textOrBase64 } from "../../notation/record-json.ts";
-import type { TransactionLabel } from "../../offline/transaction-outcomes.ts";
+import type { TransactionLabel } from "../../backup/offline/transaction-outcomes.ts";
+import type { PartitionId, Position } from "../../core/base/ids.ts";
+import { listedSpanOf } from "../../core/entries/abort-list.ts";
+import { describeAccessChange } from "../../core/entries/access.ts";
+import { type EntryHead, isMarker, spanOf } from "../../core/entries/entry.ts";
+import { recordsOfBody } from "../../core/entries/entry-records.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { headersJsonOf, textOrBase64 } from "../../terminal/notation/record-json.ts";
 import type { Output } from "../../terminal/terminal.ts";
 import type { StoreFlags } from "./offloaded.ts";
 

@@ -4,14 +4,14 @@
 
 import { stat } from "node:fs/promises";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
-import type { LogIndex, Position } from "../../base/ids.ts";
-import { bodyOf, type EntryHead } from "../../entries/entry.ts";
-import { storeFile } from "../../log/format/file-names.ts";
-import type { StoreVerdict } from "../../log/recovery/store-scan.ts";
-import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
-import { type LogFiles, withLogFiles } from "../../offline/log-files.ts";
-import { PartitionNames } from "../../offline/partition-names.ts";
-import { TransactionOutcomes } from "../../offline/transaction-outcomes.ts";
+import { archivedFrames, describeRange } from "../../backup/offline/archived-frames.ts";
+import { type LogFiles, withLogFiles } from "../../backup/offline/log-files.ts";
+import { PartitionNames } from "../../backup/offline/partition-names.ts";
+import { TransactionOutcomes } from "../../backup/offline/transaction-outcomes.ts";
+import type { LogIndex, Position } from "../../core/base/ids.ts";
+import { bodyOf, type EntryHead } from "../../core/entries/entry.ts";
+import { storeFile } from "../../core/log/format/file-names.ts";
+import type { StoreVerdict } from "../../core/log/recovery/store-scan.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { type DumpFlags, type Found, placeIn, printEntry, rangeOf } from "./entry-lines.ts";

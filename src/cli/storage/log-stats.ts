@@ -1,7 +1,16 @@
 // `cairn log stats`: counts the entries, records, batches and producers of a stopped node's log.
 // Reads every frame once, in constant memory.
 
-import type { LogIndex } from "../../base/ids.ts";
+import { archivedFrames, describeRange } from "../../backup/offline/archived-frames.ts";
+import {
+  describeOffsets,
+  filesAndBytes,
+  type LogFiles,
+  mebibytes,
+  withLogFiles,
+} from "../../backup/offline/log-files.ts";
+import { PartitionNames } from "../../backup/offline/partition-names.ts";
+import type { LogIndex } from "../../core/base/ids.ts";
 import {
   type EntryHead,
   FRAME_HEADER_BYTES,
@@ -9,20 +18,11 @@ import {
   type LogPoint,
   pointAfter,
   spanOf,
-} from "../../entries/entry.ts";
-import { decodeCheckpoint } from "../../log/format/checkpoint.ts";
-import { indexOfCheckpoint, storeFile } from "../../log/format/file-names.ts";
-import type { SegmentHeader } from "../../log/format/segment-header.ts";
-import { archivedFrames, describeRange } from "../../offline/archived-frames.ts";
-import {
-  describeOffsets,
-  filesAndBytes,
-  type LogFiles,
-  mebibytes,
-  withLogFiles,
-} from "../../offline/log-files.ts";
-import { PartitionNames } from "../../offline/partition-names.ts";
-import { startOffsetIn } from "../../state/checkpoint.ts";
+} from "../../core/entries/entry.ts";
+import { decodeCheckpoint } from "../../core/log/format/checkpoint.ts";
+import { indexOfCheckpoint, storeFile } from "../../core/log/format/file-names.ts";
+import type { SegmentHeader } from "../../core/log/format/segment-header.ts";
+import { startOffsetIn } from "../../core/state/checkpoint.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { grouped, printResult } from "../../terminal/terminal.ts";
 

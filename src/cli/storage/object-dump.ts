@@ -4,12 +4,16 @@
 import path from "node:path";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import type { OffloadStore } from "../../adapters/object-store/offload-store.ts";
-import { bodyOf, type Entry } from "../../entries/entry.ts";
-import { describeOffsets } from "../../offline/log-files.ts";
-import { awaited, finish } from "../../offline/procedure.ts";
-import { readBlocks, readDirectory } from "../../offline/stored-objects.ts";
-import type { TransactionLabel } from "../../offline/transaction-outcomes.ts";
-import { abortedRangeIn, type BlockRecords, type Directory } from "../../offload/object-format.ts";
+import { describeOffsets } from "../../backup/offline/log-files.ts";
+import { awaited, finish } from "../../backup/offline/procedure.ts";
+import { readBlocks, readDirectory } from "../../backup/offline/stored-objects.ts";
+import type { TransactionLabel } from "../../backup/offline/transaction-outcomes.ts";
+import { bodyOf, type Entry } from "../../core/entries/entry.ts";
+import {
+  abortedRangeIn,
+  type BlockRecords,
+  type Directory,
+} from "../../core/offload/object-format.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { type DumpFlags, placeIn, printEntry, rangeOf } from "./entry-lines.ts";

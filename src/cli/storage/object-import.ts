@@ -4,16 +4,16 @@
 
 import { createHash } from "node:crypto";
 import { REAL_PACKING } from "../../adapters/packing.ts";
+import { type FoundObject, listNewer, openObject } from "../../backup/offline/newer-objects.ts";
+import { blocksByPartition, refuseForks, replay } from "../../backup/offline/object-replay.ts";
+import { awaited, finish } from "../../backup/offline/procedure.ts";
+import { type ObjectStore, readEach } from "../../backup/offline/stored-objects.ts";
 import { describeGap, type Gap } from "../../backup/rewind/losses.ts";
-import { equalBytes } from "../../base/encoding/bytes.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
-import { bodyOf, type Entry } from "../../entries/entry.ts";
-import { recordsOfBody } from "../../entries/entry-records.ts";
-import { timeOf } from "../../entries/record-batch.ts";
-import { type FoundObject, listNewer, openObject } from "../../offline/newer-objects.ts";
-import { blocksByPartition, refuseForks, replay } from "../../offline/object-replay.ts";
-import { awaited, finish } from "../../offline/procedure.ts";
-import { type ObjectStore, readEach } from "../../offline/stored-objects.ts";
+import { equalBytes } from "../../core/base/encoding/bytes.ts";
+import { bodyOf, type Entry } from "../../core/entries/entry.ts";
+import { recordsOfBody } from "../../core/entries/entry-records.ts";
+import { timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";

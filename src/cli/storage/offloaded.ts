@@ -6,10 +6,10 @@ import type { OffloadStore } from "../../adapters/object-store/offload-store.ts"
 import { openOffloadStore, readObjectKeys } from "../../adapters/object-store/open.ts";
 import type { NewerRecords } from "../../backup/newer-records.ts";
 import type { NeededObjects, ObjectCheck } from "../../backup/objects.ts";
+import { mebibytes } from "../../backup/offline/log-files.ts";
+import { awaited } from "../../backup/offline/procedure.ts";
 import { describeGap } from "../../backup/rewind/losses.ts";
-import { quoted } from "../../base/encoding/shell-word.ts";
-import { mebibytes } from "../../offline/log-files.ts";
-import { awaited } from "../../offline/procedure.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
 

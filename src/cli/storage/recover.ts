@@ -2,7 +2,7 @@
 // takes the log that goes furthest among the given data directories, and copies it to a new
 // directory; the old ones stay unchanged. Corrupt entries are copied from the other directories. If
 // no directory has them, the new log is one of the intact parts. This file asks the questions and
-// prints the texts; src/offline compares the directories and copies the log.
+// prints the texts; src/backup/offline compares the directories and copies the log.
 
 import { randomBytes } from "node:crypto";
 import { stat } from "node:fs/promises";
@@ -10,26 +10,18 @@ import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { acceptsConnection } from "../../adapters/sockets/probe.ts";
 import { type NeededObjects, objectsNeededBy } from "../../backup/objects.ts";
-import { type SuspendedAccess, suspendedIn } from "../../backup/restore.ts";
-import type { Damage } from "../../base/faults.ts";
-import type { LogIndex, MemberId, Term, WallMs } from "../../base/ids.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
-import type { EntryHead, LogPoint } from "../../entries/entry.ts";
-import { termAfterLoss } from "../../entries/founding.ts";
-import { MANIFEST_FILE } from "../../log/format/file-names.ts";
-import type { Identity } from "../../log/protocol.ts";
-import { describeOffsets } from "../../offline/log-files.ts";
-import { makeCluster } from "../../offline/new-cluster.ts";
-import { freeDirectory, isEmptyDirectory } from "../../offline/new-directory.ts";
-import { RecoveredArchive } from "../../offline/recover/archive.ts";
+import { describeOffsets } from "../../backup/offline/log-files.ts";
+import { makeCluster } from "../../backup/offline/new-cluster.ts";
+import { freeDirectory, isEmptyDirectory } from "../../backup/offline/new-directory.ts";
+import { RecoveredArchive } from "../../backup/offline/recover/archive.ts";
 import {
   type Filled,
   filledFrom,
   machineIn,
   PartCopy,
   withTopicRecords,
-} from "../../offline/recover/copy.ts";
-import { largest, type Part, partsOf } from "../../offline/recover/parts.ts";
+} from "../../backup/offline/recover/copy.ts";
+import { largest, type Part, partsOf } from "../../backup/offline/recover/parts.ts";
 import {
   canElectLeader,
   greatest,
@@ -40,7 +32,15 @@ import {
   type SurveyedLog,
   survey,
   type Unusable,
-} from "../../offline/recover/survey.ts";
+} from "../../backup/offline/recover/survey.ts";
+import { type SuspendedAccess, suspendedIn } from "../../backup/restore.ts";
+import type { Damage } from "../../core/base/faults.ts";
+import type { LogIndex, MemberId, Term, WallMs } from "../../core/base/ids.ts";
+import { nameOf } from "../../core/entries/cluster-members.ts";
+import type { EntryHead, LogPoint } from "../../core/entries/entry.ts";
+import { termAfterLoss } from "../../core/entries/founding.ts";
+import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
+import type { Identity } from "../../core/log/protocol.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { grouped, printNote, printResult } from "../../terminal/terminal.ts";

@@ -21,6 +21,10 @@ import {
   type NeededObjects,
   objectsNeededBy,
 } from "../../backup/objects.ts";
+import { filesAndBytes, mebibytes } from "../../backup/offline/log-files.ts";
+import { makeCluster } from "../../backup/offline/new-cluster.ts";
+import { freeDirectory, hasLogEntries } from "../../backup/offline/new-directory.ts";
+import { finish } from "../../backup/offline/procedure.ts";
 import {
   endsBefore,
   type RestoredLog,
@@ -37,13 +41,9 @@ import {
 } from "../../backup/rewind/losses.ts";
 import { sha256Of } from "../../backup/sha256.ts";
 import { sourceOf } from "../../backup/tar.ts";
-import { Failure } from "../../base/failure.ts";
-import type { NodeId } from "../../base/ids.ts";
-import type { Identity } from "../../log/protocol.ts";
-import { filesAndBytes, mebibytes } from "../../offline/log-files.ts";
-import { makeCluster } from "../../offline/new-cluster.ts";
-import { freeDirectory, hasLogEntries } from "../../offline/new-directory.ts";
-import { finish } from "../../offline/procedure.ts";
+import { Failure } from "../../core/base/failure.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Identity } from "../../core/log/protocol.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";

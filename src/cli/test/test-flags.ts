@@ -1,6 +1,6 @@
 // Checks the flags of `cairn test` before anything is started.
 
-import { PARTITIONS_MAX, validateTopicName } from "../../entries/topics.ts";
+import { PARTITIONS_MAX, validateTopicName } from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Fault, isKind, KINDS, type Kind, parseFault } from "../../testing/programs/faults.ts";
 import type { TestOptions } from "../../testing/programs/options.ts";

@@ -6,9 +6,9 @@ import {
   type AppendResponse,
   appendBatchesRequest,
   decodeAppendBatchesResponse,
-} from "../../proto/cairn-append.ts";
-import type { Malformed } from "../../proto/fields.ts";
-import { RPC } from "../../proto/rpcs.ts";
+} from "../../api/proto/cairn-append.ts";
+import type { Malformed } from "../../api/proto/fields.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
 import { CairnError, errorOfFailure, isUnimplemented, unsent } from "../errors.ts";
 
 /** One attempt to append a batch. */

@@ -1,7 +1,7 @@
 // The appends of a client that wait to be sent, in the order of the calls. Adding, removing and
 // taking one costs the same however many wait.
 
-import type { NewRecord } from "../../entries/record-batch.ts";
+import type { NewRecord } from "../../core/entries/record-batch.ts";
 import type { AppendResult } from "../calls.ts";
 import { CairnError } from "../errors.ts";
 import type { Fingerprint } from "./lost-records.ts";

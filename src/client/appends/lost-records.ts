@@ -2,11 +2,11 @@
 // was restored from an older backup. A producer remembers which of its records were acknowledged;
 // after an unexpected answer the log is asked which of them it still has.
 
-import { crc32c } from "../../base/encoding/crc32c.ts";
-import { type NewRecord, TRANSIENT_EPOCH_MIN } from "../../entries/record-batch.ts";
-import { recordsOfBatch } from "../../proto/cairn-read.ts";
-import { Malformed } from "../../proto/fields.ts";
-import { NO_SEQUENCE, type TopicTarget } from "../../proto/rpc-messages.ts";
+import { recordsOfBatch } from "../../api/proto/cairn-read.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import { NO_SEQUENCE, type TopicTarget } from "../../api/proto/rpc-messages.ts";
+import { crc32c } from "../../core/base/encoding/crc32c.ts";
+import { type NewRecord, TRANSIENT_EPOCH_MIN } from "../../core/entries/record-batch.ts";
 import { appendAsCall, type Call, checkTailCall, readBatchCall } from "../calls.ts";
 import type { Routes } from "../connection/routes.ts";
 import { CairnError, remedyOf } from "../errors.ts";

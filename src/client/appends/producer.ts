@@ -7,9 +7,13 @@
 // once it is in the log, the earlier batch can no longer be appended after it.
 
 import { gzipSync } from "node:zlib";
-import { encodeBatch, type NewRecord, TRANSIENT_EPOCH_MIN } from "../../entries/record-batch.ts";
-import { type AppendResponse, encodeAppendRequest } from "../../proto/cairn-append.ts";
-import type { TopicTarget, TransactionStamp } from "../../proto/rpc-messages.ts";
+import { type AppendResponse, encodeAppendRequest } from "../../api/proto/cairn-append.ts";
+import type { TopicTarget, TransactionStamp } from "../../api/proto/rpc-messages.ts";
+import {
+  encodeBatch,
+  type NewRecord,
+  TRANSIENT_EPOCH_MIN,
+} from "../../core/entries/record-batch.ts";
 import { onAbort } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText } from "../arguments.ts";
 import type { AppendResult } from "../calls.ts";

@@ -2,9 +2,9 @@
 // The number of partitions is looked up again now and then. If the topic was deleted and another
 // one has its name, appends that are certainly not in the old one go there.
 
-import { partitionOfKey } from "../../base/partitioner.ts";
-import type { NewRecord } from "../../entries/record-batch.ts";
-import type { TopicDescription, TopicTarget } from "../../proto/rpc-messages.ts";
+import type { TopicDescription, TopicTarget } from "../../api/proto/rpc-messages.ts";
+import { partitionOfKey } from "../../core/base/partitioner.ts";
+import type { NewRecord } from "../../core/entries/record-batch.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { AppendResult } from "../calls.ts";
 import type { ClientTime } from "../client-time.ts";

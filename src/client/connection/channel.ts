@@ -13,14 +13,14 @@ import {
   type ServiceError,
   status as Status,
 } from "@grpc/grpc-js";
-import { assert } from "../../base/assert.ts";
-import { certificatePem } from "../../base/encoding/pem.ts";
-import { type AppendResponse, decodeAppendResponse } from "../../proto/cairn-append.ts";
-import { Malformed } from "../../proto/fields.ts";
-import type { Server } from "../../proto/generated/messages.ts";
-import { EMPTY_MESSAGE } from "../../proto/log-v1.ts";
-import { CLUSTER_METADATA } from "../../proto/rpc-messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
+import { type AppendResponse, decodeAppendResponse } from "../../api/proto/cairn-append.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import type { Server } from "../../api/proto/generated/messages.ts";
+import { EMPTY_MESSAGE } from "../../api/proto/log-v1.ts";
+import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
+import { assert } from "../../core/base/assert.ts";
+import { certificatePem } from "../../core/base/encoding/pem.ts";
 import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
 import { type AppendAttempt, AppendCalls } from "../appends/append-calls.ts";
 import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";

@@ -4,9 +4,9 @@
 import { X509Certificate } from "node:crypto";
 import { connect } from "node:tls";
 
-import { splitHostPort } from "../../base/address.ts";
-import { authorityOf, signerOf } from "../../base/authority-names.ts";
-import { certificatePem } from "../../base/encoding/pem.ts";
+import { splitHostPort } from "../../core/base/address.ts";
+import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
+import { certificatePem } from "../../core/base/encoding/pem.ts";
 
 export const OTHER_AUTHORITY =
   "its certificate is of another authority than ours: is this the cluster's ca.pem?";

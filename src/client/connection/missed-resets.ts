@@ -1,9 +1,9 @@
-// Closes a TLS connection whose reset Node.js has missed (src/base/reset-socket.ts). Its calls then fail
+// Closes a TLS connection whose reset Node.js has missed (src/core/base/reset-socket.ts). Its calls then fail
 // and are retried within a second. Otherwise they would wait for a keepalive, and the socket would leak.
 
 import type { Socket } from "node:net";
 import type { ChannelCredentials } from "@grpc/grpc-js";
-import { isReset, RESET_POLL_MS } from "../../base/reset-socket.ts";
+import { isReset, RESET_POLL_MS } from "../../core/base/reset-socket.ts";
 
 /** Watches each connection that is made with these credentials. Connectors are an experimental API. */
 export function watchForResets(credentials: ChannelCredentials): void {

@@ -1,7 +1,7 @@
 // Which server the next attempt of a call goes to, and how long to wait after a failure. It knows
 // the cluster's servers, which of them leads, and which ones do not answer.
 
-import type { Server } from "../../proto/generated/messages.ts";
+import type { Server } from "../../api/proto/generated/messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError, isUnimplemented, unsent } from "../errors.ts";

@@ -1,7 +1,7 @@
 // Connects transactions with the members of groups. A transaction claims the records that it
 // consumes, and commits their offset in place of the member.
 
-import type { CommitOffsetsRequest } from "../../proto/generated/messages.ts";
+import type { CommitOffsetsRequest } from "../../api/proto/generated/messages.ts";
 import { wrong } from "../arguments.ts";
 import type { CairnError } from "../errors.ts";
 

@@ -1,7 +1,7 @@
 // A consumer group as programs use it: to consume, to describe it, and to set its offsets.
 
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import type { Group as ListedGroup } from "../../proto/generated/messages.ts";
+import type { Group as ListedGroup } from "../../api/proto/generated/messages.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { stopperOf } from "../abort-signals.ts";
 import {
   callOptions,
@@ -13,12 +13,23 @@ import {
   wrong,
 } from "../arguments.ts";
 import { listTopicsCall, readBatchCall } from "../calls.ts";
+import { type DeadLetters, openDeadLetters } from "../dead-letters/dead-letters.ts";
+import { LetterCounter } from "../dead-letters/letter-count.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { leavable } from "../leavable.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type TopicRecord, unknownPartition } from "../topics.ts";
 import { type TypedRecord, TypedTopic } from "../typed-topic.ts";
-import { type DeadLetters, openDeadLetters } from "./dead-letters.ts";
+import { conflictsOf, warnOfConflict } from "../workers/option-conflicts.ts";
+import { RetryTopics } from "../workers/retry-topics.ts";
+import { Worker } from "../workers/worker.ts";
+import {
+  type Handler,
+  type RunningWorker,
+  WORK_OPTIONS,
+  type WorkOptions,
+  workPolicy,
+} from "../workers/worker-options.ts";
 import {
   CONSUME_OPTIONS,
   type ConsumeOptions,
@@ -28,9 +39,7 @@ import {
 } from "./group-consumer.ts";
 import type { GroupHelpers } from "./group-helpers.ts";
 import { GroupMember } from "./group-member.ts";
-import { LetterCounter } from "./letter-count.ts";
 import type { MemberClock } from "./member-ports.ts";
-import { conflictsOf, warnOfConflict } from "./option-conflicts.ts";
 import {
   type GroupClient,
   leaveGroupCall,
@@ -42,15 +51,6 @@ import {
   RemoteGroup,
   setOffsetsCall,
 } from "./remote-group.ts";
-import { RetryTopics } from "./retry-topics.ts";
-import { Worker } from "./worker.ts";
-import {
-  type Handler,
-  type RunningWorker,
-  WORK_OPTIONS,
-  type WorkOptions,
-  workPolicy,
-} from "./worker-options.ts";
 
 const PREPARE_PAUSE_MS = 500;
 

@@ -2,17 +2,18 @@
 // their count and progress. Nodes know nothing of these links, which are only names. So the client
 // removes finished retries with their group, corrects the count, and says what becomes of waiting work.
 
-import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../../base/dead-letters.ts";
-import type { Group } from "../../proto/generated/messages.ts";
-import type { TopicDescription } from "../../proto/rpc-messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
+import type { Group } from "../../api/proto/generated/messages.ts";
+import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
+import { PROGRESS_SUFFIX, parseRetryTopic, waitingGroupOf } from "../../core/base/dead-letters.ts";
 import { within } from "../abort-signals.ts";
 import { type Call, callOf } from "../calls.ts";
+import { updateCount } from "../dead-letters/letter-count.ts";
+import { originOf } from "../dead-letters/letter-headers.ts";
+import { LetterProgress, type Place } from "../dead-letters/letter-progress.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import type { Removal, TopicRecord } from "../topics.ts";
-import { updateCount } from "./letter-count.ts";
-import { originOf } from "./letter-headers.ts";
-import { LetterProgress, type Place } from "./letter-progress.ts";
+import { isRetry, ownerOf, trimFinished } from "../workers/retry-topics.ts";
 import {
   findGroup,
   type GroupClient,
@@ -20,7 +21,6 @@ import {
   offsetsIn,
   setOffsetsCall,
 } from "./remote-group.ts";
-import { isRetry, ownerOf, trimFinished } from "./retry-topics.ts";
 
 type Until = { readonly signal?: AbortSignal };
 /** Returns the offset before which a change affects a partition. */

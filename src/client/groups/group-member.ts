@@ -2,7 +2,7 @@
 // batches to the program, and commits its progress. A partition is given up only after its batch has
 // come back and is committed.
 
-import { COMMIT_BYTES_MAX, COMMIT_OFFSETS_MAX } from "../../entries/groups.ts";
+import { COMMIT_BYTES_MAX, COMMIT_OFFSETS_MAX } from "../../core/entries/groups.ts";
 import {
   aborted,
   isAborted,

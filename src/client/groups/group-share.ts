@@ -1,7 +1,7 @@
 // Follows the server's answers and decides which partitions a member of a consumer group works on.
 // It makes no calls itself: clients of the library and of the simulator share it.
 
-/** What a member owns, as the server answers (Assigned in src/groups/group-requests.ts). */
+/** What a member owns, as the server answers (Assigned in src/core/groups/group-requests.ts). */
 export interface ShareAnswer<P> {
   readonly generation: number;
   readonly since: number | null;

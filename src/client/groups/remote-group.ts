@@ -1,10 +1,10 @@
 // The ports of a group's member in a real process: the calls of proto/cairn/v1/groups.proto, process
 // warnings, and the system's clock.
 
-import { parseRetryTopic } from "../../base/dead-letters.ts";
-import type { Group, GroupOffset, MembershipResponse } from "../../proto/generated/messages.ts";
-import type { TopicDescription } from "../../proto/rpc-messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
+import type { Group, GroupOffset, MembershipResponse } from "../../api/proto/generated/messages.ts";
+import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
+import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import { oneOf } from "../arguments.ts";
 import { type Call, callOf } from "../calls.ts";
 import { type ClientTime, TIMER_MS_MAX } from "../client-time.ts";
@@ -14,7 +14,7 @@ import type { IfTrimmed, ReaderOptions } from "../reads/partition-reader.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import type { Topics } from "../topics.ts";
 import type { Transactions } from "../transactions/transactions.ts";
-import type { CallLock } from "./call-lock.ts";
+import type { CallLock } from "../workers/call-lock.ts";
 import type { ConsumeOptions } from "./group-consumer.ts";
 import {
   type GroupCalls,

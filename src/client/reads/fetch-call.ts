@@ -2,18 +2,18 @@
 // same requests are served by a ReadStream for each partition.
 
 import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import { decodeFetchResponse } from "../../proto/cairn-fetch.ts";
-import { decodeReadResponse, encodeReadRequest } from "../../proto/cairn-read.ts";
-import { Malformed } from "../../proto/fields.ts";
-import type { FetchRequest, Subscription } from "../../proto/generated/messages.ts";
+import { decodeFetchResponse } from "../../api/proto/cairn-fetch.ts";
+import { decodeReadResponse, encodeReadRequest } from "../../api/proto/cairn-read.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import type { FetchRequest, Subscription } from "../../api/proto/generated/messages.ts";
 import {
   offsetAfter,
   type ReadFrom,
   type ReadResponse,
   type TopicTarget,
-} from "../../proto/rpc-messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
+} from "../../api/proto/rpc-messages.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { readBatchCall } from "../calls.ts";
 import type { Channel } from "../connection/channel.ts";
 import { CairnError, errorOfFailure, isUnimplemented } from "../errors.ts";

@@ -2,7 +2,7 @@
 // partition-reader.ts reads the records in between. The program's options are checked before any
 // request is sent.
 
-import type { ReadFrom, ReadResponse } from "../../proto/rpc-messages.ts";
+import type { ReadFrom, ReadResponse } from "../../api/proto/rpc-messages.ts";
 import { aborted, isAborted, onAbort } from "../abort-signals.ts";
 import { maybeCount, maybeDate, maybeFunction, oneOf } from "../arguments.ts";
 import { type Call, readBatchCall } from "../calls.ts";

@@ -1,10 +1,10 @@
 // Reads any number of partitions over one stream, each offset once and ascending, with one budget
 // of memory. When the stream breaks or stalls, it continues at the next offsets on another server.
 
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
-import type { FetchRequest, Subscription } from "../../proto/generated/messages.ts";
-import { COUNT_MAX } from "../../proto/generated/messages.ts";
-import { offsetAfter, type ReadResponse } from "../../proto/rpc-messages.ts";
+import type { FetchRequest, Subscription } from "../../api/proto/generated/messages.ts";
+import { COUNT_MAX } from "../../api/proto/generated/messages.ts";
+import { offsetAfter, type ReadResponse } from "../../api/proto/rpc-messages.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import type { Channel } from "../connection/channel.ts";

@@ -1,8 +1,8 @@
 // What a reader has received and the program has not taken yet, in the order of arrival. Batches
 // stay encoded until their turn, so the bytes of the responses are all the memory that they need.
 
-import type { ReadBatch } from "../../entries/record-batch.ts";
-import { Malformed } from "../../proto/fields.ts";
+import { Malformed } from "../../api/proto/fields.ts";
+import type { ReadBatch } from "../../core/entries/record-batch.ts";
 import { CairnError } from "../errors.ts";
 import { addRecords, type LogRecord } from "./reader.ts";
 

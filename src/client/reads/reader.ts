@@ -1,15 +1,15 @@
 // The records that a read returns, and how they are decoded from batches.
 
 import { gunzipSync } from "node:zlib";
+import { malformedBatch } from "../../api/proto/cairn-read.ts";
+import type { Malformed } from "../../api/proto/fields.ts";
 import {
   type ReadBatch,
   type RecordExtras,
   type RecordHeader,
   visitRecords,
   withExtras,
-} from "../../entries/record-batch.ts";
-import { malformedBatch } from "../../proto/cairn-read.ts";
-import type { Malformed } from "../../proto/fields.ts";
+} from "../../core/entries/record-batch.ts";
 
 /** A record in the log. Its bytes are views of a larger buffer, which they keep in memory. */
 export interface ReadRecord extends RecordExtras {

@@ -1,9 +1,9 @@
 // A session runs one transaction after another. The cluster remembers each session for days, so a
 // client reuses them.
 
-import type { CommitOffsetsRequest, SessionResponse } from "../../proto/generated/messages.ts";
-import type { TopicTarget, TransactionStamp } from "../../proto/rpc-messages.ts";
-import { RPC, type Rpc } from "../../proto/rpcs.ts";
+import type { CommitOffsetsRequest, SessionResponse } from "../../api/proto/generated/messages.ts";
+import type { TopicTarget, TransactionStamp } from "../../api/proto/rpc-messages.ts";
+import { RPC, type Rpc } from "../../api/proto/rpcs.ts";
 import { drawProducerId, type Producer } from "../appends/producer.ts";
 import { type TopicAppendPorts, TopicAppends } from "../appends/topic-appends.ts";
 import { type Call, callOf } from "../calls.ts";

@@ -1,7 +1,7 @@
 // One transaction, from the program's function to its outcome. It is committed only if the function
 // and all of its appends have succeeded. Only an unanswered commit leaves the outcome unknown.
 
-import type { NewRecord } from "../../entries/record-batch.ts";
+import type { NewRecord } from "../../core/entries/record-batch.ts";
 import { aborted, unlessAborted } from "../abort-signals.ts";
 import { APPEND_OPTIONS, appendOptions } from "../appends/producer.ts";
 import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-appends.ts";

@@ -1,7 +1,7 @@
 // The transactions of a client. Each has a session to itself while it runs, so they are independent.
 
-import type { OpenTransaction } from "../../proto/generated/messages.ts";
-import { RPC } from "../../proto/rpcs.ts";
+import type { OpenTransaction } from "../../api/proto/generated/messages.ts";
+import { RPC } from "../../api/proto/rpcs.ts";
 import { abortWith } from "../abort-signals.ts";
 import { callOptions, maybeCount, maybeText, text, wrong } from "../arguments.ts";
 import { callOf } from "../calls.ts";

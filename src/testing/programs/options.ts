@@ -1,6 +1,6 @@
 // What `cairn test` is asked to do, and the error for a test that cannot give a verdict.
 
-import { Failure } from "../../base/failure.ts";
+import { Failure } from "../../core/base/failure.ts";
 import type { Kind, Plan } from "./faults.ts";
 
 export interface TestOptions {

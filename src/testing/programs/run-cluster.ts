@@ -2,11 +2,11 @@
 // topics, evicts a process, and crashes the leader.
 
 import { connect } from "node:net";
-import { Frames } from "../../kafka/broker/frames.ts";
-import { ERROR } from "../../kafka/protocol/error-codes.ts";
-import { LeaveGroup } from "../../kafka/protocol/group-apis.ts";
-import { decodeResponse, encodeRequest } from "../../kafka/protocol/messages.ts";
-import { jsonOf } from "../../notation/record-json.ts";
+import { Frames } from "../../api/kafka/broker/frames.ts";
+import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
+import { LeaveGroup } from "../../api/kafka/protocol/group-apis.ts";
+import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/messages.ts";
+import { jsonOf } from "../../terminal/notation/record-json.ts";
 import type { ClientView } from "../proxy/client-view.ts";
 import { LOOPBACK, portOf } from "../proxy/proxy-server.ts";
 import type { TestCluster } from "../test-cluster.ts";

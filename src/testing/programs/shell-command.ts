@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import type { Readable } from "node:stream";
 import { stripVTControlCharacters } from "node:util";
-import { Failure } from "../../base/failure.ts";
+import { Failure } from "../../core/base/failure.ts";
 import { ProcessGroups } from "./process-groups.ts";
 import { within } from "./waiting.ts";
 

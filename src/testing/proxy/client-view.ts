@@ -1,25 +1,25 @@
 // Reads the messages of one Kafka client process. It names the points that they pass, remembers the
 // client's groups and transactions, and replaces the brokers' ports with those of the proxy.
 
-import { ApiVersions, DescribeCluster, Metadata } from "../../kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../kafka/protocol/error-codes.ts";
+import { ApiVersions, DescribeCluster, Metadata } from "../../api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../api/kafka/protocol/error-codes.ts";
 import {
   ConsumerGroupHeartbeat,
   FindCoordinator,
   JoinGroup,
   OffsetCommit,
   OffsetFetch,
-} from "../../kafka/protocol/group-apis.ts";
+} from "../../api/kafka/protocol/group-apis.ts";
 import {
   decodeResponse,
   encodeResponse,
   readRequest,
   readRequestHeader,
-} from "../../kafka/protocol/messages.ts";
-import { Fetch, InitProducerId, Produce } from "../../kafka/protocol/record-apis.ts";
-import type { Api, DecodedOf, RequestOf, ResponseOf } from "../../kafka/protocol/schema.ts";
-import { EndTxn } from "../../kafka/protocol/transaction-apis.ts";
-import { Reader } from "../../kafka/protocol/wire.ts";
+} from "../../api/kafka/protocol/messages.ts";
+import { Fetch, InitProducerId, Produce } from "../../api/kafka/protocol/record-apis.ts";
+import type { Api, DecodedOf, RequestOf, ResponseOf } from "../../api/kafka/protocol/schema.ts";
+import { EndTxn } from "../../api/kafka/protocol/transaction-apis.ts";
+import { Reader } from "../../api/kafka/protocol/wire.ts";
 import { type Passage, type ProxyPoint, TRANSACTION } from "./points.ts";
 
 /** Something that the client has done, in words. */

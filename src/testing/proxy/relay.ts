@@ -2,7 +2,7 @@
 // is held also holds those behind it, as on a real network.
 
 import type { Socket } from "node:net";
-import { Frames } from "../../kafka/broker/frames.ts";
+import { Frames } from "../../api/kafka/broker/frames.ts";
 import type { ClientView, Exchange } from "./client-view.ts";
 import type { Passage } from "./points.ts";
 

@@ -7,7 +7,7 @@ import { connect, type Socket } from "node:net";
 import path from "node:path";
 import { connect as connectTls } from "node:tls";
 import { credentialsOf, formatUsers } from "../../../src/adapters/kafka/users.ts";
-import { isReset } from "../../../src/base/reset-socket.ts";
+import { isReset } from "../../../src/core/base/reset-socket.ts";
 import type { Target } from "../rig/breaks.ts";
 import type { BreakingProxy } from "../rig/proxy.ts";
 import type { Stage } from "../rig/stage.ts";

@@ -3,14 +3,14 @@
 
 import { once } from "node:events";
 import { expect } from "vitest";
-import { encodeKafkaBody } from "../../../src/entries/kafka-batch.ts";
 import {
   ApiVersions,
   Metadata,
   SaslAuthenticate,
   SaslHandshake,
-} from "../../../src/kafka/protocol/cluster-apis.ts";
-import { Fetch, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+} from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
 import { errorsIn, RawClient } from "../../kafka/raw-client.ts";
 import { batchOf } from "../../kafka/samples.ts";
 import type { Target } from "../rig/breaks.ts";

@@ -8,9 +8,9 @@ import { Arrivals } from "../../../dist/src/adapters/grpc/arrivals.js";
 import { BodyReader } from "../../../dist/src/adapters/rest/rest-bodies.js";
 import { ConnectionTable } from "../../../dist/src/adapters/sockets/connection-table.js";
 import { LoginTable } from "../../../dist/src/adapters/sockets/login-table.js";
-import { InFlight } from "../../../dist/src/service/in-flight.js";
-import { Budget } from "../../../dist/src/service/memory/budget.js";
-import { ChargedReads } from "../../../dist/src/service/memory/charged-reads.js";
+import { InFlight } from "../../../dist/src/api/service/in-flight.js";
+import { Budget } from "../../../dist/src/api/service/memory/budget.js";
+import { ChargedReads } from "../../../dist/src/api/service/memory/charged-reads.js";
 
 /** Calls `observe` with the object before each call of a method. */
 function before({ name, prototype }, method, observe) {

@@ -4,19 +4,19 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
 import { kafkaClasses, SHORT_JVM, writeProperties } from "../../../bench/kafka/brokers.ts";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import { bindingOf } from "../../../src/api/kafka/broker/admin/acls.ts";
+import { operationsOn } from "../../../src/api/service/access.ts";
+import { canonicalHost, ruleFor } from "../../../src/api/service/rights/matching.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import {
   type AccessRule,
   CLUSTER_NAME,
   describeRule,
   OPERATIONS,
   subjectOfRule,
-} from "../../../src/entries/access.ts";
-import { bindingOf } from "../../../src/kafka/broker/admin/acls.ts";
-import { operationsOn } from "../../../src/service/access.ts";
-import { canonicalHost, ruleFor } from "../../../src/service/rights/matching.ts";
-import { AccessTable } from "../../../src/state/access.ts";
-import { History } from "../../../src/state/history.ts";
+} from "../../../src/core/entries/access.ts";
+import { AccessTable } from "../../../src/core/state/access.ts";
+import { History } from "../../../src/core/state/history.ts";
 import { cairn, Running, repository, start, useFolder, useProgram } from "../../e2e/program.ts";
 import { requireDriver } from "./cluster.ts";
 

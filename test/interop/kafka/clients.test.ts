@@ -2,11 +2,11 @@
 // has the feature, through the programs in drivers/.
 
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { decodeTopicLists } from "../../../src/entries/consumer-protocol.ts";
-import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/entries/kafka-batch.ts";
-import { isOrdinaryProducer } from "../../../src/kafka/broker/producer-ids.ts";
-import { DescribeGroups, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
+import { isOrdinaryProducer } from "../../../src/api/kafka/broker/producer-ids.ts";
+import { DescribeGroups, OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { decodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
+import { KAFKA_PREFIX_BYTES, readKafkaHead } from "../../../src/core/entries/kafka-batch.ts";
 import { Running } from "../../e2e/program.ts";
 import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";

@@ -3,10 +3,10 @@
 import path from "node:path";
 import { afterAll, beforeAll, type TestContext } from "vitest";
 import { cairnBrokers, driverFolder, forAll } from "../../../bench/kafka/brokers.ts";
+import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { writeProfile } from "../../../src/cli/profile.ts";
-import { Metadata } from "../../../src/kafka/protocol/cluster-apis.ts";
-import type { Api, GivenOf } from "../../../src/kafka/protocol/schema.ts";
-import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
 import { useFolder, useProgram } from "../../e2e/program.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";

@@ -1,11 +1,15 @@
 // The requests of the oracle test, ordinary and wrong ones. They state no expected answers.
 
-import { encodeKafkaBody, type KafkaHead, kafkaPrefix } from "../../../src/entries/kafka-batch.ts";
-import * as cluster from "../../../src/kafka/protocol/cluster-apis.ts";
-import * as group from "../../../src/kafka/protocol/group-apis.ts";
-import * as operator from "../../../src/kafka/protocol/operator-apis.ts";
-import * as record from "../../../src/kafka/protocol/record-apis.ts";
-import * as topic from "../../../src/kafka/protocol/topic-apis.ts";
+import * as cluster from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import * as group from "../../../src/api/kafka/protocol/group-apis.ts";
+import * as operator from "../../../src/api/kafka/protocol/operator-apis.ts";
+import * as record from "../../../src/api/kafka/protocol/record-apis.ts";
+import * as topic from "../../../src/api/kafka/protocol/topic-apis.ts";
+import {
+  encodeKafkaBody,
+  type KafkaHead,
+  kafkaPrefix,
+} from "../../../src/core/entries/kafka-batch.ts";
 import { errorsIn } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import type { Transcript } from "./transcript.ts";

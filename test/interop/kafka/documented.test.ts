@@ -3,9 +3,9 @@
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
-import { encodeKafkaBody } from "../../../src/entries/kafka-batch.ts";
-import { Produce } from "../../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics, DescribeConfigs } from "../../../src/kafka/protocol/topic-apis.ts";
+import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics, DescribeConfigs } from "../../../src/api/kafka/protocol/topic-apis.ts";
+import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, Running, repository, start, useFolder, useProgram } from "../../e2e/program.ts";
 import { RawClient } from "../../kafka/raw-client.ts";

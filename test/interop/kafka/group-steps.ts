@@ -1,7 +1,7 @@
 // Two members of a group and an operator, in the classic protocol and in that of KIP-848. There are
 // only two, because among more Kafka chooses a new leading member by a hash of their ids.
 
-import * as group from "../../../src/kafka/protocol/group-apis.ts";
+import * as group from "../../../src/api/kafka/protocol/group-apis.ts";
 import { type Broker, GROUP_TOPIC, type PlayOf, type Step } from "./sequences.ts";
 
 /** No session or rebalance ends by itself during a sequence. */

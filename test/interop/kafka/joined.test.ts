@@ -1,8 +1,8 @@
 // Clients that misread valid but unusual batches get every record of batches that Cairn has joined.
 
 import { expect, onTestFinished, test } from "vitest";
-import { encodeKafkaBody, kafkaPrefix } from "../../../src/entries/kafka-batch.ts";
-import { Fetch, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import { encodeKafkaBody, kafkaPrefix } from "../../../src/core/entries/kafka-batch.ts";
 import { Running } from "../../e2e/program.ts";
 import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";

@@ -10,9 +10,9 @@ import {
   DescribeCluster,
   Metadata,
   SaslHandshake,
-} from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { FindCoordinator } from "../../../src/kafka/protocol/group-apis.ts";
+} from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { FindCoordinator } from "../../../src/api/kafka/protocol/group-apis.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../../e2e/program.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";

@@ -4,11 +4,11 @@
 import path from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { apacheBrokers, forAll, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
-import { bindingOf } from "../../../src/kafka/broker/admin/acls.ts";
-import { HANDLERS } from "../../../src/kafka/broker/handlers.ts";
-import { SaslAuthenticate, SaslHandshake } from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import type { Api } from "../../../src/kafka/protocol/schema.ts";
+import { bindingOf } from "../../../src/api/kafka/broker/admin/acls.ts";
+import { HANDLERS } from "../../../src/api/kafka/broker/handlers.ts";
+import { SaslAuthenticate, SaslHandshake } from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import { useFolder } from "../../e2e/program.ts";
 import { CASES, startWorld } from "../../kafka/handler-cases.ts";
 import { errorsIn, RawClient } from "../../kafka/raw-client.ts";

@@ -1,10 +1,10 @@
-// Compares the tables of src/kafka/protocol with the message schemas in Kafka's client library, in
+// Compares the tables of src/api/kafka/protocol with the message schemas in Kafka's client library, in
 // every version that is served.
 
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { beforeAll, describe, expect, test } from "vitest";
-import type { Fields } from "../../../src/kafka/protocol/schema.ts";
+import type { Fields } from "../../../src/api/kafka/protocol/schema.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { useFolder } from "../../e2e/program.ts";
 import { APIS } from "../../kafka/samples.ts";

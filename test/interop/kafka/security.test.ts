@@ -11,15 +11,15 @@ import {
   Metadata,
   SaslAuthenticate,
   SaslHandshake,
-} from "../../../src/kafka/protocol/cluster-apis.ts";
-import { ERROR } from "../../../src/kafka/protocol/error-codes.ts";
-import { Fetch, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+} from "../../../src/api/kafka/protocol/cluster-apis.ts";
+import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import {
   CreateTopics,
   DeleteTopics,
   DescribeConfigs,
   IncrementalAlterConfigs,
-} from "../../../src/kafka/protocol/topic-apis.ts";
+} from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "../../e2e/program.ts";
 import { RawClient } from "../../kafka/raw-client.ts";

@@ -3,12 +3,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { Prng } from "../../../src/base/prng.ts";
-import { FindCoordinator, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
-import { Fetch } from "../../../src/kafka/protocol/record-apis.ts";
-import type { Api, GivenOf } from "../../../src/kafka/protocol/schema.ts";
-import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
-import { ListTransactions } from "../../../src/kafka/protocol/transaction-apis.ts";
+import { FindCoordinator, OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
+import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
+import { ListTransactions } from "../../../src/api/kafka/protocol/transaction-apis.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 import { errorsIn, RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import { fetched, newTopic } from "./conversations.ts";

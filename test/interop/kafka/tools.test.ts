@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { kafkaClasses, SHORT_JVM } from "../../../bench/kafka/brokers.ts";
-import { InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
+import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { cairn, Running } from "../../e2e/program.ts";
 import { until } from "../../until.ts";
 import { requireDriver, useCluster } from "./cluster.ts";

@@ -1,9 +1,9 @@
 // A transactional producer, its zombie and an operator, in the old protocol or in version 2.
 
 import { batchesIn } from "../../../sim/programs/kafka/kafka-reader.ts";
-import { OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
-import { Fetch, InitProducerId, Produce } from "../../../src/kafka/protocol/record-apis.ts";
-import * as transaction from "../../../src/kafka/protocol/transaction-apis.ts";
+import { OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { Fetch, InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
+import * as transaction from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import { errorsIn } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import { batch, fetched, produced } from "./conversations.ts";

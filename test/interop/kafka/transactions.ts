@@ -1,19 +1,19 @@
 // The oracle test's requests about transactions, in the old protocol and in version 2.
 
-import { FindCoordinator, OffsetFetch } from "../../../src/kafka/protocol/group-apis.ts";
+import { FindCoordinator, OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
 import {
   Fetch,
   InitProducerId,
   ListOffsets,
   Produce,
-} from "../../../src/kafka/protocol/record-apis.ts";
-import { CreateTopics } from "../../../src/kafka/protocol/topic-apis.ts";
+} from "../../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import {
   AddOffsetsToTxn,
   AddPartitionsToTxn,
   EndTxn,
   TxnOffsetCommit,
-} from "../../../src/kafka/protocol/transaction-apis.ts";
+} from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import { until } from "../../until.ts";
 import { batch, fetched, listed, newTopic, produced } from "./conversations.ts";
 import type { Transcript } from "./transcript.ts";

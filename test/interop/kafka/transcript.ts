@@ -2,13 +2,13 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { REAL_PACKING } from "../../../src/adapters/packing.ts";
-import { crc32c } from "../../../src/base/encoding/crc32c.ts";
+import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
+import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import {
   KAFKA_PREFIX_BYTES,
   readKafkaHead,
   readKafkaRecords,
-} from "../../../src/entries/kafka-batch.ts";
-import type { Api, DecodedOf, GivenOf } from "../../../src/kafka/protocol/schema.ts";
+} from "../../../src/core/entries/kafka-batch.ts";
 import { RawClient } from "../../kafka/raw-client.ts";
 
 /** The values of an answer by the paths of their fields. */

@@ -3,14 +3,14 @@
 
 import type { Edit } from "../../mutants/mutant.ts";
 
-const FOLDER = "src/client/groups";
+const FOLDER = "src/client";
 
 export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: string })[] = [
   {
     name: "retry-breaks-exactly-once",
     seed: 16,
     error: "exactly-once of",
-    file: `${FOLDER}/retry-topics.ts`,
+    file: `${FOLDER}/workers/retry-topics.ts`,
     find: 'this.#isAtomic = policy.order === "partition";',
     replace: "this.#isAtomic = false;",
   },
@@ -18,7 +18,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "bad-start-serializes-process",
     seed: 61,
     error: "pace:",
-    file: `${FOLDER}/crash-watch.ts`,
+    file: `${FOLDER}/workers/crash-watch.ts`,
     find: "return this.#suspects.has(offset);",
     replace: "return this.isSearching;",
   },
@@ -26,7 +26,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "timeout-hides-killing-record",
     seed: 7,
     error: "crashes:",
-    file: `${FOLDER}/attempts.ts`,
+    file: `${FOLDER}/workers/attempts.ts`,
     find: "if (isAlone) await this.#unmark(attempt);",
     replace: "if (isAlone) await crashes.unmark();",
   },
@@ -34,7 +34,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "hot-key-hides-killing-record",
     seed: 219,
     error: "crashes:",
-    file: `${FOLDER}/crash-watch.ts`,
+    file: `${FOLDER}/workers/crash-watch.ts`,
     find: "(this.#next ?? 0) < end || ",
     replace: "",
   },
@@ -42,7 +42,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "handover-hides-killing-record",
     seed: 50,
     error: "crashes:",
-    file: `${FOLDER}/partition-runner.ts`,
+    file: `${FOLDER}/workers/partition-runner.ts`,
     find: "if (this.#batch === null) this.#endWatch();",
     replace: "this.#endWatch();",
   },
@@ -50,7 +50,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "deploy-repeats-window",
     seed: 1,
     error: "repeat of",
-    file: `${FOLDER}/partition-runner.ts`,
+    file: `${FOLDER}/workers/partition-runner.ts`,
     find: "if (!this.#hasFinishedMore) return;",
     replace: "if (!this.#hasFinishedMore || this.#taken > 0) return;",
   },
@@ -58,7 +58,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "rollback-strands-retries",
     seed: 9,
     error: "has not ended within 180 s",
-    file: `${FOLDER}/group-calls.ts`,
+    file: `${FOLDER}/groups/group-calls.ts`,
     find: "join(added, null);",
     replace: "",
   },
@@ -66,7 +66,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     name: "replay-takes-another-records-place",
     seed: 0,
     error: "identity:",
-    file: `${FOLDER}/replay.ts`,
+    file: `${FOLDER}/dead-letters/replay.ts`,
     find: 'parseRetryTopic(this.#to ?? "")',
     replace: "null",
   },

@@ -1,7 +1,7 @@
 // Draws the story of a service from a seed: its topic, the options of two versions of its worker, how
 // the handler treats each record, and what happens to its processes.
 
-import { Prng } from "../../../src/base/prng.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
 
 /** A flaky record fails for its first second, and a broken one until its letter is replayed. */
 export type Way = "healthy" | "flaky" | "broken" | "hangs-once" | "kills";

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type App, simulateApp } from "../../../sim/sim.ts";
 import { Story } from "../../../sim/tools/app/story/story.ts";
-import type { Instant } from "../../../src/base/ids.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
 import { failureOf } from "./helpers.ts";
 
 test("a failure has the process, its faults and its output", async () => {

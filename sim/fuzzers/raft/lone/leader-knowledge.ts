@@ -1,15 +1,15 @@
 // What a leader that runs alone can know from its events and its own output: when each peer last
 // answered and what it said, how long its disk has taken, and since when entries have waited.
 
-import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
-import type { Membership } from "../../../../src/entries/cluster-members.ts";
-import { FRAME_HEADER_BYTES } from "../../../../src/entries/entry.ts";
+import { type MemberId, NEVER } from "../../../../src/core/base/ids.ts";
+import type { Membership } from "../../../../src/core/entries/cluster-members.ts";
+import { FRAME_HEADER_BYTES } from "../../../../src/core/entries/entry.ts";
 import type {
   RaftEvent,
   RaftOptions,
   RaftOutput,
   RaftStatus,
-} from "../../../../src/raft/protocol.ts";
+} from "../../../../src/core/raft/protocol.ts";
 import { demand } from "../../expectations.ts";
 
 /** A voter that has declined leadership is avoided for so many election timeouts. */

@@ -3,7 +3,7 @@
 // arrive. In a cluster, healing hides a leader that is late or gives up too soon. Here all times
 // are exact (leader-timing.ts). A new leader begins when the last one has stepped down.
 
-import { freeze } from "../../../../src/base/encoding/bytes.ts";
+import { freeze } from "../../../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
   type MemberId,
@@ -16,18 +16,18 @@ import {
   type Term,
   type WallMs,
   type WriteId,
-} from "../../../../src/base/ids.ts";
-import type { Prng } from "../../../../src/base/prng.ts";
-import { memberId, membershipOf } from "../../../../src/entries/cluster-members.ts";
-import { controlDraft } from "../../../../src/entries/control.ts";
-import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/entries/entry.ts";
+} from "../../../../src/core/base/ids.ts";
+import type { Prng } from "../../../../src/core/base/prng.ts";
+import { memberId, membershipOf } from "../../../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../../../src/core/entries/control.ts";
+import { type Draft, FRAME_HEADER_BYTES, LOG_START } from "../../../../src/core/entries/entry.ts";
 import type {
   MembershipTarget,
   RaftEvent,
   RaftMessage,
   Send,
-} from "../../../../src/raft/protocol.ts";
-import { Raft } from "../../../../src/raft/raft.ts";
+} from "../../../../src/core/raft/protocol.ts";
+import { Raft } from "../../../../src/core/raft/raft.ts";
 import { demand } from "../../expectations.ts";
 import { recordsDraft } from "../../state/state-proposals.ts";
 import { memberOf } from "../samples.ts";

@@ -1,10 +1,10 @@
 // Checks each step of a leader that runs alone against what it knows: it does each duty in time
 // and no sooner, refuses a request exactly if there is a reason, and chooses the best successor.
 
-import { type MemberId, NEVER } from "../../../../src/base/ids.ts";
-import { isJoint } from "../../../../src/entries/cluster-members.ts";
-import { makesRoom } from "../../../../src/entries/control.ts";
-import type { Draft } from "../../../../src/entries/entry.ts";
+import { type MemberId, NEVER } from "../../../../src/core/base/ids.ts";
+import { isJoint } from "../../../../src/core/entries/cluster-members.ts";
+import { makesRoom } from "../../../../src/core/entries/control.ts";
+import type { Draft } from "../../../../src/core/entries/entry.ts";
 import type {
   MembershipTarget,
   RaftEvent,
@@ -12,7 +12,7 @@ import type {
   RaftOutput,
   RaftStatus,
   Send,
-} from "../../../../src/raft/protocol.ts";
+} from "../../../../src/core/raft/protocol.ts";
 import { demand, demandSame } from "../../expectations.ts";
 import type { KnownPeer, LeaderKnowledge } from "./leader-knowledge.ts";
 

@@ -1,10 +1,10 @@
 // One follower gets appends and snapshots from a quick succession of leaders whose logs diverge.
 // A cluster needs an election for each such conflict, so it has few of them.
 
-import type { Instant, Term, WriteId } from "../../../../src/base/ids.ts";
-import type { Prng } from "../../../../src/base/prng.ts";
-import { type Membership, membershipOf } from "../../../../src/entries/cluster-members.ts";
-import type { RaftEvent, RaftOptions } from "../../../../src/raft/protocol.ts";
+import type { Instant, Term, WriteId } from "../../../../src/core/base/ids.ts";
+import type { Prng } from "../../../../src/core/base/prng.ts";
+import { type Membership, membershipOf } from "../../../../src/core/entries/cluster-members.ts";
+import type { RaftEvent, RaftOptions } from "../../../../src/core/raft/protocol.ts";
 import { demandSame } from "../../expectations.ts";
 import { HostLog } from "../host-log.ts";
 import { at, entriesAfter, id, memberOf, membershipEntry, optionsOf, term } from "../samples.ts";

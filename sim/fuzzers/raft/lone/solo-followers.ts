@@ -1,8 +1,8 @@
 // The followers of a leader that runs alone. They answer at once, and have only the numbers of
 // their entries. The leader's whole log is of one term.
 
-import type { LogIndex, MemberId, Term } from "../../../../src/base/ids.ts";
-import type { RaftMessage, Send } from "../../../../src/raft/protocol.ts";
+import type { LogIndex, MemberId, Term } from "../../../../src/core/base/ids.ts";
+import type { RaftMessage, Send } from "../../../../src/core/raft/protocol.ts";
 
 /** A follower with a hung disk answers heartbeats. One with a full disk answers entries, too. */
 export type Condition = "well" | "silent" | "full" | "hung";

@@ -3,7 +3,7 @@
 
 import nodeCrypto from "node:crypto";
 
-import type { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/core/base/prng.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 
 type Bytes = NodeJS.ArrayBufferView;

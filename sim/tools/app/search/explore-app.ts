@@ -3,7 +3,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { warnOfUnknown } from "../../../../src/client/options.ts";
-import type { StateMachine } from "../../../../src/state/state-machine.ts";
+import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
 import { plural } from "../../../observe/format.ts";
 import { warnOfWeakTest } from "../../warnings.ts";
 import { APP_OPTIONS, type AppOptions, settingsOf } from "../app-options.ts";

@@ -1,7 +1,7 @@
 // Aims faults at what a program did. A run without faults records the points that its processes
 // reach. Each later plan repeats a recorded run up to one of those points, and strikes there.
 
-import { Prng } from "../../../../src/base/prng.ts";
+import { Prng } from "../../../../src/core/base/prng.ts";
 import {
   type AppChoices,
   type AppFault,

@@ -3,7 +3,7 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import type { Instant, RequestId } from "../../../../src/base/ids.ts";
+import type { Instant, RequestId } from "../../../../src/core/base/ids.ts";
 import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
 import { drawingOf } from "../../../observe/drawing.ts";
 import { DrawingRecorder } from "../../../observe/drawing-recorder.ts";

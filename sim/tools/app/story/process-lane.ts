@@ -1,7 +1,7 @@
 // Draws the lane of one process of a user's program: its lives, its faults, and the points that it
 // has reached. Tooltips explain the shapes.
 
-import type { Instant } from "../../../../src/base/ids.ts";
+import type { Instant } from "../../../../src/core/base/ids.ts";
 import { box, incidentOf, type Lane } from "../../../observe/drawing.ts";
 import { COLOURS, END, text, withTooltip } from "../../../observe/svg.ts";
 import { POINTS } from "../app-plan.ts";

@@ -2,15 +2,15 @@
 // their appends, deliveries, commits and rebalances into the story, and tells a process which point
 // it has reached before the answer gets there.
 
-import { decodeTopicLists } from "../../../../src/entries/consumer-protocol.ts";
-import { type Draft, isMarker } from "../../../../src/entries/entry.ts";
-import type { GroupOffset } from "../../../../src/entries/groups.ts";
-import type { TopicPlace } from "../../../../src/entries/topics.ts";
+import { decodeTopicLists } from "../../../../src/core/entries/consumer-protocol.ts";
+import { type Draft, isMarker } from "../../../../src/core/entries/entry.ts";
+import type { GroupOffset } from "../../../../src/core/entries/groups.ts";
+import type { TopicPlace } from "../../../../src/core/entries/topics.ts";
 import {
   DEFAULT_PLACE,
   type FetchPart,
   type PartitionEntries,
-} from "../../../../src/ports/client-requests.ts";
+} from "../../../../src/core/ports/client-requests.ts";
 import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 import type { AppPoint } from "../app-plan.ts";

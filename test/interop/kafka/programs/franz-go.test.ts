@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { driverFolder } from "../../../../bench/kafka/brokers.ts";
-import { ListGroups, OffsetFetch } from "../../../../src/kafka/protocol/group-apis.ts";
+import { ListGroups, OffsetFetch } from "../../../../src/api/kafka/protocol/group-apis.ts";
 import { until } from "../../../until.ts";
 import { run, usePrograms } from "./programs.ts";
 

@@ -4,7 +4,7 @@ import { mkdtempSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { writeProperties } from "../../../../bench/kafka/brokers.ts";
-import { Metadata } from "../../../../src/kafka/protocol/cluster-apis.ts";
+import { Metadata } from "../../../../src/api/kafka/protocol/cluster-apis.ts";
 import { crash, eventually, java, read, usePrograms, whileFeeding, write } from "./programs.ts";
 
 const cluster = await usePrograms("java");

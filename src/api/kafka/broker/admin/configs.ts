@@ -1,0 +1,198 @@
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. topic-configs.ts and broker-configs.ts
+// have the names and their meaning.
+
+import { TOPIC_SETTINGS, type TopicSettings } from "../../../../core/entries/topics.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import type { Item, RequestOf } from "../../protocol/schema.ts";
+import {
+  AlterConfigs,
+  DescribeConfigs,
+  IncrementalAlterConfigs,
+} from "../../protocol/topic-apis.ts";
+import type { Catalogue } from "../cluster.ts";
+import { type Result, refused } from "../errors.ts";
+import type { Call, Handler, Reply } from "../handler.ts";
+import { type Denial, denialOfCluster, denialOfTopic, forEach } from "../rights.ts";
+import { alterBroker, brokerConfigsOf, defaultsOf, groupConfigsOf } from "./broker-configs.ts";
+import {
+  REPEATED,
+  refusalOfName,
+  resultsOf,
+  serveWithTopics,
+  topicToChange,
+  unknownTopic,
+} from "./results.ts";
+import { changeSettings } from "./topic-changes.ts";
+import {
+  type ConfigValues,
+  type Described,
+  overrideOf,
+  settingsOf,
+  TOPIC_CONFIGS,
+  TYPE,
+  topicConfigsOf,
+} from "./topic-configs.ts";
+
+const [TOPIC, BROKER, GROUP] = [2, 4, 32];
+const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
+
+interface Resource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+type Alteration = Item<RequestOf<typeof IncrementalAlterConfigs>["resources"]>;
+
+export const CONFIG_HANDLERS: readonly Handler[] = [
+  serveWithTopics(
+    DescribeConfigs,
+    forEach(["resources", "results"], denialOfReading, refusalOf),
+    namesIn,
+    describeConfigs,
+  ),
+  serveWithTopics(
+    IncrementalAlterConfigs,
+    forEach(["resources", "responses"], denialOfChange, refusalOf),
+    namesIn,
+    alterConfigs,
+  ),
+  // The older API replaces the whole configuration of a topic.
+  serveWithTopics(
+    AlterConfigs,
+    forEach(["resources", "responses"], denialOfChange, refusalOf),
+    namesIn,
+    ({ resources: given, validateOnly }, known, call) => {
+      const resources = given.map(({ configs, ...resource }) => {
+        return {
+          ...resource,
+          configs: configs.map((config) => ({ ...config, configOperation: SET })),
+        };
+      });
+      const resets = [...TOPIC_CONFIGS.keys()].map((name) => ({ name, value: null }));
+      return alterConfigs({ resources, validateOnly }, known, call, resets);
+    },
+  ),
+];
+
+function denialOfReading({ resourceType, resourceName }: Resource, call: Call): Denial {
+  return resourceType === TOPIC
+    ? denialOfTopic(call, resourceName, "describe-configs")
+    : denialOfCluster(call, "describe-configs");
+}
+
+function denialOfChange({ resourceType, resourceName }: Resource, call: Call): Denial {
+  return resourceType === TOPIC
+    ? denialOfTopic(call, resourceName, "alter-configs")
+    : denialOfCluster(call, "alter-configs");
+}
+
+function refusalOf({ resourceType, resourceName }: Resource, denied: Result): Resource & Result {
+  return { resourceType, resourceName, ...denied };
+}
+
+function namesIn({ resources }: { readonly resources: readonly Resource[] }): string[] {
+  return resources.map(({ resourceName }) => resourceName);
+}
+
+function describeConfigs(
+  { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof DescribeConfigs>,
+  known: Catalogue,
+  call: Call,
+): Reply<typeof DescribeConfigs> {
+  const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
+  const describe = ({ resourceType, resourceName: name }: Resource): Described[] | Result => {
+    if (resourceType === BROKER) return brokerConfigsOf(name, known.cluster, call);
+    if (resourceType === GROUP) return groupConfigsOf(call);
+    if (resourceType !== TOPIC)
+      return refused(ERROR.invalidRequest, "only topics, brokers and groups have a configuration");
+    const topic = known.topics.get(name);
+    return topic
+      ? topicConfigsOf(topic.stored ?? topic.settings, topic.localRetention ? offloading : plain)
+      : (refusalOfName(name) ?? unknownTopic(name));
+  };
+  // Repeating a name must not multiply the response.
+  const unique = new Map(
+    resources.map((each) => [`${each.resourceType} ${each.resourceName}`, each]),
+  );
+  const results = [...unique.values()].map(({ configurationKeys: keys, ...resource }) => {
+    const all = describe(resource);
+    if (!Array.isArray(all)) return { ...resource, ...all };
+    const wanted = keys?.length ? all.filter(({ name }) => keys.includes(name)) : all;
+    const configs = wanted.map((config) => {
+      const synonyms = includeSynonyms ? [{ ...config, source: config.configSource }] : [];
+      return {
+        ...config,
+        synonyms,
+        documentation: includeDocumentation ? config.documentation : null,
+      };
+    });
+    return { ...resource, configs };
+  });
+  return { results };
+}
+
+async function alterConfigs(
+  { resources, validateOnly }: RequestOf<typeof IncrementalAlterConfigs>,
+  known: Catalogue,
+  call: Call,
+  resets: ConfigValues = [],
+): Promise<Reply<typeof IncrementalAlterConfigs>> {
+  const nameOf = ({ resourceType, resourceName }: Resource): Resource => ({
+    resourceType,
+    resourceName,
+  });
+  const responses = await resultsOf(
+    resources,
+    nameOf,
+    ({ resourceType, resourceName: name, configs }) => {
+      if (resourceType === BROKER) {
+        const values = valuesAfter(configs, TOPIC_SETTINGS);
+        if ("errorCode" in values) return values;
+        return alterBroker(name, values, known.cluster, call, validateOnly);
+      }
+      if (resourceType !== TOPIC)
+        return refused(ERROR.invalidRequest, "only topics and brokers can be configured");
+      const topic = topicToChange(name, known);
+      if ("errorCode" in topic) return topic;
+      const values = valuesAfter(configs, topic.settings);
+      if ("errorCode" in values) return values;
+      const settings = settingsOf([...resets, ...values]);
+      if (typeof settings === "string") return refused(ERROR.invalidConfig, settings);
+      return changeSettings(
+        { kind: "configure", name, partitions: null, settings },
+        call,
+        validateOnly,
+        topic,
+      );
+    },
+  );
+  return { responses };
+}
+
+function valuesAfter(
+  operations: Alteration["configs"],
+  settings: TopicSettings,
+): ConfigValues | Result {
+  const values = new Map<string, string | null>();
+  for (const { name, value, configOperation: operation } of operations) {
+    const config = TOPIC_CONFIGS.get(name);
+    if (values.has(name)) return REPEATED;
+    if (operation === DELETE) values.set(name, null);
+    else if (value === null) return refused(ERROR.invalidRequest, `${name}: the value is null`);
+    else if (operation === SET) values.set(name, value);
+    else if (operation !== APPEND && operation !== SUBTRACT)
+      return refused(ERROR.invalidRequest, `unknown operation ${operation}`);
+    else if (config?.type !== TYPE.list)
+      return refused(ERROR.invalidConfig, `${name} is not a list`);
+    else {
+      const items = new Set(itemsOf(overrideOf(settings, name) ?? config.standard));
+      for (const item of itemsOf(value)) items[operation === APPEND ? "add" : "delete"](item);
+      values.set(name, [...items].join());
+    }
+  }
+  return [...values].map(([name, value]) => ({ name, value }));
+}
+
+function itemsOf(list: string): string[] {
+  return list.match(/[^\s,]+/g) ?? [];
+}

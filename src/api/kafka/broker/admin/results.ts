@@ -1,0 +1,96 @@
+// What administrative requests share: they act on current topics, and have a result for each.
+
+import type { Fault } from "../../../../core/base/faults.ts";
+import {
+  type TopicChange,
+  type TopicInfo,
+  validateTopicName,
+} from "../../../../core/entries/topics.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import type { Api, RequestOf } from "../../protocol/schema.ts";
+import { isReserved } from "../built-in-topics.ts";
+import { type Catalogue, currentTopics } from "../cluster.ts";
+import { OK, type Result, refused, resultOf } from "../errors.ts";
+import {
+  type Call,
+  Disconnect,
+  type Handler,
+  type Reply,
+  type RightOf,
+  serve,
+} from "../handler.ts";
+
+/** The changes of one request that are in progress together. They share an fsync. */
+const CHANGES_AT_ONCE = 100;
+
+export const REPEATED: Result = refused(ERROR.invalidRequest, "the request names it twice");
+const RESERVED = refused(
+  ERROR.invalidTopic,
+  "Kafka uses this name for state that Cairn keeps in no topic",
+);
+
+/** The handler also gets the current topics that the request names, or all for null. */
+export function serveWithTopics<Of extends Api>(
+  api: Of,
+  right: NoInfer<RightOf<Of>>,
+  namesIn: (request: RequestOf<Of>) => readonly string[] | null,
+  handle: (request: RequestOf<Of>, known: Catalogue, call: Call) => Reply<Of> | Promise<Reply<Of>>,
+): Handler {
+  return serve(api, right, async (request, call) => {
+    const known = await currentTopics(call, namesIn(request));
+    return known instanceof Disconnect ? known : handle(request, known, call);
+  });
+}
+
+export function resultOfChange(fault: Fault): Result {
+  const result = resultOf("admin", fault);
+  // Programs take `topicAlreadyExists` as success, but a name in another case is another topic.
+  const collides = fault.code === "topic-exists" && fault.existing !== fault.topic;
+  return collides ? { ...result, errorCode: ERROR.invalidTopic } : result;
+}
+
+export function unknownTopic(topic: string): Result {
+  return resultOfChange({ code: "unknown-topic", topic });
+}
+
+export function refusalOfName(name: string): Result | null {
+  const what = validateTopicName(name);
+  return what === null ? null : refused(ERROR.invalidTopic, what);
+}
+
+export function topicToChange(name: string, known: Catalogue): TopicInfo | Result {
+  return known.topics.get(name) ?? unknownTopic(name);
+}
+
+export async function changeTopic(
+  change: TopicChange,
+  { service, caller }: Call,
+  validateOnly = false,
+): Promise<Result> {
+  if (change.kind === "create" && isReserved(change.name)) return RESERVED;
+  if (validateOnly) return OK;
+  const answer = await service.topics.change(caller, change, { mayForward: true });
+  return answer.kind === "fault" ? resultOfChange(answer.fault) : OK;
+}
+
+/** One result for each name. An item whose name is repeated is refused. */
+export async function resultsOf<Item, Name extends object>(
+  items: readonly Item[],
+  nameOf: (item: Item) => Name,
+  act: (item: Item) => Result | Promise<Result>,
+): Promise<(Name & Result)[]> {
+  const named = new Map<string, { item: Item; isRepeated: boolean }>();
+  for (const item of items) {
+    const key = JSON.stringify(nameOf(item));
+    named.set(key, { item, isRepeated: named.has(key) });
+  }
+  const unique = [...named.values()];
+  const results: (Name & Result)[] = [];
+  for (let at = 0; at < unique.length; at += CHANGES_AT_ONCE) {
+    const begun = unique.slice(at, at + CHANGES_AT_ONCE).map(async ({ item, isRepeated }) => {
+      return { ...nameOf(item), ...(isRepeated ? REPEATED : await act(item)) };
+    });
+    results.push(...(await Promise.all(begun)));
+  }
+  return results;
+}

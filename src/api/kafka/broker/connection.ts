@@ -1,0 +1,428 @@
+// One client's connection, without its socket. Requests begin in order and responses leave in order.
+// While a request cannot begin, the connection is not read, so TCP slows the client down.
+
+import { EMPTY_BYTES } from "../../../core/base/encoding/bytes.ts";
+import { type Instant, millis } from "../../../core/base/ids.ts";
+import { Caller } from "../../service/caller.ts";
+import { statusOf } from "../../service/fault-status.ts";
+import { Responses } from "../../service/memory/responses.ts";
+import { ApiVersions } from "../protocol/cluster-apis.ts";
+import { ERROR } from "../protocol/error-codes.ts";
+import { encodeResponse, readRequest, readRequestHeader } from "../protocol/messages.ts";
+import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
+import { Frames } from "./frames.ts";
+import type { Call } from "./handler.ts";
+import { type BrokerContext, Disconnect, type Handler } from "./handler.ts";
+import { responseWithoutLeader } from "./leaderless.ts";
+import type { Listener } from "./listener.ts";
+import type { Passwords } from "./passwords.ts";
+import { LOGIN_FAILED } from "./passwords.ts";
+import { BatchChecks, CROWDED_WAIT_MS } from "./records/batch-checks.ts";
+import { ConnectionReads, type ReadRoom } from "./records/connection-reads.ts";
+import { type CatchUps, RackReads } from "./records/rack-reads.ts";
+import { UnstoredBatches } from "./records/unstored-batches.ts";
+import { RightUnknown } from "./rights.ts";
+import { Session, versionsOf } from "./session.ts";
+import type { StatusHistory } from "./status-history.ts";
+import type { RequestUploads, Upload } from "./uploads.ts";
+
+/** Requests up to this size need no budget. It is also the limit before authentication. */
+const SMALL_BYTES = 16 * 1024;
+/** Small requests can decompress to many bytes. After this time the node gets a turn. */
+const BUSY_MAX = millis(20);
+
+export interface ConnectionLimits {
+  readonly requestBytesMax: number;
+  /** Requests in progress on one connection. */
+  readonly pipelinedMax: number;
+  readonly authenticationMsMax: number;
+  /** How long a client may take to send a large request, or to read while memory is short. */
+  readonly receiveMsMax: number;
+  /** The records that are read ahead for all consumers. */
+  readonly aheadBytesMax?: number;
+  readonly idleMsMax: number;
+  /** 0 for no limit. */
+  readonly ageMsMax: number;
+}
+
+export interface Client {
+  readonly host: string;
+  readonly port: number;
+  /** Null if the client must authenticate with a password. */
+  readonly subject: string | null;
+  /** Called once, when the client has a subject and has sent a request. False: there is no room for it. */
+  readonly loggedIn?: () => boolean;
+}
+
+export interface Transport {
+  /** After false, no request begins until `Connection.drained` is called. */
+  write(parts: readonly Uint8Array[]): boolean;
+  setPaused(isPaused: boolean): void;
+  /** Closes after what was written, or else at once. */
+  close(dropsUnsent?: boolean): void;
+}
+
+/** Called when a request begins. The result is called with its reply. */
+export type RequestWatcher = (caller: Caller) => (reply: unknown) => void;
+
+export interface BrokerPorts {
+  /** Null if there are no users with passwords. */
+  readonly passwords: Passwords | null;
+  readonly watcher: RequestWatcher | null;
+  /** The broker has closed a connection for a reason that an operator may look for. */
+  disconnected(client: Client, why: string): void;
+  /** A handler has thrown, which is a bug. */
+  failed(error: unknown): void;
+}
+
+/** What the connections of a broker share. */
+export interface Shared extends BrokerPorts {
+  readonly context: BrokerContext;
+  readonly limits: ConnectionLimits;
+  readonly handlers: ReadonlyMap<number, Handler>;
+  readonly uploads: RequestUploads;
+  readonly catchUps: CatchUps;
+  readonly history: StatusHistory;
+  readonly readRoom: ReadRoom;
+  readonly connections: Set<Connection>;
+}
+
+type Outcome = readonly Uint8Array[] | Disconnect;
+
+interface Running {
+  readonly isPipelined: boolean;
+  caller: Caller | null;
+  outcome: Outcome | null;
+}
+
+export class Connection {
+  readonly #shared: Shared;
+  readonly #client: Client;
+  readonly #transport: Transport;
+  readonly #listener: Listener;
+  readonly #session: Session;
+  readonly #frames = new Frames();
+  readonly #running: Running[] = [];
+  readonly #unstored = new UnstoredBatches();
+  readonly #checks: BatchChecks;
+  readonly #reads: ConnectionReads;
+  readonly #rackReads: RackReads;
+  readonly #responses: Responses;
+  readonly #openedAt: Instant;
+  #activeAt: Instant;
+  /** A complete request that waits for its turn. */
+  #next: Uint8Array | null = null;
+  /** The large request that arrives or waits. */
+  #upload: Upload | null = null;
+  /** Since when responses fill the transport. */
+  #congestedAt: Instant | null = null;
+  #isPaused = false;
+  #isYielding = false;
+  #isAdmitted = false;
+  #finishesAfterLogin = false;
+  /** "ended": the client sends no more. "finishing": no more requests begin. */
+  #state: "open" | "ended" | "finishing" | "closed" = "open";
+
+  constructor(shared: Shared, client: Client, transport: Transport, listener: Listener) {
+    this.#shared = shared;
+    this.#client = client;
+    this.#transport = transport;
+    this.#listener = listener;
+    const passwords = listener.hasSasl ? shared.passwords : null;
+    this.#session = new Session(client, passwords, shared.handlers);
+    this.#checks = new BatchChecks(shared.context, this.#advance);
+    this.#rackReads = new RackReads(shared.catchUps);
+    this.#reads = new ConnectionReads(shared.context, shared.readRoom);
+    this.#responses = new Responses(shared.context.service.node.memory, "kafka", () =>
+      this.close("a response was read slowly while others waited for memory (response-bytes)"),
+    );
+    this.#openedAt = this.#activeAt = shared.context.clock.now();
+    shared.connections.add(this);
+  }
+
+  /** The caller may use the chunk's memory again afterwards. */
+  received(chunk: Uint8Array): void {
+    if (this.#state !== "open") return;
+    this.#upload?.received(chunk.length, this.#shared.context.clock.now());
+    if (this.#frames.push(chunk)) this.#advance();
+  }
+
+  drained(): void {
+    this.#endCongestion();
+    this.#reads.readAhead();
+    this.#advance();
+  }
+
+  /** The client has hung up. What it sent before still begins, as a producer with acks=0 expects. */
+  ended(): void {
+    if (this.#state === "open") this.#state = "ended";
+    this.#advance();
+  }
+
+  /** Closes once pipelined requests have their responses. Others may wait for minutes. */
+  finish(): void {
+    // kafkajs takes a connection that ends during its login for a wrong password, and gives up.
+    this.#finishesAfterLogin = this.#state === "open" && this.#session.isLoggingIn;
+    if (this.#finishesAfterLogin) return;
+    if (this.#running[0]?.isPipelined !== true) this.close();
+    if (this.#state === "closed") return;
+    this.#state = "finishing";
+    this.#dropUpload();
+  }
+
+  close(why: string | null = null, subject: string | null = this.#session.subject): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    this.#shared.connections.delete(this);
+    const dropsUnsent = why !== null && this.#congestedAt !== null;
+    this.#endCongestion();
+    this.#dropUpload();
+    for (const { isPipelined, caller } of this.#running) if (!isPipelined) caller?.leave();
+    this.#reads.close();
+    if (why !== null) this.#shared.disconnected({ ...this.#client, subject }, why);
+    this.#transport.close(dropsUnsent);
+  }
+
+  expire(now: Instant): void {
+    const { authenticationMsMax, receiveMsMax, idleMsMax, ageMsMax } = this.#shared.limits;
+    this.#reads.expire(now);
+    const age = now - this.#openedAt;
+    if (this.#session.subject === null && age > millis(authenticationMsMax)) {
+      this.close(`not authenticated within ${authenticationMsMax} ms (handshake-ms)`);
+    } else if ((this.#upload?.takenUntil(now) ?? 0) > millis(receiveMsMax)) {
+      this.close(`a request did not arrive within ${receiveMsMax} ms (kafka-request-ms)`);
+    } else if (
+      now - (this.#congestedAt ?? now) > millis(receiveMsMax) &&
+      this.#shared.context.service.node.memory.isShort
+    ) {
+      this.close(`a response was not read within ${receiveMsMax} ms (kafka-request-ms)`);
+    } else if (this.#session.isRevoked) this.close("the user was removed or has a new password");
+    else if (this.#running.length === 0 && now - this.#activeAt > millis(idleMsMax)) this.close();
+    else if (ageMsMax > 0 && age > millis(ageMsMax)) this.finish();
+  }
+
+  /** Begins as many requests as it may. */
+  readonly #advance = (): void => {
+    const { clock } = this.#shared.context;
+    const begunAt = clock.now();
+    while (!this.#isYielding && (this.#state === "open" || this.#state === "ended")) {
+      this.#next ??= this.#receive();
+      if (this.#next === null || !this.#maybeBegin(this.#next)) break;
+      this.#next = null;
+      if (clock.now() - begunAt > BUSY_MAX) this.#yield(0);
+    }
+    const isPaused = this.#frames.hasBacklog;
+    // A complete request waits for its client only while that does not read its responses.
+    this.#upload?.setClientsTurn(
+      this.#next === null ? !isPaused : this.#congestedAt !== null,
+      clock.now(),
+    );
+    const isExhausted = this.#state === "ended" && this.#next === null && !isPaused;
+    if (isExhausted || (this.#state === "finishing" && this.#running.length === 0)) this.finish();
+    if (isPaused === this.#isPaused || this.#state === "closed") return;
+    this.#isPaused = isPaused;
+    this.#transport.setPaused(isPaused);
+  };
+
+  #yield(ms: number): void {
+    this.#isYielding = true;
+    this.#shared.context.after(ms, () => {
+      this.#isYielding = false;
+      this.#advance();
+    });
+  }
+
+  #receive(): Uint8Array | null {
+    const size = this.#frames.size();
+    if (size === null) return null;
+    if (size > SMALL_BYTES && this.#upload === null) {
+      const { limits, uploads, context } = this.#shared;
+      if (this.#session.subject === null) this.close("a large request came before authentication");
+      else if (size > limits.requestBytesMax) {
+        this.close(
+          `a request exceeds ${limits.requestBytesMax} bytes (kafka-request-bytes), or is TLS or HTTP`,
+        );
+      }
+      // Memory is not reserved behind a request that may wait for long.
+      if (this.#state === "closed" || this.#running[0]?.isPipelined === false) return null;
+      const evict = (): void =>
+        this.close("a request arrived slowly while memory was short (kafka-arriving-bytes)");
+      this.#upload = uploads.open(size, { retry: this.#advance, evict }, context.clock.now());
+    }
+    return this.#frames.take(this.#upload?.mayGrow);
+  }
+
+  #dropUpload(): void {
+    const upload = this.#upload;
+    this.#upload = null;
+    upload?.arrived();
+    upload?.ended();
+  }
+
+  #hasTurn(isPipelined: boolean): boolean {
+    const { limits, context } = this.#shared;
+    const runningMax = isPipelined && this.#running[0]?.isPipelined ? limits.pipelinedMax : 1;
+    if (this.#congestedAt !== null || this.#running.length >= runningMax) return false;
+    if (this.#checks.isFull) return false;
+    // A refused batch would make the producer's later ones fail, too.
+    if (!isPipelined || !context.service.node.inFlight.isCrowded) return true;
+    this.#yield(CROWDED_WAIT_MS);
+    return false;
+  }
+
+  /** False if that has closed the connection. */
+  #admit(): boolean {
+    if (this.#isAdmitted || this.#session.subject === null) return true;
+    this.#isAdmitted = this.#client.loggedIn?.() ?? true;
+    if (!this.#isAdmitted) this.close();
+    return this.#isAdmitted;
+  }
+
+  #maybeBegin(frame: Uint8Array): boolean {
+    if (!this.#admit()) return false;
+    const handler = this.#session.handlerOf(((frame[0] ?? 0) << 8) | (frame[1] ?? 0));
+    const isPipelined = handler?.isPipelined === true;
+    const upload = this.#upload;
+    if (!this.#hasTurn(isPipelined)) {
+      // Others must not wait behind a request that cannot begin.
+      upload?.ended();
+      return false;
+    }
+    if (upload?.mayBegin(frame.length, isPipelined) === false) return false;
+    const running: Running = { isPipelined, caller: null, outcome: null };
+    this.#running.push(running);
+    this.#upload = null;
+    const settle = (outcome: Outcome): void => {
+      running.outcome = outcome;
+      this.#respond();
+      upload?.ended();
+    };
+    const work = this.#session.expectsBareToken
+      ? this.#exchangeToken(frame)
+      : this.#run(frame, handler, running);
+    work.then(settle, (error: unknown) => {
+      this.#shared.failed(error);
+      settle(new Disconnect("a request failed"));
+    });
+    upload?.arrived();
+    return true;
+  }
+
+  async #run(frame: Uint8Array, handler: Handler | undefined, running: Running): Promise<Outcome> {
+    const { subject } = this.#session;
+    let ended: ReturnType<RequestWatcher> | undefined;
+    let reply: unknown;
+    try {
+      const reader = new Reader(frame);
+      const header = readRequestHeader(reader);
+      const { key, version, correlationId, clientId } = header;
+      if (handler === undefined) {
+        return this.#refuse(
+          subject === null
+            ? "the client has shown neither a certificate nor a password that its listener takes"
+            : `API ${key} is not served`,
+        );
+      }
+      const { api } = handler;
+      if (version < api.versions[0] || version > api.versions[1]) {
+        if (api !== ApiVersions) return this.#refuse(`${api.name} ${version} is not served`);
+        const response = { errorCode: ERROR.unsupportedVersion, apiKeys: versionsOf([api]) };
+        return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
+      }
+      const request = readRequest(reader, api, version);
+      const caller = this.#callerOf(api.name, correlationId);
+      const call: Call = {
+        version,
+        clientId,
+        software: this.#session.software,
+        history: this.#shared.history,
+        clientHost: this.#client.host,
+        listener: this.#listener,
+        responses: this.#responses,
+        unstored: this.#unstored,
+        checks: this.#checks,
+        reads: this.#reads,
+        rackReads: this.#rackReads,
+        caller,
+        ...this.#shared.context,
+      };
+      const retriable = responseWithoutLeader(api, request, call);
+      if (retriable !== null) return encodeResponse(api, header, retriable);
+      const lapsed = caller.login && this.#shared.context.service.access.refusalOfLogin(caller);
+      if (lapsed !== null) return this.#refuse(statusOf(lapsed).message);
+      running.caller = caller;
+      ended = this.#shared.watcher?.(caller);
+      reply = await handler.handle(request, call);
+      if (reply instanceof Disconnect)
+        reply = responseWithoutLeader(api, request, call, true) ?? reply;
+      if (reply instanceof Disconnect) return reply;
+      return reply === null ? [] : encodeResponse(api, header, reply);
+    } catch (error) {
+      if (error instanceof RightUnknown) return this.#refuse(error.message);
+      if (!(error instanceof MalformedMessage)) throw error;
+      return this.#refuse(`a request is malformed: ${error.message}`);
+    } finally {
+      ended?.(reply);
+    }
+  }
+
+  #callerOf(api: string, correlationId: number): Caller {
+    const { host, port } = this.#client;
+    const caller = new Caller(this.#session.subject, {
+      method: `kafka/${api}`,
+      peer: `${host}:${port}`,
+      requestId: String(correlationId),
+      isSecure: this.#listener.hasTls === true,
+      span: null,
+    });
+    caller.login = this.#session.login;
+    return caller;
+  }
+
+  /** No request may overtake one that is refused. */
+  #refuse(why: string): Disconnect {
+    this.#state = "finishing";
+    return new Disconnect(why);
+  }
+
+  async #exchangeToken(token: Uint8Array): Promise<Outcome> {
+    const reply = await this.#session.authenticate(token);
+    if (reply instanceof Disconnect) return reply;
+    const { errorCode, authBytes = EMPTY_BYTES } = reply;
+    const writer = new Writer();
+    writer.bytes(authBytes);
+    return errorCode === undefined ? writer.finish() : [];
+  }
+
+  #congest(response: readonly Uint8Array[]): void {
+    this.#congestedAt ??= this.#activeAt;
+    if (!this.#responses.isGathering)
+      this.#responses.count(response.reduce((sum, part) => sum + part.length, 0));
+    this.#responses.writing();
+    this.#responses.complete();
+  }
+
+  #endCongestion(): void {
+    if (this.#congestedAt === null) return;
+    this.#congestedAt = null;
+    this.#responses.release();
+  }
+
+  #respond(): void {
+    this.#admit();
+    this.#activeAt = this.#shared.context.clock.now();
+    while (this.#state !== "closed" && this.#running[0]?.outcome != null) {
+      const outcome = this.#running.shift()?.outcome as Outcome;
+      if (outcome instanceof Disconnect) this.close(outcome.why);
+      else if (outcome.length > 0 && !this.#transport.write(outcome)) this.#congest(outcome);
+    }
+    if (this.#congestedAt === null) {
+      this.#responses.release();
+      this.#reads.readAhead();
+    }
+    const { failure } = this.#session;
+    if (failure !== null) this.close(`${LOGIN_FAILED}: ${failure.why}`, failure.user);
+    else if (this.#finishesAfterLogin) this.finish();
+    this.#advance();
+  }
+}

@@ -1,0 +1,354 @@
+// OffsetCommit, OffsetFetch and OffsetDelete. As in Kafka, each partition has its own result, and an
+// offset may lie beyond the end of its partition.
+
+import { utf8Length } from "../../../../core/base/encoding/utf8.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../../core/base/features.ts";
+import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
+import {
+  CONSUMER_TYPE,
+  type GroupChange,
+  type GroupCommit,
+  type GroupOffset,
+  OFFSET_METADATA_BYTES_MAX,
+  validateGroupName,
+  validateOffsets,
+} from "../../../../core/entries/groups.ts";
+import type { GroupInfo } from "../../../../core/ports/client-requests.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { OffsetCommit, OffsetDelete, OffsetFetch } from "../../protocol/group-apis.ts";
+import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import { type Call, type Handler, serve } from "../handler.ts";
+import {
+  asIs,
+  both,
+  byVersion,
+  type Denial,
+  denialOfGroup,
+  denialOfTopic,
+  failedTopic,
+  failedTopics,
+  forEach,
+  forRequest,
+  maySee,
+} from "../rights.ts";
+import {
+  codeOf,
+  inTurn,
+  isRetried,
+  ofAnyGroup,
+  ofDescribed,
+  readGroups,
+  readTransactions,
+  refusalHere,
+  storedNameOf,
+} from "./coordinator.ts";
+import { heartbeat } from "./membership.ts";
+
+export const GROUP_OFFSET_HANDLERS: readonly Handler[] = [
+  serve(
+    OffsetCommit,
+    both(
+      forRequest(ofAnyGroup, failedTopics),
+      forEach(["topics", "topics"], denialOfOffsets, failedTopic),
+    ),
+    (request, call) => commit({ ...request, groupId: storedNameOf(request.groupId) }, call),
+  ),
+  // It names topics inside its groups, or asks for all. `offsetsIn` checks them.
+  serve(
+    OffsetFetch,
+    byVersion(
+      forRequest(ofDescribed, ({ groupId, topics }, { errorCode }, call) =>
+        notFetched(groupId, topics, errorCode, call),
+      ),
+      8,
+      forEach(["groups", "groups"], ofDescribed, ({ groupId }, denied) => ({ groupId, ...denied })),
+    ),
+    fetchOffsets,
+  ),
+  serve(
+    OffsetDelete,
+    both(
+      forRequest(({ groupId }, call) => denialOfGroup(call, groupId, "delete"), asIs),
+      forEach(["topics", "topics"], denialOfOffsets, failedTopic),
+    ),
+    deleteOffsets,
+  ),
+];
+
+/** The first version of OffsetCommit that tells a member that its group does not exist. */
+const NOT_FOUND_SINCE = 9;
+
+type Topics<Partition> = readonly {
+  readonly name: string;
+  readonly partitions: readonly Partition[];
+}[];
+
+/** A partition of a request becomes that of the response. It has an id while it has no error. */
+interface Outcome {
+  id: PartitionId;
+  errorCode: number;
+}
+
+export function denialOfOffsets({ name }: { readonly name: string }, call: Call): Denial {
+  return denialOfTopic(call, name, "read");
+}
+
+/** Looks up the partitions of a request. If `refused` is an error, all of them get it. */
+export async function resolve<Asked extends { readonly partitionIndex: number }>(
+  call: Call,
+  topics: Topics<Asked>,
+  refused: number,
+): Promise<Topics<Asked & Outcome>> {
+  const { service, caller } = call;
+  const places = topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex }) => ({ name, partition: partitionIndex })),
+  );
+  const found = refused === ERROR.none ? await service.groups.findPartitions(caller, places) : [];
+  if ("code" in found) return resolve(call, topics, codeOf(found));
+  let at = 0;
+  return topics.map(({ name, partitions }) => {
+    const outcomes = partitions.map((asked) => {
+      const place = found[at++];
+      if (place !== undefined && "id" in place)
+        return { ...asked, id: place.id, errorCode: refused };
+      return {
+        ...asked,
+        id: -1 as PartitionId,
+        errorCode: refused || ERROR.unknownTopicOrPartition,
+      };
+    });
+    return { name, partitions: outcomes };
+  });
+}
+
+export function validOf<Partition extends Outcome>(topics: Topics<Partition>): Partition[] {
+  return topics.flatMap(({ partitions }) =>
+    partitions.filter(({ errorCode }) => errorCode === ERROR.none),
+  );
+}
+
+/** Resolves with the error code. */
+async function store({ service, caller }: Call, change: GroupChange): Promise<number> {
+  // COMPAT 0.1b: it cannot read the entry.
+  if ((service.status()?.featureLevel ?? 0) < KAFKA_LEVEL) return ERROR.coordinatorNotAvailable;
+  const result = await service.node.change(caller, { kind: "group", change });
+  return result.kind === "fault" ? codeOf(result.fault) : ERROR.none;
+}
+
+type Committed = Item<Item<RequestOf<typeof OffsetCommit>["topics"]>["partitions"]>;
+
+/** COMPAT 0.1c: it cannot read a negative offset. */
+export function storesNegatives({ service }: Call): boolean {
+  return (service.status()?.featureLevel ?? 0) >= AGEING_LEVEL;
+}
+
+/** The offsets to store. Invalid ones get their error codes. */
+export function offsetsOf(topics: Topics<Committed & Outcome>, call: Call): GroupOffset[] {
+  const offsets: GroupOffset[] = [];
+  for (const each of validOf(topics)) {
+    const { id: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = each;
+    const metadata = each.committedMetadata ?? "";
+    if (utf8Length(metadata) > OFFSET_METADATA_BYTES_MAX)
+      each.errorCode = ERROR.offsetMetadataTooLarge;
+    else if (!Number.isSafeInteger(offset)) each.errorCode = ERROR.offsetOutOfRange;
+    else if (offset >= 0 || storesNegatives(call))
+      offsets.push({
+        partition,
+        offset: Math.max(0, offset) as Offset,
+        metadata,
+        ...(leaderEpoch < 0 ? {} : { leaderEpoch }),
+        ...(offset < 0 ? { negative: offset } : {}),
+      });
+  }
+  return offsets;
+}
+
+async function commit(
+  request: RequestOf<typeof OffsetCommit>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetCommit>> {
+  const topics = await resolve(call, request.topics, await refusalHere(call));
+  const offsets = offsetsOf(topics, call);
+  const valid = validOf(topics);
+  if (valid.length === 0) return { topics };
+  let errorCode = await commitAs(request, offsets, call);
+  if (errorCode === ERROR.illegalGeneration)
+    errorCode = await commitOwned(request, offsets, valid, call);
+  // While a negative offset cannot be stored, having none comes closest to it.
+  const stored = new Set(offsets.map(({ partition }) => partition));
+  const partitions = validOf(topics)
+    .filter(({ id }) => !stored.has(id))
+    .map(({ id }) => id);
+  if (partitions.length > 0)
+    errorCode ||= await store(call, { kind: "delete-offsets", group: request.groupId, partitions });
+  for (const each of valid) each.errorCode ||= errorCode;
+  return { topics };
+}
+
+/**
+ * A member of the consumer protocol may go on committing partitions that it has lost. Only those are
+ * refused. Resolves with the error code of the others.
+ */
+async function commitOwned(
+  request: RequestOf<typeof OffsetCommit>,
+  offsets: readonly GroupOffset[],
+  outcomes: readonly Outcome[],
+  call: Call,
+): Promise<number> {
+  const page = await readGroups(call, request.groupId);
+  if (typeof page === "number") return page;
+  const member = page.live?.get(request.groupId)?.members.find(({ id }) => id === request.memberId);
+  if (member?.consumer === undefined) return ERROR.illegalGeneration;
+  const owned = new Set(member.partitions);
+  for (const each of outcomes) if (!owned.has(each.id)) each.errorCode = ERROR.staleMemberEpoch;
+  const rest = offsets.filter(({ partition }) => owned.has(partition));
+  const code = rest.length > 0 ? await commitAs(request, rest, call) : ERROR.staleMemberEpoch;
+  return code === ERROR.illegalGeneration ? ERROR.staleMemberEpoch : code;
+}
+
+export async function commitAs(
+  request: Omit<RequestOf<typeof OffsetCommit>, "retentionTimeMs">,
+  offsets: readonly GroupOffset[],
+  call: Call,
+  write = (change: GroupCommit): Promise<number> => store(call, change),
+): Promise<number> {
+  const { groupId: group, memberId: member, generationIdOrMemberEpoch: generation } = request;
+  if (validateOffsets(offsets) !== null) return ERROR.invalidCommitOffsetSize;
+  const by = generation < 0 ? null : { generation, member };
+  const isNameless = by !== null && validateGroupName(member) !== null;
+  const code = isNameless
+    ? ERROR.unknownMemberId
+    : await write({ kind: "commit", group, by, offsets });
+  if (code !== ERROR.unknownMemberId && code !== ERROR.nonEmptyGroup) return code;
+  const page = await readGroups(call, group);
+  if (typeof page === "number") return page;
+  if (page.groups.length === 0)
+    return call.version >= NOT_FOUND_SINCE ? ERROR.groupIdNotFound : ERROR.illegalGeneration;
+  // A replaced static member must learn that, or it would join again and oust its successor.
+  const why = await heartbeat({ ...request, generationId: generation }, call);
+  return why === ERROR.none || why === ERROR.inconsistentGroupProtocol
+    ? ERROR.unknownMemberId
+    : why;
+}
+
+type Fetched = Item<ResponseOf<typeof OffsetFetch>["groups"]>;
+type Wanted = RequestOf<typeof OffsetFetch>["topics"];
+
+async function fetchOffsets(
+  request: RequestOf<typeof OffsetFetch>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetFetch>> {
+  const elsewhere = await refusalHere(call);
+  const fetchOne = async ([groupId, wanted]: readonly [string, Wanted]): Promise<Fetched> => {
+    const failed = (errorCode: number) => notFetched(groupId, wanted, errorCode, call);
+    // In this order, a transaction that commits between the two reads cannot be missed by both.
+    const pending =
+      elsewhere ||
+      (request.requireStable
+        ? await pendingOf(call, storedNameOf(groupId))
+        : new Set<PartitionId>());
+    if (typeof pending === "number") return failed(pending);
+    const page = await readGroups(call, storedNameOf(groupId));
+    if (typeof page === "number") return failed(page);
+    return {
+      groupId,
+      topics: withoutPending(offsetsIn(page.groups[0], wanted, call), pending, call),
+    };
+  };
+  if (call.version < 8) return fetchOne([request.groupId, request.topics]);
+  const unique = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]));
+  return { groups: await inTurn(unique, fetchOne) };
+}
+
+/** Version 1 has errors only for partitions. */
+function notFetched(groupId: string, wanted: Wanted, errorCode: number, call: Call): Fetched {
+  const topics = call.version < 2 ? offsetsIn(undefined, wanted, call, errorCode) : [];
+  return { groupId, errorCode, topics };
+}
+
+/** The partitions for which open transactions have offsets of the group; or an error code. */
+async function pendingOf(call: Call, group: string): Promise<Set<PartitionId> | number> {
+  const open = await readTransactions(call, { ids: null, isOpen: true, group });
+  if (typeof open === "number") return open;
+  const own = open.flatMap(({ offsets }) => offsets).filter((each) => each.group === group);
+  return new Set(own.flatMap(({ offsets }) => offsets.map(({ partition }) => partition)));
+}
+
+/** The consumer asks again until those transactions have ended. */
+function withoutPending(
+  topics: Fetched["topics"],
+  pending: ReadonlySet<PartitionId>,
+  { service }: Call,
+): Fetched["topics"] {
+  if (pending.size === 0) return topics;
+  return topics?.map(({ name = "", partitions }) => ({
+    name,
+    partitions: partitions?.map((each) => {
+      const { partitionIndex = 0, errorCode } = each;
+      const found = service.node.partition({ name, partition: partitionIndex });
+      if (errorCode !== ERROR.none || "code" in found || !pending.has(found.id)) return each;
+      return { partitionIndex, committedOffset: -1, errorCode: ERROR.unstableOffsetCommit };
+    }),
+  }));
+}
+
+function offsetsIn(
+  group: GroupInfo | undefined,
+  wanted: Wanted,
+  call: Call,
+  refused: number = ERROR.none,
+): Fetched["topics"] {
+  const stored = new Map<string, Map<number, GroupInfo["offsets"][number]>>();
+  for (const each of group?.offsets ?? [])
+    stored.set(each.topic, (stored.get(each.topic) ?? new Map()).set(each.partition, each));
+  const all = [...stored].map(([name, offsets]) => ({
+    name,
+    partitionIndexes: [...offsets.keys()],
+  }));
+  return (wanted ?? all.filter(({ name }) => maySee(call, name))).map(
+    ({ name, partitionIndexes }) => {
+      const isDenied = denialOfTopic(call, name, "describe") !== null;
+      const errorCode = refused || (isDenied ? ERROR.topicAuthorizationFailed : ERROR.none);
+      const offsets = isDenied ? undefined : stored.get(name);
+      const partitions = partitionIndexes.map((partitionIndex) => {
+        const found = offsets?.get(partitionIndex);
+        const { offset = -1, leaderEpoch = -1, metadata = "" } = found ?? {};
+        // A request that repeats a partition must not multiply its metadata.
+        if (found?.metadata) offsets?.set(partitionIndex, { ...found, metadata: "" });
+        return {
+          partitionIndex,
+          committedOffset: found?.negative ?? offset,
+          committedLeaderEpoch: leaderEpoch,
+          metadata,
+          errorCode,
+        };
+      });
+      return { name, partitions };
+    },
+  );
+}
+
+async function deleteOffsets(
+  request: RequestOf<typeof OffsetDelete>,
+  call: Call,
+): Promise<ResponseOf<typeof OffsetDelete>> {
+  const { groupId } = request;
+  const page = (await refusalHere(call)) || (await readGroups(call, groupId));
+  if (typeof page === "number") return { errorCode: page };
+  const [group] = page.groups;
+  if (group === undefined) return { errorCode: ERROR.groupIdNotFound };
+  const members = page.live?.has(groupId) ? group.members : [];
+  if (members.length > 0 && group.type !== CONSUMER_TYPE) return { errorCode: ERROR.nonEmptyGroup };
+  const topics = await resolve(call, request.topics, ERROR.none);
+  const retried = topics
+    .flatMap(({ partitions }) => partitions)
+    .find((each) => isRetried(each.errorCode));
+  if (retried !== undefined) return { errorCode: retried.errorCode };
+  const subscribed = new Set(members.flatMap((member) => member.topics));
+  for (const each of validOf(topics.filter(({ name }) => subscribed.has(name))))
+    each.errorCode = ERROR.groupSubscribedToTopic;
+  const partitions = [...new Set(validOf(topics).map(({ id }) => id))];
+  if (partitions.length === 0) return { topics };
+  const errorCode = await store(call, { kind: "delete-offsets", group: groupId, partitions });
+  return errorCode === ERROR.none ? { topics } : { errorCode };
+}

@@ -1,0 +1,222 @@
+// ListOffsets, OffsetForLeaderEpoch and DeleteRecords. Consumers move their position by these
+// answers, so a majority confirms the leader first.
+
+import type { TopicPlace } from "../../../../core/entries/topics.ts";
+import type { FoundPartition } from "../../../../core/state/topic-state.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import { DeleteRecords, ListOffsets, OffsetForLeaderEpoch } from "../../protocol/record-apis.ts";
+import type { RequestOf } from "../../protocol/schema.ts";
+import { errorOf } from "../errors.ts";
+import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { denialOfTopic, failedTopic, forEach } from "../rights.ts";
+import { endOfEpoch } from "./leader-epochs.ts";
+import {
+  isCurrentLeader,
+  type PartitionFinder,
+  partitionFinder,
+  READ_COMMITTED,
+} from "./partitions.ts";
+import { TimeSearch } from "./time-search.ts";
+
+const LATEST = -1;
+const EARLIEST = -2;
+const MAX_TIMESTAMP = -3;
+/** These two are about tiered storage. All records are local. */
+const [EARLIEST_LOCAL, LATEST_TIERED] = [-4, -5];
+/** The first version that has each of the later special times. */
+const SINCE: ReadonlyMap<number, number> = new Map([
+  [MAX_TIMESTAMP, 7],
+  [EARLIEST_LOCAL, 8],
+  [LATEST_TIERED, 9],
+]);
+const NO_EPOCH = -1;
+const SEARCHES_AT_ONCE = 16;
+
+/**
+ * Answers each partition of each topic. Searches in offloaded records mostly wait for the store, so
+ * they run side by side. The others take CPU, and run one after the other.
+ */
+async function searchAll<Result>(
+  topics: readonly (readonly Search<Result>[])[],
+): Promise<Result[][]> {
+  const results = new Map<Search<Result>, Result>();
+  const work = async (searches: Iterable<Search<Result>>): Promise<void> => {
+    for (const search of searches) results.set(search, await search.run());
+  };
+  const all = topics.flat();
+  const remote = all.filter(({ isRemote }) => isRemote);
+  const shared = remote.values();
+  await Promise.all([
+    work(all.filter(({ isRemote }) => !isRemote)),
+    ...remote.slice(0, SEARCHES_AT_ONCE).map(() => work(shared)),
+  ]);
+  return topics.map((searches) => searches.map((search) => results.get(search) as Result));
+}
+
+interface Search<Result> {
+  readonly isRemote: boolean;
+  run(): Promise<Result>;
+}
+
+function hasObjects(found: FoundPartition | number): boolean {
+  return typeof found !== "number" && found.offloaded !== undefined;
+}
+
+async function currentFinder(call: Call): Promise<PartitionFinder> {
+  return (await isCurrentLeader(call)) ? partitionFinder(call) : () => ERROR.notLeaderOrFollower;
+}
+
+async function listOffsets(
+  request: RequestOf<typeof ListOffsets>,
+  call: Call,
+): Promise<Reply<typeof ListOffsets>> {
+  const find = await currentFinder(call);
+  const term = call.service.status()?.term ?? NO_EPOCH;
+  const counts = new Map<string, number>();
+  for (const { name, partitions } of request.topics)
+    for (const { partitionIndex: index } of partitions)
+      counts.set(`${index}/${name}`, (counts.get(`${index}/${name}`) ?? 0) + 1);
+  const isStable = request.isolationLevel === READ_COMMITTED;
+  const searches = request.topics.map(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
+      const place = { name, partition: partitionIndex };
+      const run = async () => {
+        const isUnique = counts.get(`${partitionIndex}/${name}`) === 1;
+        const found = isUnique ? find(place, currentLeaderEpoch) : ERROR.invalidRequest;
+        if (typeof found === "number") return { partitionIndex, errorCode: found };
+        return {
+          partitionIndex,
+          ...(await offsetAt(timestamp, place, found, term, call, isStable)),
+        };
+      };
+      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
+    }),
+  );
+  const results = await searchAll(searches);
+  return {
+    topics: request.topics.map(({ name }, nth) => ({ name, partitions: results[nth] ?? [] })),
+  };
+}
+
+async function offsetAt(
+  time: number,
+  place: TopicPlace,
+  found: FoundPartition,
+  term: number,
+  call: Call,
+  isStable: boolean,
+) {
+  if (time < EARLIEST && call.version < (SINCE.get(time) ?? Infinity))
+    return { errorCode: ERROR.unsupportedVersion };
+  if (time === LATEST_TIERED)
+    return found.offloaded === undefined ? {} : { offset: found.localStart - 1, leaderEpoch: 0 };
+  if (time === LATEST)
+    return { offset: isStable ? found.stableOffset : found.endOffset, leaderEpoch: term };
+  // The first record may be of any term. A position must not have a later epoch than its record.
+  if (time === EARLIEST) return { offset: found.startOffset, leaderEpoch: 0 };
+  if (time === EARLIEST_LOCAL) return { offset: found.localStart, leaderEpoch: 0 };
+  const search = new TimeSearch(call, place, found);
+  const result = await (time === MAX_TIMESTAMP ? search.latest() : search.first(time));
+  if ("code" in result) return { errorCode: errorOf("read", result) };
+  return isStable && result.offset >= found.stableOffset ? {} : result;
+}
+
+async function offsetForLeaderEpoch(
+  request: RequestOf<typeof OffsetForLeaderEpoch>,
+  call: Call,
+): Promise<Reply<typeof OffsetForLeaderEpoch>> {
+  const find = await currentFinder(call);
+  const term = call.service.status()?.term ?? NO_EPOCH;
+  const endOf = async (place: TopicPlace, currentLeaderEpoch: number, leaderEpoch: number) => {
+    const found = find(place, currentLeaderEpoch);
+    if (typeof found === "number") return { errorCode: found };
+    if (leaderEpoch < 0 || leaderEpoch > term) return {};
+    const endOffset = await endOfEpoch(call, place, found, leaderEpoch);
+    return typeof endOffset === "number"
+      ? { leaderEpoch, endOffset }
+      : { errorCode: errorOf("read", endOffset) };
+  };
+  const searches = request.topics.map(({ topic, partitions }) =>
+    partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
+      const place = { name: topic, partition };
+      const run = async () => ({
+        partition,
+        ...(await endOf(place, currentLeaderEpoch, leaderEpoch)),
+      });
+      return { isRemote: hasObjects(find(place, currentLeaderEpoch)), run };
+    }),
+  );
+  const results = await searchAll(searches);
+  return {
+    topics: request.topics.map(({ topic }, nth) => ({ topic, partitions: results[nth] ?? [] })),
+  };
+}
+
+async function deleteRecords(
+  request: RequestOf<typeof DeleteRecords>,
+  call: Call,
+): Promise<Reply<typeof DeleteRecords>> {
+  const { service, caller } = call;
+  const find = await currentFinder(call);
+  const refused = (errorCode: number) => ({ errorCode, lowWatermark: -1 });
+  const trim = async (topic: string, partition: number, offset: number) => {
+    const found = find({ name: topic, partition }, NO_EPOCH);
+    if (typeof found === "number") return refused(found);
+    if (found.isCompacted) return refused(ERROR.policyViolation);
+    const before = offset === LATEST ? found.endOffset : offset;
+    if (before < 0 || before > found.endOffset) return refused(ERROR.offsetOutOfRange);
+    if (before <= found.startOffset) return { lowWatermark: found.startOffset };
+    const result = await service.topics.trim(caller, { topic, partition, before });
+    return result.kind === "fault"
+      ? refused(errorOf("write", result.fault))
+      : { lowWatermark: result.startOffset };
+  };
+  const topics = [];
+  for (const { name, partitions: asked } of request.topics) {
+    const partitions = [];
+    for (const { partitionIndex, offset } of asked)
+      partitions.push({ partitionIndex, ...(await trim(name, partitionIndex, offset)) });
+    topics.push({ name, partitions });
+  }
+  return { topics };
+}
+
+export const OFFSET_HANDLERS: readonly Handler[] = [
+  serve(
+    ListOffsets,
+    forEach(
+      ["topics", "topics"],
+      ({ name }, call) => denialOfTopic(call, name, "describe"),
+      failedTopic,
+    ),
+    listOffsets,
+  ),
+  serve(
+    OffsetForLeaderEpoch,
+    forEach(
+      ["topics", "topics"],
+      ({ topic }, call) => denialOfTopic(call, topic, "describe"),
+      ({ topic, partitions }, denied) => ({
+        topic,
+        partitions: partitions.map(({ partition }) => ({ partition, ...denied })),
+      }),
+    ),
+    offsetForLeaderEpoch,
+  ),
+  serve(
+    DeleteRecords,
+    forEach(
+      ["topics", "topics"],
+      ({ name }, call) => denialOfTopic(call, name, "delete"),
+      ({ name, partitions }, denied) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => ({
+          partitionIndex,
+          lowWatermark: -1,
+          ...denied,
+        })),
+      }),
+    ),
+    deleteRecords,
+  ),
+];

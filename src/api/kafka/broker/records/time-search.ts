@@ -1,0 +1,158 @@
+// Finds a record by its own time. A search reads the blocks that the index (time-index.ts) cannot
+// rule out, and then the records that are not indexed yet. It adds those, so none is searched twice.
+// The index counts only from the local start on. The directories of objects have the earlier times.
+
+import type { Fault } from "../../../../core/base/faults.ts";
+import type { Offset } from "../../../../core/base/ids.ts";
+import { type Entry, KAFKA_CODEC, spanOf } from "../../../../core/entries/entry.ts";
+import { firstStepOf, maxTimestampOf, recordsIn } from "../../../../core/entries/entry-records.ts";
+import { timeOf } from "../../../../core/entries/record-batch.ts";
+import type { PartitionInfo, TopicPlace } from "../../../../core/entries/topics.ts";
+import type { Call } from "../handler.ts";
+import type { PartitionTimes } from "./time-index.ts";
+
+export interface TimedOffset {
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly leaderEpoch: number;
+}
+
+export type SearchContext = Pick<Call, "service" | "caller" | "packing" | "times">;
+
+/** Gets an entry with its highest time. True ends the read. */
+type Visit = (entry: Entry, time: number) => boolean;
+
+const NONE: TimedOffset = { offset: -1, timestamp: -1, leaderEpoch: -1 };
+const READ_BYTES = 256 * 1024;
+/** An entry takes about as long to find and check as this many bytes. */
+const ENTRY_BYTES = 1024;
+
+export class TimeSearch {
+  readonly #context: SearchContext;
+  readonly #topic: TopicPlace;
+  readonly #partition: PartitionInfo;
+  readonly #times: PartitionTimes;
+
+  constructor(context: SearchContext, topic: TopicPlace, partition: PartitionInfo) {
+    this.#context = context;
+    this.#topic = topic;
+    this.#partition = partition;
+    this.#times = context.times.of(partition.id);
+  }
+
+  /** As it is now, because the index forgets offloaded records while a search goes on. */
+  get #localStart(): number {
+    const found = this.#context.service.node.partition(this.#topic);
+    return "code" in found ? 0 : (found.offloaded?.localStart ?? 0);
+  }
+
+  /** The first record with this time or a later one. */
+  async first(wanted: number): Promise<TimedOffset | Fault> {
+    let found = NONE;
+    const visit: Visit = (entry, time) => {
+      if (time >= wanted)
+        found = this.#recordsOf(entry).find(({ timestamp }) => timestamp >= wanted) ?? NONE;
+      return found !== NONE;
+    };
+    for (let from: number | Fault = this.#partition.startOffset; found === NONE; ) {
+      if (typeof from !== "number") return from;
+      if (from >= this.#localStart) from = this.#times.skipEarlier(from, wanted);
+      if (from >= this.#partition.endOffset) break;
+      from = await this.#read(from, visit, wanted);
+    }
+    return found;
+  }
+
+  /** The first record with the highest time. */
+  async latest(): Promise<TimedOffset | Fault> {
+    const highest = await this.#highestLocalTime();
+    if (typeof highest !== "number") return highest;
+    const found = this.#context.service.node.partition(this.#topic);
+    const offloaded = "code" in found ? -1 : (found.offloaded?.recordTimeMax ?? -1);
+    // The offloaded record with that time may be trimmed.
+    const first = offloaded > highest ? await this.first(offloaded) : NONE;
+    return first !== NONE || highest < 0 ? first : this.first(highest);
+  }
+
+  async #highestLocalTime(): Promise<number | Fault> {
+    const { endOffset } = this.#partition;
+    const startOffset = Math.max(this.#partition.startOffset, this.#localStart);
+    let highest = -1;
+    const visit: Visit = (entry, time) => {
+      const { offset } = spanOf(entry) ?? entry;
+      if (time <= highest || offset >= endOffset) return false;
+      if (offset >= startOffset && entry.isCompacted !== true) highest = time;
+      else
+        for (const { timestamp } of this.#recordsOf(entry)) highest = Math.max(highest, timestamp);
+      return false;
+    };
+    // The record that gave a block its time may be gone.
+    const blocks = this.#times.blocks.sort((a, b) => b.time - a.time);
+    for (const block of [
+      { from: this.#times.endOffset, to: endOffset, time: Infinity },
+      ...blocks,
+    ]) {
+      for (
+        let from = Math.max(block.from, startOffset);
+        from < Math.min(block.to, endOffset) && highest < block.time;
+      ) {
+        const next = await this.#read(from, visit);
+        if (typeof next !== "number") return next;
+        from = next;
+      }
+    }
+    return highest;
+  }
+
+  /** Adds the entries of one read to the index. False at the end of the partition, or on a fault. */
+  async indexMore(): Promise<boolean> {
+    const { startOffset, endOffset } = this.#partition;
+    const from = Math.max(startOffset, this.#localStart, this.#times.endOffset);
+    const next = await this.#read(from, () => false);
+    return typeof next === "number" && next < endOffset;
+  }
+
+  /** Returns where to continue. All records before `from` must be indexed, offloaded or trimmed. */
+  async #read(from: number, visit: Visit, recordTime = 0): Promise<number | Fault> {
+    const { service, caller, packing } = this.#context;
+    if (caller.isGone) return { code: "cancelled" };
+    const { id: partition, endOffset } = this.#partition;
+    const part = {
+      topic: this.#topic,
+      partition,
+      from: from as Offset,
+      recordTime,
+      bytesMax: READ_BYTES,
+      isolation: "uncommitted",
+    } as const;
+    const answer = await service.node.read(caller, { ...part, wait: false });
+    if ("code" in answer) {
+      if (answer.code !== "offset-out-of-range") return answer;
+      // A trim has removed the next records, or compaction the last ones.
+      const next = answer.offset < answer.startOffset ? answer.startOffset : endOffset;
+      this.#times.add(next, -1, 0);
+      return next;
+    }
+    let next = from;
+    // The head of a Kafka batch has its time.
+    for (const entry of firstStepOf(answer.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
+      const { offset, count } = spanOf(entry) ?? entry;
+      const time = maxTimestampOf(entry, packing);
+      next = offset + count;
+      this.#times.add(next, time, ENTRY_BYTES + entry.bodyLength);
+      if (visit(entry, time)) break;
+    }
+    return next;
+  }
+
+  #recordsOf(entry: Entry): TimedOffset[] {
+    const { offset: first } = spanOf(entry) ?? entry;
+    return (recordsIn(entry, this.#context.packing) ?? [])
+      .map((record) => ({
+        offset: first + record.offsetDelta,
+        timestamp: timeOf(record, entry.timestamp),
+        leaderEpoch: entry.term,
+      }))
+      .filter(({ offset }) => offset >= this.#partition.startOffset);
+  }
+}

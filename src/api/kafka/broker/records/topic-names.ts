@@ -1,0 +1,37 @@
+// The names of the topics that a Fetch gives by id. A consumer names the same ones in each request,
+// so they are cached. No id is ever used again, so an entry is right while its topic exists.
+
+import { ALL_PARTITIONS_MAX } from "../../../../core/entries/topics.ts";
+import { currentTopics, numberOfTopicId, topicsById } from "../cluster.ts";
+import { type Call, Disconnect } from "../handler.ts";
+
+interface Known {
+  readonly name: string;
+  /** Partitions' ids are not used again either. */
+  readonly firstPartition: number | undefined;
+}
+
+const knownByService = new WeakMap<Call["service"], Map<string, Known>>();
+
+/** The name for an id that `namesOf` has found, while its topic exists; else the empty name. */
+export function nameOf({ service }: Call, topicId: string): string {
+  const known = knownByService.get(service)?.get(topicId);
+  if (known === undefined) return "";
+  const first = service.node.partition({ name: known.name, partition: 0 });
+  return "code" in first || first.id !== known.firstPartition ? "" : known.name;
+}
+
+/** In the order of the ids, with the empty name for an id that no topic has. */
+export async function namesOf(call: Call, ids: readonly string[]): Promise<string[] | Disconnect> {
+  const cached = ids.map((id) => nameOf(call, id));
+  if (!cached.includes("")) return cached;
+  const current = await currentTopics(call, ids.map(numberOfTopicId));
+  if (current instanceof Disconnect) return current;
+  const known = knownByService.get(call.service) ?? new Map<string, Known>();
+  knownByService.set(call.service, known);
+  // Only the entries of deleted topics can make it this large.
+  if (known.size > 2 * ALL_PARTITIONS_MAX) known.clear();
+  for (const [id, { name, partitions }] of topicsById(current))
+    known.set(id, { name, firstPartition: partitions[0]?.id });
+  return ids.map((id) => nameOf(call, id));
+}

@@ -1,0 +1,71 @@
+// As in Kafka, a producer that the cluster does not know may begin at any sequence: it has expired, or
+// the cluster is a new one. But then a second batch could overtake a first one that was refused, which
+// could never be stored afterwards (KAFKA-15591). So each connection remembers the earliest batch of
+// each partition that is not stored yet.
+//
+// That does not reach across a change of leader, which src/core/node/requests/appends.ts handles.
+
+import { after, type Instant, millis } from "../../../../core/base/ids.ts";
+import {
+  KAFKA_HEAD_BYTES,
+  KAFKA_PREFIX_BYTES,
+  readKafkaHead,
+} from "../../../../core/entries/kafka-batch.ts";
+
+/** After this time the client has stored the batch through another connection, or has given up. */
+const REMEMBERED = millis(60_000);
+const BATCHES_MAX = 10_000;
+/** More than a cluster has. */
+const PARTITIONS = 2 ** 18;
+
+interface Unstored {
+  readonly epoch: number;
+  readonly sequence: number;
+  readonly until: Instant;
+}
+
+export interface SentBatch {
+  /** False if an earlier batch of the producer and partition may be missing. */
+  readonly isFirst: boolean;
+  stored(): void;
+}
+
+export class UnstoredBatches {
+  /** The oldest first. */
+  readonly #batches = new Map<number, Unstored>();
+  /** PERF: a text as the key of each batch costs more than the rest, so these get numbers. */
+  readonly #writers = new Map<string, number>();
+  #writerCount = 0;
+  #last = { producerId: -1, topic: "", number: 0 };
+
+  /** `records` need not be valid. Null for a batch without a producer. */
+  sent(now: Instant, topic: string, partition: number, records: Uint8Array): SentBatch | null {
+    if (records.length < KAFKA_PREFIX_BYTES + KAFKA_HEAD_BYTES) return null;
+    const { producerId, epoch, sequence } = readKafkaHead(records.subarray(KAFKA_PREFIX_BYTES));
+    if (producerId < 0 || partition < 0 || partition >= PARTITIONS) return null;
+    const batches = this.#batches;
+    const key = this.#numberOf(producerId, topic) * PARTITIONS + partition;
+    const stored = () => void batches.delete(key);
+    const last = batches.get(key);
+    if (last?.epoch === epoch && last.sequence < sequence && now < last.until)
+      return { isFirst: false, stored };
+    batches.delete(key);
+    batches.set(key, { epoch, sequence, until: after(now, REMEMBERED) });
+    if (batches.size > BATCHES_MAX) batches.delete(batches.keys().next().value as number);
+    return { isFirst: true, stored };
+  }
+
+  #numberOf(producerId: number, topic: string): number {
+    if (this.#last.producerId === producerId && this.#last.topic === topic)
+      return this.#last.number;
+    const writers = this.#writers;
+    const name = `${producerId} ${topic}`;
+    const number = writers.get(name) ?? this.#writerCount++;
+    // The one that was used last comes last.
+    writers.delete(name);
+    writers.set(name, number);
+    if (writers.size > BATCHES_MAX) writers.delete(writers.keys().next().value as string);
+    this.#last = { producerId, topic, number };
+    return number;
+  }
+}

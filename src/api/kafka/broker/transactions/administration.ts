@@ -1,0 +1,263 @@
+// What Kafka's tools read about transactions, and how they abort one. A decision takes effect at
+// once, so no transaction is ever in one of Kafka's states between open and complete.
+
+import type { PartitionId } from "../../../../core/base/ids.ts";
+import { clusterNeed, transactionNeed } from "../../../service/access.ts";
+import { ERROR } from "../../protocol/error-codes.ts";
+import type { Item, RequestOf, ResponseOf } from "../../protocol/schema.ts";
+import {
+  DescribeProducers,
+  DescribeTransactions,
+  ListTransactions,
+  WriteTxnMarkers,
+} from "../../protocol/transaction-apis.ts";
+import {
+  codeOf,
+  inTurn,
+  isRetried,
+  listAtLeader,
+  readTransactions,
+  refusalHere,
+} from "../groups/coordinator.ts";
+import { type Call, type Handler, type Reply, serve } from "../handler.ts";
+import { isCurrentLeader, partitionFinder } from "../records/partitions.ts";
+import {
+  allows,
+  denialOfTopic,
+  denialOfTransaction,
+  forCluster,
+  forEach,
+  forListed,
+  maySee,
+} from "../rights.ts";
+
+export const TRANSACTION_ADMIN_HANDLERS: readonly Handler[] = [
+  serve(
+    ListTransactions,
+    forListed("transactionStates", ({ transactionalId = "" }, call) =>
+      allows(call, transactionNeed(transactionalId, "describe")),
+    ),
+    (request, call) => listAtLeader(call, () => listTransactions(request, call)),
+  ),
+  serve(
+    DescribeTransactions,
+    forEach(
+      ["transactionalIds", "transactionStates"],
+      (id, call) => denialOfTransaction(call, id, "describe"),
+      (transactionalId, denied) => ({ transactionalId, ...denied }),
+    ),
+    describeTransactions,
+  ),
+  serve(
+    DescribeProducers,
+    forEach(
+      ["topics", "topics"],
+      ({ name }, call) => denialOfTopic(call, name, "read"),
+      ({ name, partitionIndexes }, denied) => ({
+        name,
+        partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...denied })),
+      }),
+    ),
+    describeProducers,
+  ),
+  serve(
+    WriteTxnMarkers,
+    forCluster("alter", ({ markers }, { errorCode }) => ({
+      markers: markers.map((marker) => resultOfMarker(marker, () => errorCode)),
+    })),
+    async ({ markers }, call) => ({
+      markers: await inTurn(markers, (marker) => abort(marker, call)),
+    }),
+  ),
+];
+
+type Marker = Item<RequestOf<typeof WriteTxnMarkers>["markers"]>;
+type MarkerResult = Item<ResponseOf<typeof WriteTxnMarkers>["markers"]>;
+
+const STATES = {
+  empty: "Empty",
+  open: "Ongoing",
+  committed: "CompleteCommit",
+  aborted: "CompleteAbort",
+};
+const KAFKA_STATES = [
+  ...Object.values(STATES),
+  "PrepareCommit",
+  "PrepareAbort",
+  "PrepareEpochFence",
+  "Dead",
+];
+
+async function listTransactions(
+  { stateFilters, producerIdFilters, durationFilter }: RequestOf<typeof ListTransactions>,
+  call: Call,
+): Promise<ResponseOf<typeof ListTransactions> | number> {
+  const all = await readTransactions(call, { ids: null });
+  if (typeof all === "number") return all;
+  const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)];
+  const begunBefore = durationFilter < 0 ? Infinity : call.clock.wall() - durationFilter;
+  return {
+    unknownStateFilters: stateFilters.filter((state) => !KAFKA_STATES.includes(state)),
+    transactionStates: all
+      .filter(({ phase }) => states.size === 0 || states.has(STATES[phase]))
+      .filter(({ producerId }) => producerIds.size === 0 || producerIds.has(producerId))
+      .filter(({ phase, timestamp }) => phase === "empty" || timestamp < begunBefore)
+      .map(({ id, producerId, phase }) => ({
+        transactionalId: id,
+        producerId,
+        transactionState: STATES[phase],
+      })),
+  };
+}
+
+async function describeTransactions(
+  request: RequestOf<typeof DescribeTransactions>,
+  call: Call,
+): Promise<Reply<typeof DescribeTransactions>> {
+  const ids = [...new Set(request.transactionalIds)];
+  const read = (await refusalHere(call)) || (await readTransactions(call, { ids }));
+  const byId = new Map(typeof read === "number" ? [] : read.map((each) => [each.id, each]));
+  const absent = typeof read === "number" ? read : ERROR.transactionalIdNotFound;
+  const transactionStates = ids.map((transactionalId) => {
+    const found = byId.get(transactionalId) ?? absent;
+    if (typeof found === "number") return { transactionalId, errorCode: found };
+    const topics = new Map<string, number[]>();
+    for (const { topic, partition } of found.partitions) addTo(topics, topic, partition);
+    return {
+      transactionalId,
+      transactionState: STATES[found.phase],
+      transactionTimeoutMs: found.timeoutMs,
+      transactionStartTimeMs: found.phase === "open" ? found.timestamp : -1,
+      producerId: found.producerId,
+      producerEpoch: found.epoch,
+      topics: [...topics]
+        .filter(([topic]) => maySee(call, topic))
+        .map(([topic, partitions]) => ({ topic, partitions })),
+    };
+  });
+  return { transactionStates };
+}
+
+async function describeProducers(
+  request: RequestOf<typeof DescribeProducers>,
+  call: Call,
+): Promise<Reply<typeof DescribeProducers>> {
+  const find = (await isCurrentLeader(call))
+    ? partitionFinder(call)
+    : () => ERROR.notLeaderOrFollower;
+  const asked = request.topics.flatMap(({ name, partitionIndexes }) =>
+    partitionIndexes.map((partition) => find({ name, partition }, -1)),
+  );
+  const active = await producersOf(
+    new Set(asked.flatMap((found) => (typeof found === "number" ? [] : found.id))),
+    call,
+  );
+  let at = 0;
+  const topics = request.topics.map(({ name, partitionIndexes }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => {
+      const found = asked[at++] as (typeof asked)[number];
+      if (typeof found === "number") return { partitionIndex, errorCode: found };
+      if (active === null) return { partitionIndex, errorCode: ERROR.notLeaderOrFollower };
+      const activeProducers = active.get(found.id);
+      // A request that repeats a partition must not multiply its producers.
+      active.delete(found.id);
+      return { partitionIndex, activeProducers };
+    }),
+  }));
+  return { topics };
+}
+
+/** By partition; null if the node cannot tell. */
+async function producersOf(
+  producersIn: ReadonlySet<PartitionId>,
+  { service, caller }: Call,
+): Promise<Map<PartitionId, object[]> | null> {
+  const answer = await service.node.ask(caller, {
+    kind: "read-transactions",
+    ids: null,
+    isOpen: true,
+    producersIn,
+  });
+  if (answer.kind !== "transactions") return null;
+  const open = new Map(
+    answer.transactions.map(({ producerId, partitions }) => [producerId, partitions]),
+  );
+  const active = new Map<PartitionId, object[]>();
+  for (const { id, partition, epoch, nextSequence, lastTimestamp } of answer.producers ?? []) {
+    addTo(active, partition, {
+      producerId: id,
+      producerEpoch: epoch,
+      // Sequences wrap at 2^31.
+      lastSequence: (nextSequence - 1) & 0x7fff_ffff,
+      lastTimestamp,
+      currentTxnStartOffset: open.get(id)?.find((each) => each.id === partition)?.firstOffset ?? -1,
+    });
+  }
+  return active;
+}
+
+/**
+ * An operator's abort. Kafka writes a marker into one partition, and the producer can still commit
+ * the others. Here the whole transaction is aborted, and its producer is fenced.
+ */
+async function abort(marker: Marker, call: Call): Promise<MarkerResult> {
+  const { service, caller } = call;
+  // Only its producer knows whether a transaction is complete.
+  if (marker.transactionResult) return resultOfMarker(marker, () => ERROR.invalidRequest);
+  const open =
+    (await refusalHere(call)) || (await readTransactions(call, { ids: null, isOpen: true }));
+  if (typeof open === "number") return resultOfMarker(marker, () => ERROR.notLeaderOrFollower);
+  const found = open.find(({ producerId }) => producerId === marker.producerId);
+  const named = new Map(
+    marker.topics.map(({ name, partitionIndexes }) => [name, new Set(partitionIndexes)]),
+  );
+  let errorCode: number = ERROR.none;
+  if (found?.partitions.some(({ topic, partition }) => named.get(topic)?.has(partition))) {
+    const by = { producerId: marker.producerId, epoch: marker.producerEpoch };
+    const change = {
+      kind: "end",
+      id: found.id,
+      by,
+      outcome: "abort",
+      raisesEpoch: true,
+      commits: [],
+    } as const;
+    const result =
+      service.access.refusalOfAct(caller, clusterNeed("alter")) ??
+      (await service.node.transact(caller, change));
+    // After this code alone the tool asks again.
+    if ("code" in result)
+      errorCode = isRetried(codeOf(result)) ? ERROR.notLeaderOrFollower : codeOf(result);
+  }
+  return resultOfMarker(
+    marker,
+    (name, partition) =>
+      errorCode ||
+      ("code" in service.node.partition({ name, partition })
+        ? ERROR.unknownTopicOrPartition
+        : ERROR.none),
+  );
+}
+
+function resultOfMarker(
+  { producerId, topics }: Marker,
+  errorIn: (topic: string, partition: number) => number,
+): MarkerResult {
+  return {
+    producerId,
+    topics: topics.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: partitionIndexes.map((partitionIndex) => ({
+        partitionIndex,
+        errorCode: errorIn(name, partitionIndex),
+      })),
+    })),
+  };
+}
+
+function addTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {
+  const list = lists.get(key) ?? [];
+  list.push(item);
+  lists.set(key, list);
+}

@@ -1,0 +1,63 @@
+// Converts the settings of a topic to and from their message. A setting that is left out is null in
+// the message, and a limit that is null is 0 there.
+
+import type { TopicSettings } from "../../core/entries/topics.ts";
+import * as messages from "./generated/messages.ts";
+
+type Settings = Partial<TopicSettings>;
+type WithSettings<Message, New> = Omit<Message, "settings"> & { readonly settings: New };
+
+/** For these settings, 0 stands for null. */
+const LIMITS = [
+  "retentionMs",
+  "retentionBytes",
+  "recordBytesMax",
+  "localRetentionMs",
+  "localRetentionBytes",
+] as const;
+const TIMES = ["compactAfterMs", "tombstoneMs"] as const;
+
+const CLEANUPS: Readonly<Record<messages.Cleanup, Settings["cleanup"]>> = {
+  unspecified: undefined,
+  delete: "delete",
+  compact: "compact",
+  compact_delete: "compact,delete",
+};
+
+const OFFLOADS: Readonly<Record<messages.Offload, Settings["offload"]>> = {
+  unspecified: undefined,
+  on: true,
+  off: false,
+  default: null,
+};
+
+/** Returns the message with its `settings` as they are sent. */
+export function settingsToWire<Message extends { readonly settings: Settings }>(
+  message: Message,
+): WithSettings<Message, messages.TopicSettings> {
+  const { settings } = message;
+  const limits = LIMITS.map((name) => {
+    const value = settings[name];
+    return [name, value === undefined ? null : (value ?? 0)];
+  });
+  const times = TIMES.map((name) => [name, settings[name] ?? null]);
+  const choices = {
+    cleanup: messages.Cleanup.find((word) => CLEANUPS[word] === settings.cleanup) ?? "unspecified",
+    offload: messages.Offload.find((word) => OFFLOADS[word] === settings.offload) ?? "unspecified",
+  };
+  return { ...message, settings: { ...Object.fromEntries([...limits, ...times]), ...choices } };
+}
+
+/** Returns the message with only those `settings` that were sent. */
+export function settingsFromWire<
+  Message extends { readonly settings: messages.TopicSettings | null },
+>(message: Message): WithSettings<Message, Settings> {
+  const wire = message.settings ?? messages.TopicSettings.empty;
+  const all = [
+    ...LIMITS.map((name) => [name, wire[name] === 0 ? null : (wire[name] ?? undefined)]),
+    ...TIMES.map((name) => [name, wire[name] ?? undefined]),
+    ["cleanup", CLEANUPS[wire.cleanup]],
+    ["offload", OFFLOADS[wire.offload]],
+  ];
+  return { ...message, settings: Object.fromEntries(all.filter(([, sent]) => sent !== undefined)) };
+}

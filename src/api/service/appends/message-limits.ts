@@ -1,0 +1,114 @@
+// How large an append may be. A topic's own limit comes first, then the cluster's, then the node's.
+// Cairn's API counts the bytes of each record. Kafka's counts those of a batch, after compression.
+
+import { AGEING_LEVEL } from "../../../core/base/features.ts";
+import { after, type Instant, type Micros, millis } from "../../../core/base/ids.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../../core/entries/entry.ts";
+import {
+  kafkaBytesMaxOf,
+  MESSAGE_BYTES_MAX,
+  type TopicSettings,
+} from "../../../core/entries/topics.ts";
+import type { NodeStatus } from "../../../core/ports/client-requests.ts";
+import type { Clock } from "../../../core/ports/clock.ts";
+
+export interface BatchBounds {
+  /** The largest record: its value, key and headers together. */
+  readonly recordBytesMax: number;
+  /** The largest body of a batch, compressed and decompressed. */
+  readonly batchBytesMax: number;
+}
+
+export interface NodeBounds extends BatchBounds {
+  /** How far topics and the cluster can raise `batchBytesMax`; absent: not at all. */
+  readonly raisedBytesMax?: number;
+}
+
+/** Kafka's limit on a batch is 1 MiB and these bytes, its offset and length. */
+const LOG_OVERHEAD_BYTES = 12;
+/** A Kafka batch of one record is at most this much longer than the record, with few headers. */
+const KAFKA_FRAMING_BYTES = 1024;
+/** A batch has room for the largest record and this much. */
+const SLACK_BYTES = 1024 * 1024;
+/** PERF: every append needs the cluster's limit, and each status is a new object. */
+const CACHED: Micros = millis(100);
+
+interface Node {
+  status(): NodeStatus | null;
+  largestLimit(): number;
+}
+
+export class MessageLimits {
+  readonly #own: NodeBounds;
+  readonly #node: Node;
+  readonly #clock: Pick<Clock, "now">;
+  #usual: BatchBounds;
+  #raisedBytesMax: number;
+  #clusterBytes = 0;
+  #until = 0 as Instant;
+
+  constructor(own: NodeBounds, node: Node, clock: Pick<Clock, "now">) {
+    this.#own = own;
+    this.#node = node;
+    this.#clock = clock;
+    this.#usual = own;
+    this.#raisedBytesMax = own.batchBytesMax;
+  }
+
+  /** Reads the cluster's setting and feature level again. Call it before a refusal. */
+  refresh(): void {
+    const { featureLevel = 0, settings } = this.#node.status() ?? {};
+    const { batchBytesMax, raisedBytesMax = batchBytesMax } = this.#own;
+    // COMPAT 0.1c: it would close its link to a leader that sends a larger entry.
+    this.#raisedBytesMax = featureLevel < AGEING_LEVEL ? batchBytesMax : raisedBytesMax;
+    this.#clusterBytes = settings?.["topic-message-bytes"] ?? 0;
+    this.#usual = this.#clusterBytes === 0 ? this.#own : this.#boundsFor(this.#clusterBytes);
+    this.#until = after(this.#clock.now(), CACHED);
+  }
+
+  /** The limits in Cairn's API. */
+  of(settings: TopicSettings | undefined): BatchBounds {
+    if (this.#clock.now() >= this.#until) this.refresh();
+    if (settings === undefined) return this.#usual;
+    if (settings.recordBytesMax !== null) return this.#boundsFor(settings.recordBytesMax);
+    const kafka = kafkaBytesMaxOf(settings) ?? 0;
+    return kafka > this.#usual.recordBytesMax ? this.#boundsFor(kafka) : this.#usual;
+  }
+
+  /** The largest batch of a Kafka producer, as it is sent. */
+  kafkaBytesMax(settings: TopicSettings | undefined): number {
+    if (this.#clock.now() >= this.#until) this.refresh();
+    const usual = this.#clusterBytes || this.#own.recordBytesMax + LOG_OVERHEAD_BYTES;
+    const raised = (settings?.recordBytesMax ?? 0) + KAFKA_FRAMING_BYTES;
+    const given = settings && kafkaBytesMaxOf(settings);
+    return given ?? (settings?.recordBytesMax ? Math.max(usual, raised) : usual);
+  }
+
+  /** The most that such a batch may decompress to. Compression cannot make that too large for a frame. */
+  get unpackedBytesMax(): number {
+    return Math.min(this.#raisedBytesMax, MESSAGE_BYTES_MAX + SLACK_BYTES / 2);
+  }
+
+  /** The node takes a batch above its own limit only if the draft names the level that this needs. */
+  marked(draft: Draft): Draft {
+    const bytes = Math.max(draft.bytes.length - FRAME_HEADER_BYTES, draft.rawLength);
+    const isRaised =
+      bytes > this.#own.batchBytesMax && this.#raisedBytesMax > this.#own.batchBytesMax;
+    return isRaised ? { ...draft, featureLevel: AGEING_LEVEL } : draft;
+  }
+
+  /** The largest batch that any topic takes; 0 if none takes more than the node. It looks at every topic. */
+  largestBatch(): number {
+    this.refresh();
+    const largest = Math.max(this.#clusterBytes, this.#node.largestLimit());
+    const { batchBytesMax } = this.#boundsFor(largest);
+    return batchBytesMax > this.#own.batchBytesMax ? batchBytesMax : 0;
+  }
+
+  #boundsFor(limit: number): BatchBounds {
+    const { recordBytesMax: nodeRecord, batchBytesMax: nodeBatch } = this.#own;
+    const wanted = Math.min(limit, MESSAGE_BYTES_MAX);
+    const batchBytesMax = Math.max(nodeBatch, Math.min(wanted + SLACK_BYTES, this.#raisedBytesMax));
+    return { recordBytesMax: Math.min(wanted, Math.max(nodeRecord, batchBytesMax)), batchBytesMax };
+  }
+}

@@ -1,0 +1,609 @@
+// The service behind the gRPC and REST servers: checks access first, then the request, and asks the
+// node (node-requests.ts). It has no transport and no timers.
+
+import type { Fault } from "../../core/base/faults.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../../core/base/features.ts";
+import { after, type Instant, type Micros, millis, type Offset } from "../../core/base/ids.ts";
+import type { FetchedBatch } from "../../core/entries/joining/joined-batch.ts";
+import { DEFAULT_TOPIC, type TopicPlace } from "../../core/entries/topics.ts";
+import type { NodeHost } from "../../core/node/ports.ts";
+import type { Authorizer } from "../../core/ports/authorizer.ts";
+import type {
+  Answer,
+  MemberInfo,
+  MembershipChange,
+  NodeStatus,
+  PartitionEntries,
+} from "../../core/ports/client-requests.ts";
+import type { Clients } from "../../core/ports/clients.ts";
+import type { Clock } from "../../core/ports/clock.ts";
+import type { Packing } from "../../core/ports/packing.ts";
+import type { Telemetry } from "../../core/ports/telemetry.ts";
+import type { AppendRequest, ReadRequest, TopicTarget } from "../proto/rpc-messages.ts";
+import {
+  ACCESS,
+  Access,
+  DESCRIBE,
+  type Need,
+  needFor,
+  PRODUCE,
+  transactionNeed,
+} from "./access.ts";
+import { type AdmittedBatch, BatchAdmission } from "./appends/batch-admission.ts";
+import { type BeforeTurn, GatheredRecords } from "./appends/gathered-records.ts";
+import { MessageLimits, type NodeBounds } from "./appends/message-limits.ts";
+import { type ProduceSink, ProduceStream } from "./appends/produce-stream.ts";
+import type { Caller } from "./caller.ts";
+import type { Respond } from "./in-flight.ts";
+import {
+  type AppendConditions,
+  type Faulted,
+  type Fetched,
+  faulted,
+  NO_TIMEOUT,
+  NodeRequests,
+  notLeaderOf,
+  type Tail,
+} from "./node-requests.ts";
+import { CATCH_UP, Readiness } from "./readiness.ts";
+import { type Batches, BatchReads, type BatchSink, endOf } from "./reads/batch-reads.ts";
+import { type FetchSink, FetchStream, type FetchStreams } from "./reads/fetch-stream.ts";
+import { type ConsumedRecord, recordsInParts, recordsOf } from "./reads/records.ts";
+import { AdminRequests } from "./requests/admin.ts";
+import { BackupRequests } from "./requests/backups.ts";
+import { CursorRequests } from "./requests/cursors.ts";
+import { GroupRequests } from "./requests/groups.ts";
+import { type DirectStore, OffloadRequests } from "./requests/offload.ts";
+import { RightRequests } from "./requests/rights.ts";
+import { SettingRequests } from "./requests/settings.ts";
+import { TopicRequests } from "./requests/topics.ts";
+import { TransactionRequests } from "./requests/transactions.ts";
+import { RightsLease } from "./rights/lease.ts";
+import { AppendPlaces, placeOf } from "./topic-places.ts";
+
+export interface LogServiceOptions extends NodeBounds {
+  /** Requests without an answer. As many more may wait for records. */
+  readonly requestsMax: number;
+  /** Bytes of appends without an answer. */
+  readonly appendBytesMax: number;
+  /** Bytes of appends that the node gets at once; further ones wait. */
+  readonly proposedBytesMax: number;
+  /**
+   * The timeout of appends and reads. For CheckTail, and thus for linearizable reads, the client's
+   * own deadline counts instead, if it has one.
+   */
+  readonly requestTimeout: Micros;
+  /** The most bytes of one fetch of a stream. A larger single entry is fetched, too. */
+  readonly fetchBytesMax: number;
+  /** The memory of all responses that clients have not read. */
+  readonly responseBytesMax: number;
+  /** The most that a Read may ask for. */
+  readonly readBytesMax: number;
+  /** The longest that a Read may wait at the end of the log. */
+  readonly maxWaitMsMax: number;
+  /** Requests in flight of one produce stream. */
+  readonly produceWindowMax: number;
+  /** The subject of connections without TLS; null refuses them. */
+  readonly anonymousSubject: string | null;
+  /** How the node reads its index, for `cairn status`: mmap or file. */
+  readonly indexKind: string;
+}
+
+export type Appended = Extract<Answer, { kind: "appended" }>;
+export type Consumed = { readonly kind: "consumed"; readonly record: ConsumedRecord };
+export type Servers = { readonly kind: "servers"; readonly servers: readonly MemberInfo[] };
+
+/** Receives the records of a consume stream. */
+export interface ConsumeSink {
+  /**
+   * Returns null if more can be written at once. Otherwise the promise resolves when more can be
+   * written, or when the client is gone.
+   */
+  write(records: readonly ConsumedRecord[]): Promise<void> | null;
+}
+
+export interface LogServicePorts {
+  readonly authorizer: Authorizer;
+  readonly clock: Pick<Clock, "now" | "wall">;
+  readonly packing: Packing;
+  /** Receives the audit log: denials and administrative calls. */
+  readonly telemetry: Telemetry;
+  /** Without it, orphans cannot be searched. */
+  readonly store?: DirectStore | null;
+  /** Without it, each single record becomes an entry at once. */
+  readonly beforeTurn?: BeforeTurn;
+}
+
+/** How long the id of the node's cluster is cached. */
+const CLUSTER_CACHED: Micros = millis(100);
+
+const NO_CONDITIONS: AppendRequest = {
+  records: [],
+  gzip: null,
+  producerId: 0,
+  epoch: 0,
+  sequence: 0,
+  expectedEndOffset: null,
+  fencingToken: null,
+};
+
+const TOO_MUCH_TO_UNPACK: Fault = {
+  code: "overloaded",
+  what: "compressed batches that arrive together",
+  retryAfterMs: 0,
+};
+
+/** Many short gzip batches may arrive in one turn. They decompress to at most this between two answers. */
+const TURN_UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
+
+export class LogService implements Clients {
+  readonly #options: LogServiceOptions;
+  readonly #access: Access;
+  readonly #clock: Pick<Clock, "now" | "wall">;
+  readonly #node: NodeRequests;
+  readonly #batchReads: BatchReads;
+  readonly #streams: FetchStreams;
+  readonly #admission: BatchAdmission;
+  readonly #gathered: GatheredRecords;
+  readonly telemetry: Telemetry;
+  readonly limits: MessageLimits;
+  readonly cursors: CursorRequests;
+  readonly topics: TopicRequests;
+  readonly settings: SettingRequests;
+  readonly rights: RightRequests;
+  readonly groups: GroupRequests;
+  readonly transactions: TransactionRequests;
+  readonly admin: AdminRequests;
+  readonly offload: OffloadRequests;
+  readonly backups: BackupRequests;
+  /** Backups for this process itself, without an access check. */
+  readonly ownBackups: BackupRequests;
+  readonly #readiness: Readiness;
+  readonly #packing: Packing;
+  readonly #places = new AppendPlaces();
+  /** What the admission had decompressed when the node last had a turn. */
+  #unpackedBefore = 0;
+  #cluster: string | null = null;
+  #clusterUntil = 0 as Instant;
+
+  constructor(
+    options: LogServiceOptions,
+    { authorizer, clock, packing, telemetry, store, beforeTurn = (run) => run() }: LogServicePorts,
+  ) {
+    this.#options = options;
+    this.telemetry = telemetry;
+    this.#packing = packing;
+    this.#admission = new BatchAdmission(packing);
+    const status = () => this.#node.status();
+    const catchUp = () => this.catchUp();
+    const lease = new RightsLease({ clock, status, catchUp, views: () => this.#node.access() });
+    this.#access = new Access(authorizer, telemetry, options.anonymousSubject, ACCESS, lease);
+    this.#clock = clock;
+    const { requestTimeout, indexKind } = options;
+    const node = new NodeRequests(options, clock, this.#access, requestTimeout);
+    this.#node = node;
+    this.limits = new MessageLimits(options, node, clock);
+    this.#gathered = new GatheredRecords(node, clock, beforeTurn, options.batchBytesMax);
+    this.#batchReads = new BatchReads(options, node, packing);
+    const responseOf = (found: PartitionEntries<FetchedBatch>, bytesMax: number) => {
+      const response = this.#batchReads.batchesOf(found, bytesMax);
+      return response.kind === "fault" ? response.fault : response;
+    };
+    this.#streams = {
+      node,
+      access: this.#access,
+      bytesMax: options.fetchBytesMax,
+      responseOf,
+      open: new Set(),
+      subscriptions: 0,
+    };
+    this.cursors = new CursorRequests(node, this.#access);
+    this.topics = new TopicRequests(node, this.#access, this.limits);
+    this.settings = new SettingRequests(node, this.#access);
+    this.rights = new RightRequests(node, this.#access, lease);
+    this.groups = new GroupRequests(node, this.#access);
+    this.transactions = new TransactionRequests(node, this.#access, this.groups);
+    this.admin = new AdminRequests(node, this.#access, indexKind);
+    this.offload = new OffloadRequests(node, this.#access, store ?? null);
+    this.backups = new BackupRequests(node, this.#access, requestTimeout);
+    this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
+    this.#readiness = new Readiness({ status, catchUp });
+  }
+
+  /** Sets the node. It is created after the service, because it needs the service's `answer`. */
+  attach(host: NodeHost): void {
+    this.#node.attach(host);
+  }
+
+  answer(answer: Answer): void {
+    this.#unpackedBefore = this.#admission.unpackedBytes;
+    this.#node.inFlight.answer(answer);
+  }
+
+  /** For the Kafka broker, whose handlers check access and limits themselves. */
+  get node(): NodeRequests {
+    return this.#node;
+  }
+
+  get access(): Access {
+    return this.#access;
+  }
+
+  get options(): LogServiceOptions {
+    return this.#options;
+  }
+
+  /** For health checks and metrics, without an access check; null until there is a node. */
+  status(): NodeStatus | null {
+    return this.#node.status();
+  }
+
+  /** For health checks, without an access check. */
+  get isReady(): boolean {
+    return this.#readiness.poll();
+  }
+
+  /** The id of this node's cluster; null while its log is empty. */
+  get cluster(): string | null {
+    const now = this.#clock.now();
+    // PERF: every call needs it, and each status is a new object.
+    if (now >= this.#clusterUntil) {
+      this.#cluster = this.#node.status()?.founding?.id ?? null;
+      this.#clusterUntil = after(now, CLUSTER_CACHED);
+    }
+    return this.#cluster;
+  }
+
+  /** The fault for a call that is for the cluster `expected`; null if that is this node's. */
+  refusalOfCluster(expected: string): Fault | null {
+    const { cluster } = this;
+    // A node without a log may still join any cluster, which would then answer a waiting read.
+    if (cluster === null) return { code: "not-serving", state: "opening" };
+    if (cluster === expected) return null;
+    return { code: "other-cluster", cluster, expected };
+  }
+
+  /** Requests without an answer. */
+  get inFlight(): number {
+    return this.#node.inFlight.size + this.#node.reads.size;
+  }
+
+  /** Answers requests whose deadline has passed. Call it several times a second. */
+  expire(): void {
+    const now = this.#clock.now();
+    this.#unpackedBefore = this.#admission.unpackedBytes;
+    this.#node.inFlight.expire(now);
+    this.#node.reads.expire(now);
+    this.rights.lease.renew();
+  }
+
+  /** Refuses new requests and ends the consume streams; appends in flight continue. */
+  close(): void {
+    this.#gathered.append();
+    this.#node.inFlight.close();
+    this.#node.reads.close();
+    for (const stream of this.#streams.open) stream.end({ code: "not-serving", state: "stopping" });
+  }
+
+  /**
+   * Null if the client may call this method of the access table; else the fault to answer. The
+   * servers check this before they decode a request. Each request is checked again by its own
+   * method.
+   */
+  refusal(caller: Caller, method: string): Fault | null {
+    return this.#access.refusalOfMethod(caller, method);
+  }
+
+  /** Appends one record, without a producer. `value` must not change until the answer. */
+  produce(caller: Caller, value: Uint8Array): Promise<Appended | Faulted> {
+    const fault = this.#access.refusal(caller, PRODUCE);
+    if (fault !== null) return Promise.resolve({ kind: "fault", fault });
+    const { promise, respond } = promisedAppend();
+    this.#produceOne(caller, value, respond);
+    return promise;
+  }
+
+  /** Opens a stream of single records, or returns a fault if the client may not append. */
+  produceStream(
+    caller: Caller,
+    sink: ProduceSink<Offset>,
+  ): ProduceStream<Uint8Array, Offset> | Fault {
+    const refused = this.#access.refusal(caller, PRODUCE);
+    if (refused !== null) return refused;
+    const append = (value: Uint8Array, respond: Respond) => this.#produceOne(null, value, respond);
+    return this.#stream(
+      caller,
+      append,
+      ({ offset }) => offset,
+      () => this.#access.refusal(caller, PRODUCE),
+      sink,
+    );
+  }
+
+  /** Opens a stream of batches, or returns a fault if the client may not append. */
+  appendStream(
+    caller: Caller,
+    sink: ProduceSink<Appended>,
+  ): ProduceStream<AppendRequest, Appended> | Fault {
+    const append = (request: AppendRequest, respond: Respond) =>
+      this.#appendBatch(null, request, respond);
+    const refusal = (request: AppendRequest) => this.#refusalOfAppend(caller, request);
+    return this.#stream(caller, append, (appended) => appended, refusal, sink);
+  }
+
+  #stream<Request, Response>(
+    caller: Caller,
+    append: (request: Request, respond: Respond) => void,
+    answered: (appended: Appended) => Response,
+    refusal: (request: Request) => Fault | null,
+    sink: ProduceSink<Response>,
+  ): ProduceStream<Request, Response> {
+    const allowed = (request: Request, respond: Respond) => {
+      // Each request may be for another topic, and the policy may change while the stream is open.
+      const fault = refusal(request);
+      if (fault === null) append(request, respond);
+      else respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault });
+    };
+    const stream = new ProduceStream(this.#options.produceWindowMax, allowed, answered, sink);
+    caller.whenDisconnected(() => stream.abandon());
+    return stream;
+  }
+
+  /** Appends a batch as one entry. Its `records` are copied. */
+  append(caller: Caller, request: AppendRequest): Promise<Appended | Faulted> {
+    const fault = this.#refusalOfAppend(caller, request);
+    if (fault !== null) return Promise.resolve({ kind: "fault", fault });
+    const { promise, respond } = promisedAppend();
+    this.#appendBatch(caller, request, respond);
+    return promise;
+  }
+
+  /**
+   * Appends each batch as one entry; each succeeds or fails by itself. The node gets them together,
+   * so they share an fsync. A fault stands for a batch that could not be decoded.
+   */
+  async appendBatches(
+    caller: Caller,
+    requests: Iterable<AppendRequest | Fault>,
+  ): Promise<readonly (Appended | Faulted)[] | Faulted> {
+    const unpackedMax = this.#admission.unpackedBytes + this.#options.batchBytesMax;
+    const results = await this.#node.gather(requests, (request, respond) => {
+      if ("code" in request) return request;
+      if (this.#admission.unpackedBytes > unpackedMax) return TOO_MUCH_TO_UNPACK;
+      const fault = this.#refusalOfAppend(caller, request);
+      if (fault === null) this.#appendBatch(null, request, respond);
+      return fault;
+    });
+    // Resolvers and proxies see only the status of the call.
+    const isMisrouted = results.every(
+      (one) => one.kind === "fault" && one.fault.code === "not-leader",
+    );
+    return isMisrouted && results[0]?.kind === "fault" ? results[0] : results;
+  }
+
+  /** The linearizable end of a partition. */
+  checkTail(caller: Caller, topic?: TopicTarget): Promise<Tail | Faulted> {
+    const fault = this.#access.refusalOfTopic(caller, topic?.name ?? DEFAULT_TOPIC);
+    if (fault !== null) return Promise.resolve({ kind: "fault", fault });
+    return this.#node.tail(caller, placeOf(topic));
+  }
+
+  /** Reads batches as they are in the log. */
+  read(caller: Caller, request: ReadRequest): Promise<Batches | Faulted> {
+    return this.#ifAllowed(caller, needFor(request.topic, "read"), () => {
+      return this.#batchReads.read(caller, request);
+    });
+  }
+
+  /**
+   * Streams batches, and waits for new ones. Resolves with null at the requested end, or with the
+   * fault that ended the stream.
+   */
+  readStream(caller: Caller, request: ReadRequest, sink: BatchSink): Promise<Fault | null> {
+    const refused = this.#access.refusal(caller, needFor(request.topic, "read"));
+    if (refused !== null) return Promise.resolve(refused);
+    return this.#batchReads.stream(caller, request, sink);
+  }
+
+  /** Opens a stream that reads many partitions. Access is checked for each of them. */
+  fetchStream(caller: Caller, sink: FetchSink): FetchStream {
+    return new FetchStream(this.#streams, caller, sink);
+  }
+
+  /**
+   * Reads one committed record of this node's log; the next one if compaction or a transaction has
+   * left none at `offset`.
+   */
+  async consume(caller: Caller, offset: number, topic?: TopicTarget): Promise<Consumed | Faulted> {
+    const place = this.#placeToConsume(caller, topic);
+    if ("code" in place) return { kind: "fault", fault: place };
+    let answer: Fetched;
+    for (let from = offset as Offset; ; ) {
+      // With one byte as the limit, only one entry is fetched.
+      const request = { from, bytesMax: 1, wait: false, topic: place };
+      const fetched = await this.#node.fetchRecords(caller, request);
+      if (fetched.kind !== "fetched") return fetched;
+      answer = fetched;
+      const first = Math.max(offset, answer.startOffset);
+      for (const entry of answer.entries) {
+        const records = recordsOf(entry, first, this.#packing);
+        if (!Array.isArray(records)) return { kind: "fault", fault: records };
+        const record = records[0];
+        if (record !== undefined) return { kind: "consumed", record };
+      }
+      const last = answer.entries.at(-1);
+      if (last?.isCompacted !== true) break;
+      from = endOf(last) as Offset;
+    }
+    const { startOffset, endOffset } = answer;
+    const fault: Fault = { code: "offset-out-of-range", offset, startOffset, endOffset };
+    return { kind: "fault", fault };
+  }
+
+  /** The partition to read, or why the client may not read it. */
+  #placeToConsume(caller: Caller, topic: TopicTarget | undefined): TopicPlace | Fault {
+    return this.#access.refusal(caller, needFor(topic, "read")) ?? placeOf(topic);
+  }
+
+  /**
+   * Reads committed records from `offset` on. Without a `limit` it waits for new ones until the
+   * client goes away. With one it ends with null after so many records, or at the current end of
+   * the log. Only one fetch is in flight or being written, so that a stalled client costs the
+   * memory of one.
+   */
+  async consumeStream(
+    caller: Caller,
+    offset: number,
+    sink: ConsumeSink,
+    limit: number | null = null,
+    topic?: TopicTarget,
+  ): Promise<Fault | null> {
+    const place = this.#placeToConsume(caller, topic);
+    if ("code" in place) return place;
+    const { fetchBytesMax } = this.#options;
+    let from = offset;
+    let left = limit ?? Number.POSITIVE_INFINITY;
+    // A function of its own, so that no variable keeps an answer while the next fetch waits.
+    const sendMore = async (): Promise<Fault | null | "more"> => {
+      if (left === 0) return null;
+      if (limit !== null) {
+        const end = await this.#node.bounds(caller, place);
+        if ("code" in end) return end;
+        if (from === end.endOffset) return null;
+      }
+      const request = { from: from as Offset, bytesMax: fetchBytesMax, wait: limit === null };
+      const answer = await this.#node.fetchRecords(caller, { ...request, topic: place });
+      if (answer.kind !== "fetched") return answer.fault;
+      const first = Math.max(from, answer.startOffset);
+      for (const records of recordsInParts(answer.entries, first, this.#packing)) {
+        if (!Array.isArray(records)) return records;
+        if (caller.isGone || left === 0) break;
+        const wanted = records.length > left ? records.slice(0, left) : records;
+        left -= wanted.length;
+        const stalled = sink.write(wanted);
+        if (stalled !== null) await stalled;
+      }
+      const last = answer.entries.at(-1);
+      if (last === undefined) return null;
+      from = answer.nextOffset ?? endOf(last);
+      return "more";
+    };
+    while (!caller.isGone) {
+      const end = await sendMore();
+      if (end !== "more") return end;
+    }
+    return { code: "cancelled" };
+  }
+
+  /** For the node's own discovery, without an access check. Null once the change is committed. */
+  async changeMembership(change: MembershipChange): Promise<Fault | null> {
+    // The node itself ends a change that makes no progress.
+    const answer = await this.#node.ask(null, { kind: "change-membership", change }, NO_TIMEOUT);
+    return answer.kind === "fault" ? answer.fault : null;
+  }
+
+  /** For a leader that is about to stop. Null once another voter leads. */
+  async handOver(within: Micros): Promise<Fault | null> {
+    const answer = await this.#node.ask(null, { kind: "transfer-leadership", to: null }, within);
+    return answer.kind === "fault" ? answer.fault : null;
+  }
+
+  /** Resolves with true once this node has everything that was committed at the call. */
+  async catchUp(): Promise<boolean> {
+    const request = { kind: "check-tail", within: CATCH_UP } as const;
+    return (await this.#node.ask(null, request, CATCH_UP)).kind !== "fault";
+  }
+
+  /** The members as this node knows them. */
+  getServers(caller: Caller): Servers | Faulted {
+    const refused = this.#access.refusal(caller, DESCRIBE);
+    if (refused !== null) return { kind: "fault", fault: refused };
+    return { kind: "servers", servers: this.#node.status()?.members ?? [] };
+  }
+
+  #ifAllowed<Result>(
+    caller: Caller,
+    need: Need,
+    run: () => Promise<Result | Faulted>,
+  ): Promise<Result | Faulted> {
+    const fault = this.#access.refusal(caller, need);
+    return fault === null ? run() : Promise.resolve({ kind: "fault", fault });
+  }
+
+  #refusalOfAppend(caller: Caller, { topic, transactionId }: AppendRequest): Fault | null {
+    const fault = this.#access.refusal(caller, needFor(topic, "write"));
+    if (fault !== null || transactionId === undefined) return fault;
+    return this.#access.refusal(caller, transactionNeed(transactionId));
+  }
+
+  #produceOne(caller: Caller | null, value: Uint8Array, respond: Respond): void {
+    // These records are for `default`, which has no limit of its own.
+    const { recordBytesMax } = this.limits.of(undefined);
+    if (value.length <= Math.min(recordBytesMax, this.#options.recordBytesMax))
+      this.#gathered.add(caller, value, respond);
+    else this.#appendBatch(caller, { ...NO_CONDITIONS, records: [{ value }] }, respond);
+  }
+
+  /** Only the leader knows the present limits, so only it refuses an append for its size. */
+  #admit(request: AppendRequest, place: TopicPlace): AdmittedBatch | Fault {
+    const unpackedBytes = this.#admission.unpackedBytes - this.#unpackedBefore;
+    if (request.gzip !== null && unpackedBytes > TURN_UNPACKED_BYTES_MAX) return TOO_MUCH_TO_UNPACK;
+    const found = this.#node.partition({ name: place.name, partition: 0 });
+    const settings = "code" in found ? undefined : found.settings;
+    const bounds = this.limits.of(settings);
+    const admitted = this.#admission.batch(request, this.#clock.wall(), bounds);
+    if (!("code" in admitted)) return admitted;
+    const status = this.#node.status();
+    // The cluster may have reached a level that this node has not heard of.
+    if (status === null || status.featureLevelMax < AGEING_LEVEL) return admitted;
+    if (status.role !== "leader") return notLeaderOf(status);
+    this.limits.refresh();
+    const fresh = this.limits.of(settings);
+    if (fresh.recordBytesMax === bounds.recordBytesMax) return admitted;
+    return this.#admission.batch(request, this.#clock.wall(), fresh);
+  }
+
+  #appendBatch(caller: Caller | null, request: AppendRequest, respond: Respond): void {
+    // Appends get their offsets in the order in which they arrive.
+    this.#gathered.append();
+    const place = this.#places.of(request);
+    if ("code" in place) {
+      respond({ kind: "fault", requestId: this.#node.inFlight.nextId(), fault: place });
+      return;
+    }
+    const admitted = this.#admit(request, place);
+    if ("code" in admitted) {
+      const refuse = (fault: Fault | null) =>
+        this.#node.append(caller, fault ?? admitted, {}, respond);
+      const mayBeRaised =
+        admitted.code === "record-too-large" &&
+        (this.#node.status()?.featureLevelMax ?? 0) >= AGEING_LEVEL;
+      if (mayBeRaised) void this.#node.confirmSettings(caller, place.name).then(refuse);
+      else refuse(null);
+      return;
+    }
+    const { recordBytes, isKeyed } = admitted.facts;
+    const { fencingToken, transactionId: id } = request;
+    const expectedEndOffset = request.expectedEndOffset as Offset | null;
+    let draft = this.limits.marked(admitted.draft);
+    let conditions: AppendConditions = { expectedEndOffset, topic: place, recordBytes, isKeyed };
+    if (fencingToken !== null) conditions = { fencingToken, ...conditions };
+    if (id !== undefined) {
+      draft = { transaction: "records", featureLevel: KAFKA_LEVEL, ...draft };
+      conditions = { transaction: { id, isImplicit: true }, ...conditions };
+    }
+    this.#node.append(caller, draft, conditions, respond);
+  }
+}
+
+/**
+ * The answer to an append, and the function that gives it. PERF: functions that are made next to a
+ * request keep its records in memory until the answer, and V8 then copies them in each collection.
+ */
+function promisedAppend(): { promise: Promise<Appended | Faulted>; respond: Respond } {
+  let respond: Respond = () => undefined;
+  const promise = new Promise<Appended | Faulted>((resolve) => {
+    respond = (answer) => resolve(answer.kind === "appended" ? answer : faulted(answer));
+  });
+  return { promise, respond };
+}

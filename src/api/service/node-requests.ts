@@ -1,0 +1,424 @@
+// Requests to the node, for all parts of the service. Each has a deadline, and is cancelled if its
+// client goes away. Except for reads, which are checked again when the records are there, access is
+// checked before a request comes here.
+
+import { assert } from "../../core/base/assert.ts";
+import type { Fault } from "../../core/base/faults.ts";
+import { after, type Instant, type Micros, millis, type RequestId } from "../../core/base/ids.ts";
+import { controlDraft } from "../../core/entries/control.ts";
+import type { Control, Draft, Entry } from "../../core/entries/entry.ts";
+import type { PartitionInfo, TopicPlace } from "../../core/entries/topics.ts";
+import {
+  type ProducerChange,
+  type ProducerEpoch,
+  validateChange,
+} from "../../core/entries/transactions.ts";
+import type { OffloadStatus } from "../../core/node/offload/status.ts";
+import type { NodeHost } from "../../core/node/ports.ts";
+import type {
+  Answer,
+  ClientRequest,
+  FetchedPart,
+  FetchPart,
+  NodeStatus,
+  PartitionEntries,
+} from "../../core/ports/client-requests.ts";
+import { DEFAULT_PLACE } from "../../core/ports/client-requests.ts";
+import type { Clock } from "../../core/ports/clock.ts";
+import type { AccessViews } from "../../core/state/access.ts";
+import type { LimitUsage } from "../../core/state/limits.ts";
+import type { Producer } from "../../core/state/producers.ts";
+import type { FoundPartition } from "../../core/state/topic-state.ts";
+import type { Consistency } from "../proto/generated/messages.ts";
+import { type Access, needFor } from "./access.ts";
+import { isDraft } from "./appends/batch-admission.ts";
+import type { Caller, CallSpan } from "./caller.ts";
+import { InFlight, type InFlightBounds, type Respond } from "./in-flight.ts";
+import { ChargedReads } from "./memory/charged-reads.ts";
+import { ResponseMemory } from "./memory/responses.ts";
+
+export type Done = { readonly kind: "done" };
+export type Faulted = { readonly kind: "fault"; readonly fault: Fault };
+type Appended = Extract<Answer, { kind: "appended" }>;
+export type Tail = Extract<Answer, { kind: "tail" }>;
+
+type Unnumbered<Request> = Request extends ClientRequest ? Omit<Request, "requestId"> : never;
+export type NodeRequest = Unnumbered<ClientRequest>;
+
+/** The conditions of an append. */
+export type AppendConditions = Partial<
+  Omit<Extract<ClientRequest, { kind: "append" }>, "kind" | "requestId" | "draft">
+>;
+
+/** What to read. Without `topic`: the default one. */
+export type Fetch = Omit<FetchPart, "topic"> & { readonly topic?: TopicPlace };
+export type Fetched = { readonly kind: "fetched" } & PartitionEntries;
+
+export const NO_TIMEOUT: Micros = Number.POSITIVE_INFINITY as Micros;
+/** Even if the client's deadline is later. */
+const TAIL_TIMEOUT_MAX: Micros = millis(600_000);
+/** How long a read past this member's end waits for it to catch up. */
+const CATCH_UP_MAX: Micros = millis(1000);
+/** The node has not opened its log yet. */
+export const OPENING: Fault = { code: "not-serving", state: "opening" };
+const SETTINGS_CHANGED: Fault = {
+  code: "overloaded",
+  what: "the settings have just changed",
+  retryAfterMs: 10,
+};
+/** The faults that say that something does not exist. */
+const ABSENT: ReadonlySet<Fault["code"]> = new Set([
+  "unknown-topic",
+  "unknown-partition",
+  "topic-deleted",
+  "cursor-not-found",
+  "group-not-found",
+]);
+
+export class NodeRequests {
+  readonly inFlight: InFlight;
+  readonly memory: ResponseMemory;
+  readonly reads: ChargedReads;
+  readonly #clock: Pick<Clock, "now" | "wall">;
+  readonly #access: Access;
+  /** The timeout of requests without one of their own. */
+  readonly timeout: Micros;
+  #host: NodeHost | null = null;
+
+  constructor(
+    bounds: InFlightBounds & { readonly responseBytesMax: number },
+    clock: Pick<Clock, "now" | "wall">,
+    access: Access,
+    timeout: Micros,
+  ) {
+    this.inFlight = new InFlight(bounds);
+    this.memory = new ResponseMemory(bounds.responseBytesMax, clock);
+    this.reads = new ChargedReads(this.inFlight, this.memory, ({ topic, from, notBefore }) => {
+      const found = this.partition(topic);
+      if ("code" in found || notBefore !== undefined) return 0;
+      return from < (found.offloaded?.localStart ?? 0) ? 0 : found.stableOffset - from;
+    });
+    this.#clock = clock;
+    this.#access = access;
+    this.timeout = timeout;
+  }
+
+  attach(host: NodeHost): void {
+    this.#host = host;
+    this.inFlight.attach(host);
+  }
+
+  /** Makes the node release what it holds for a request, also after its answer. */
+  release(requestId: RequestId): void {
+    this.inFlight.release(requestId);
+  }
+
+  /** Null until there is a node. */
+  status(): NodeStatus | null {
+    return this.#host?.status() ?? null;
+  }
+
+  /** Much cheaper than `status`. Null unless the node takes part in Raft. */
+  raft(): Pick<NodeStatus, "role" | "term"> | null {
+    return this.#host?.raft() ?? null;
+  }
+
+  offload(): OffloadStatus | null {
+    return this.#host?.offload() ?? null;
+  }
+
+  access(): AccessViews | null {
+    return this.#host?.access?.() ?? null;
+  }
+
+  limits(): readonly LimitUsage[] {
+    return this.#host?.limits() ?? [];
+  }
+
+  /** The caller is null for a request of a stream, which ends by itself. */
+  ask(caller: Caller | null, request: NodeRequest, timeout = this.timeout): Promise<Answer> {
+    return new Promise((resolve) => {
+      const requestId = this.inFlight.nextId();
+      this.#send(caller, { requestId, ...request }, after(this.#clock.now(), timeout), resolve);
+    });
+  }
+
+  /** Appends an entry, and passes the answer to `respond`. */
+  append(
+    caller: Caller | null,
+    draft: Draft | Fault,
+    conditions: AppendConditions,
+    respond: Respond,
+  ): void {
+    const requestId = this.inFlight.nextId();
+    if (!isDraft(draft)) {
+      respond({ kind: "fault", requestId, fault: draft });
+      return;
+    }
+    const anywhere = { kind: "append", requestId, draft, expectedEndOffset: null } as const;
+    const request: ClientRequest = Object.assign(anywhere, conditions);
+    this.#send(caller, request, after(this.#clock.now(), this.timeout), respond);
+  }
+
+  /** Appends an entry with one record for each of several requests. */
+  appendForMany(draft: Draft, respond: Respond): void {
+    const requestId = this.inFlight.nextId();
+    const request: ClientRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
+    this.inFlight.ask(request, after(this.#clock.now(), this.timeout), respond, draft.count);
+  }
+
+  /**
+   * The results of many appends, in their order, without a promise for each. `append` refuses with
+   * a fault, or returns null and has `respond` called.
+   */
+  gather<Request>(
+    requests: Iterable<Request>,
+    append: (request: Request, respond: Respond) => Fault | null,
+  ): Promise<(Appended | Faulted)[]> {
+    return new Promise((resolve) => {
+      const results: (Appended | Faulted)[] = [];
+      let count = 0;
+      // The loop counts as one, because an answer may come before it ends.
+      let open = 1;
+      for (const request of requests) {
+        const nth = count++;
+        const respond = (answer: Answer | Faulted) => {
+          results[nth] =
+            answer.kind === "appended" ? answer : { kind: "fault", fault: faultOf(answer) };
+          if (--open === 0) resolve(results);
+        };
+        open++;
+        const fault = append(request, respond);
+        if (fault !== null) respond({ kind: "fault", fault });
+      }
+      if (--open === 0) resolve(results);
+    });
+  }
+
+  /** Appends a control entry. */
+  async change(
+    caller: Caller,
+    control: Control,
+    conditions: AppendConditions = {},
+  ): Promise<Done | Faulted> {
+    const draft = controlDraft(control, this.#clock.wall());
+    const request = { kind: "append", draft, expectedEndOffset: null, ...conditions } as const;
+    const answer = await this.ask(caller, request);
+    return doneIf(answer, "appended");
+  }
+
+  /** Changes a transaction. Returns the epoch that its producer uses from now on. */
+  async transact(
+    caller: Caller,
+    change: ProducerChange,
+    isImplicit = true,
+  ): Promise<ProducerEpoch | Fault> {
+    const what = validateChange(change);
+    if (what !== null) return { code: "malformed", what };
+    const draft = controlDraft({ kind: "transaction", change }, this.#clock.wall());
+    const transaction = { id: change.id, isImplicit };
+    const answer = await this.ask(caller, {
+      kind: "append",
+      draft,
+      expectedEndOffset: null,
+      transaction,
+    });
+    return (answer.kind === "appended" ? answer.producer : null) ?? faultOf(answer);
+  }
+
+  /** The end of a partition. Waits for the leader until the client's deadline, if it has one. */
+  async tail(caller: Caller, topic = DEFAULT_PLACE): Promise<Tail | Faulted> {
+    const within = Math.min(caller.timeout ?? this.timeout, TAIL_TIMEOUT_MAX) as Micros;
+    const answer = await this.ask(caller, { kind: "check-tail", within, topic }, within);
+    return answer.kind === "tail" ? answer : faulted(answer);
+  }
+
+  /**
+   * The same as `fetch`, but it passes over markers and aborted records. The answer has no entries
+   * only at `end`, or if a request that does not wait can get no further.
+   */
+  async fetchRecords(
+    caller: Caller,
+    request: Fetch,
+    end: number | null = null,
+    timeout?: Micros,
+  ): Promise<Fetched | Faulted> {
+    const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
+    const { notBefore: _, ...byOffset } = request;
+    for (let next = request; ; ) {
+      const left = Math.max(0, until - this.#clock.now()) as Micros;
+      const answer = await this.fetch(caller, next, left);
+      if (answer.kind !== "fetched" || answer.entries.length > 0 || answer.isHeld) return answer;
+      const { endOffset, nextOffset: from = endOffset } = answer;
+      if (from >= (end ?? Infinity) || (!request.wait && from >= endOffset)) return answer;
+      next = { ...byOffset, from };
+    }
+  }
+
+  /** Without `timeout`, a fetch that waits at the end of the log has none. */
+  async fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
+    const read = () => this.#fetch(caller, request, timeout);
+    const answer = await this.confirmed(caller, read);
+    if (answer.kind !== "fault" || !isPastEnd(answer.fault)) return answer;
+    // The record may exist, and this member may not have it yet.
+    const within = Math.min((caller.timeout ?? this.timeout) / 2, CATCH_UP_MAX) as Micros;
+    const tail = await this.ask(caller, { kind: "check-tail", within }, within);
+    // Local reads need no leader. Without one, this member's end is all that is known.
+    if (tail.kind === "tail" || this.status()?.leader === null) return read();
+    return { kind: "fault", fault: { code: "not-serving", state: "mending" } };
+  }
+
+  async #fetch(caller: Caller, request: Fetch, timeout?: Micros): Promise<Fetched | Faulted> {
+    const part = { ...request, topic: request.topic ?? DEFAULT_PLACE };
+    const usual = request.wait ? NO_TIMEOUT : this.timeout;
+    // The client has got all that it wanted of the previous answer.
+    caller.responses?.complete();
+    const result = await this.read(caller, part, timeout ?? usual);
+    if ("code" in result) return { kind: "fault", fault: result };
+    // The policy may have changed since the request was made.
+    const fault = this.#access.refusal(caller, needFor(request.topic, "read"));
+    return fault === null ? { kind: "fetched", ...result } : { kind: "fault", fault };
+  }
+
+  /** Reads one partition as far as this member has it, without a check of access. */
+  read(
+    caller: Caller,
+    part: Omit<FetchPart, "joins">,
+    timeout = this.timeout,
+  ): Promise<PartitionEntries | Fault> {
+    return new Promise((resolve) => {
+      const requestId = this.inFlight.nextId();
+      const { bytesMax } = part;
+      const request = { kind: "fetch-partitions", requestId, parts: [part], bytesMax } as const;
+      this.#send(caller, request, after(this.#clock.now(), timeout), (answer) => {
+        if (answer.kind !== "fetched-partitions") resolve(faultOf(answer));
+        else resolve((answer.parts[0] as FetchedPart<Entry>).result);
+      });
+    });
+  }
+
+  /** Where the records of a partition begin and end on this member. */
+  async bounds(caller: Caller, place: TopicPlace): Promise<PartitionInfo | Fault> {
+    const found = this.partition(place);
+    if (!("code" in found && ABSENT.has(found.code))) return found;
+    return (await this.freshen(caller, "linearizable")) ?? this.partition(place);
+  }
+
+  /** A partition as far as this member knows it. */
+  partition(place: TopicPlace): FoundPartition | Fault {
+    return this.#host?.partition(place) ?? OPENING;
+  }
+
+  /** The last batches of a producer in a partition, committed or not. */
+  producer(id: number, place: TopicPlace): Producer | undefined {
+    return this.#host?.producer?.(id, place);
+  }
+
+  /** The highest limit on a message that a topic has of its own; 0 if none has one. */
+  largestLimit(): number {
+    return this.#host?.largestLimit?.() ?? 0;
+  }
+
+  /**
+   * A member that is behind, or has just started, may not know yet what exists. So if `read` finds
+   * nothing, this member catches up and reads again.
+   */
+  async confirmed<Result extends { readonly kind: string; readonly fault?: Fault }>(
+    caller: Caller,
+    read: () => Promise<Result>,
+  ): Promise<Result | Faulted> {
+    const first = await read();
+    if (first.fault === undefined || !ABSENT.has(first.fault.code)) return first;
+    const fault = await this.freshen(caller, "linearizable");
+    return fault === null ? read() : { kind: "fault", fault };
+  }
+
+  /**
+   * Null if the settings that this leader has now for a topic and the cluster are current. A new or
+   * a deposed leader may lack a change, so it must not refuse records by them without this check.
+   */
+  async confirmSettings(caller: Caller | null, name: string): Promise<Fault | null> {
+    const read = () => {
+      const found = this.partition({ name, partition: 0 });
+      return JSON.stringify(["code" in found ? null : found.settings, this.status()?.settings]);
+    };
+    const before = read();
+    const answer = await this.ask(caller, { kind: "check-tail" });
+    if (answer.kind !== "tail") return faultOf(answer);
+    return read() === before ? null : SETTINGS_CHANGED;
+  }
+
+  /** Null once this member has everything that `consistency` demands; else why it cannot. */
+  async freshen(caller: Caller, consistency: Consistency): Promise<Fault | null> {
+    if (consistency === "linearizable") {
+      const tail = await this.tail(caller);
+      if (tail.kind === "fault") return tail.fault;
+    }
+    const status = this.status();
+    if (status === null || status.state === "opening") return OPENING;
+    if (consistency === "leader" && status.leader !== status.name) return notLeaderOf(status);
+    return null;
+  }
+
+  #send(caller: Caller | null, request: ClientRequest, deadline: Instant, respond: Respond): void {
+    if (caller === null) {
+      this.inFlight.ask(request, deadline, respond);
+      return;
+    }
+    if (caller.isGone) {
+      respond({ kind: "fault", requestId: request.requestId, fault: { code: "cancelled" } });
+      return;
+    }
+    caller.whenDisconnected(() => this.reads.cancel(request.requestId, { code: "cancelled" }));
+    const answered: Respond = (answer) => {
+      caller.whenDisconnected(null);
+      traceAppend(caller.origin.span, answer, this.#clock);
+      respond(answer);
+    };
+    if (request.kind === "fetch-partitions" && caller.responses !== null)
+      this.reads.ask(request, deadline, caller.responses, answered);
+    else this.inFlight.ask(request, deadline, answered);
+  }
+}
+
+/** Whether a read has failed because there is no record at its offset or after it. */
+export function isPastEnd(fault: Fault): fault is Extract<Fault, { code: "offset-out-of-range" }> {
+  return fault.code === "offset-out-of-range" && fault.offset >= fault.startOffset;
+}
+
+/** Records in the trace when the append was on the leader's disk, and when a majority had it. */
+export function traceAppend(
+  span: CallSpan | null,
+  answer: Answer,
+  clock: Pick<Clock, "now">,
+): void {
+  if (span === null || answer.kind !== "appended") return;
+  const { durableAt } = answer;
+  if (durableAt !== null) span.event("sync", Math.max(0, clock.now() - durableAt) as Micros);
+  span.event("replicate", 0 as Micros);
+}
+
+/** Why a request failed that has no answer of this kind. */
+export function faulted(answer: Answer | Faulted): Faulted {
+  assert(answer.kind === "fault", "the node answers what it was asked", answer.kind);
+  return answer;
+}
+
+/** The fault in an unexpected answer. A stopping node may answer with another kind. */
+export function faultOf(answer: Answer | Faulted): Fault {
+  return answer.kind === "fault" ? answer.fault : { code: "not-serving", state: "stopping" };
+}
+
+/**
+ * For a request without a result: "done" if the answer has the expected kind, or else its fault.
+ */
+export function doneIf(answer: Answer | Faulted, kind: Answer["kind"]): Done | Faulted {
+  return answer.kind === kind ? { kind: "done" } : { kind: "fault", fault: faultOf(answer) };
+}
+
+/** The answer of a follower to a request for the leader. */
+export function notLeaderOf({ name, leader, members }: NodeStatus): Fault {
+  const known = leader === name ? null : leader;
+  const address = members.find(({ id }) => id === known)?.address ?? null;
+  return { code: "not-leader", leader: known, address };
+}

@@ -1,0 +1,197 @@
+// Streams a backup: fetches it from the node part by part, as fast as the client reads, and turns
+// it into files (src/api/backup-format). Meanwhile the node keeps trimmed entries for it
+// (src/core/node/requests/backups.ts), which are released however the stream ends.
+
+import { concat } from "../../../core/base/encoding/bytes.ts";
+import type { Fault } from "../../../core/base/faults.ts";
+import type { Micros, RequestId } from "../../../core/base/ids.ts";
+import { BACKUP_TIMEOUT } from "../../../core/node/requests/backups.ts";
+import type { BackupBegun, NodeStatus } from "../../../core/ports/client-requests.ts";
+import {
+  BACKUP_STORE_BYTES,
+  type BackupPiece,
+  BackupWriter,
+  continuedPart,
+  type KnownBackup,
+  NOTHING_KNOWN,
+  UPGRADE_FILE,
+} from "../../backup-format/files.ts";
+import type { BackupFile, BackupHead } from "../../proto/generated/messages.ts";
+import { type Access, ADMIN } from "../access.ts";
+import type { Caller } from "../caller.ts";
+import { faultOf, type NodeRequests } from "../node-requests.ts";
+
+/** The size of one request to the node, and approximately of one message. */
+export const BACKUP_PART_BYTES = 256 * 1024;
+
+/** Such a client would combine the files with its earlier ones, and lose records. */
+const OLD_CLIENT: Fault = {
+  code: "malformed",
+  what: "this client is too old to continue a backup of a member with an archive: upgrade it",
+};
+
+/** One head, then for each file its bytes followed by its name, and an end. */
+export type BackupMessage =
+  | { readonly kind: "head"; readonly head: BackupHead }
+  | { readonly kind: "bytes"; readonly bytes: Uint8Array }
+  | { readonly kind: "file"; readonly file: BackupFile }
+  /** How many files were sent. A stream without an end is incomplete. */
+  | { readonly kind: "end"; readonly end: { readonly files: number } };
+
+export interface BackupSink {
+  /**
+   * Returns null if more can be written at once. Otherwise the promise resolves when more can be
+   * written, or when the client is gone.
+   */
+  write(message: BackupMessage): Promise<void> | null;
+}
+
+type BackupNode = Pick<NodeRequests, "ask" | "release" | "status">;
+
+export class BackupRequests {
+  readonly #node: BackupNode;
+  readonly #access: Pick<Access, "refusal">;
+  readonly #within: Micros;
+  readonly #storeBytes: number;
+
+  /** `within`: how long to wait for a quorum to confirm the last index of the backup. */
+  constructor(
+    node: BackupNode,
+    access: Pick<Access, "refusal">,
+    within: Micros,
+    storeBytes = BACKUP_STORE_BYTES,
+  ) {
+    this.#node = node;
+    this.#access = access;
+    this.#within = within;
+    this.#storeBytes = storeBytes;
+  }
+
+  /**
+   * Resolves with null once all was written, or with the fault that ended the backup. Leaves out
+   * what is `known` from an earlier one.
+   */
+  async stream(caller: Caller, sink: BackupSink, known = NOTHING_KNOWN): Promise<Fault | null> {
+    const refused = this.#access.refusal(caller, ADMIN);
+    if (refused !== null) return refused;
+    const within = this.#within;
+    const begun = await this.#node.ask(caller, { kind: "begin-backup", within }, BACKUP_TIMEOUT);
+    if (begun.kind !== "backup-begun") return faultOf(begun);
+    const { requestId: backupId, backup } = begun;
+    try {
+      const isIncremental = known.baseIndex > 0 || known.lastIndex > 0;
+      if (backup.summary !== undefined && isOld(known) && isIncremental) return OLD_CLIENT;
+      return await this.#send(caller, sink, backupId, backup, known);
+    } finally {
+      this.#node.release(backupId);
+    }
+  }
+
+  async #send(
+    caller: Caller,
+    sink: BackupSink,
+    backupId: RequestId,
+    backup: BackupBegun,
+    asked: KnownBackup,
+  ): Promise<Fault | null> {
+    const status = this.#node.status();
+    if (status === null) return { code: "not-serving", state: "stopping" };
+    const known = continuedPart(backup, asked);
+    const head = headOf(backup, known, status);
+    await sink.write({ kind: "head", head });
+    const writer = new BackupWriter(head, backup, this.#storeBytes, known);
+    const skips = skipsOf(backup, known);
+    let files = 0;
+    if (isOld(asked) && status.featureLevel > 0) {
+      await sink.write({ kind: "file", file: { name: UPGRADE_FILE, length: 0, crc: 0 } });
+      files++;
+    }
+    for (let isDone = false; !isDone; ) {
+      if (caller.isGone) return { code: "cancelled" };
+      const part = {
+        kind: "read-backup",
+        backupId,
+        bytesMax: BACKUP_PART_BYTES,
+        ...skips,
+      } as const;
+      const answer = await this.#node.ask(caller, part, BACKUP_TIMEOUT);
+      if (answer.kind !== "backup-part") return faultOf(answer);
+      // The policy may have changed since the stream began.
+      const fault = this.#access.refusal(caller, ADMIN);
+      if (fault !== null) return fault;
+      isDone = answer.part.kind === "end";
+      for (const message of joined(writer.take(answer.part))) {
+        if (message.kind === "file") files++;
+        await sink.write(message);
+      }
+    }
+    await sink.write({ kind: "end", end: { files } });
+    return null;
+  }
+}
+
+const isOld = ({ version = 2 }: KnownBackup): boolean => version < 2;
+
+/**
+ * The last known entry is read once more, because it contains the position that the next one
+ * follows.
+ */
+function skipsOf({ base }: BackupBegun, { baseIndex, lastIndex, framesIndex }: KnownBackup) {
+  if (framesIndex !== undefined) {
+    return { skips: { base: false, entriesBefore: lastIndex, framesTo: framesIndex } };
+  }
+  if (lastIndex === 0) return {};
+  const isBaseKnown = base !== null && base.at.index <= baseIndex;
+  return { skips: { base: isBaseKnown, entriesBefore: lastIndex } };
+}
+
+export function headOf(
+  backup: BackupBegun,
+  known: KnownBackup,
+  status: Pick<NodeStatus, "name" | "clusterId" | "members" | "founding">,
+): BackupHead {
+  const { base, cut, startOffset, term, instanceId, hasMachine, bytes } = backup;
+  const { name: node, clusterId, members } = status;
+  const address = members.find(({ id }) => id === node)?.address ?? "";
+  return {
+    node,
+    address,
+    clusterId,
+    instanceId,
+    term,
+    baseIndex: base?.at.index ?? 0,
+    lastIndex: cut.index,
+    lastTerm: cut.term,
+    startOffset,
+    endOffset: cut.endOffset,
+    hasMachine,
+    bytes,
+    founding: status.founding?.id ?? "",
+    framesIndex: known.framesIndex ?? 0,
+  };
+}
+
+/** Joins small pieces and slices large ones, to about BACKUP_PART_BYTES each. */
+export function* joined(pieces: readonly BackupPiece[]): Generator<BackupPiece, void, undefined> {
+  let waiting: Uint8Array[] = [];
+  let length = 0;
+  for (const piece of pieces) {
+    if (piece.kind === "bytes") {
+      waiting.push(piece.bytes);
+      length += piece.bytes.length;
+      if (length < BACKUP_PART_BYTES) continue;
+    }
+    yield* slices(waiting);
+    waiting = [];
+    length = 0;
+    if (piece.kind === "file") yield piece;
+  }
+  yield* slices(waiting);
+}
+
+function* slices(parts: readonly Uint8Array[]): Generator<BackupPiece, void, undefined> {
+  const bytes = concat(parts);
+  for (let at = 0; at < bytes.length; at += BACKUP_PART_BYTES) {
+    yield { kind: "bytes", bytes: bytes.subarray(at, at + BACKUP_PART_BYTES) };
+  }
+}

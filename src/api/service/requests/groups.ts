@@ -1,0 +1,270 @@
+// Requests about consumer groups: those of their members, and those of operators. A client needs
+// the right to consume as the group, and to consume each topic. log-service.ts passes the requests
+// to the node.
+
+import type { Fault } from "../../../core/base/faults.ts";
+import { type Micros, millis, type Offset, type PartitionId } from "../../../core/base/ids.ts";
+import {
+  type GroupCommit,
+  type GroupOffset,
+  validateGroupName,
+  validateOffsets,
+} from "../../../core/entries/groups.ts";
+import { type TopicPlace, validateTopicName } from "../../../core/entries/topics.ts";
+import type { GroupRequest } from "../../../core/groups/group-requests.ts";
+import type { Answer, GroupInfo, PartitionPlace } from "../../../core/ports/client-requests.ts";
+import type {
+  CommitOffsetsRequest,
+  HeartbeatRequest,
+  JoinGroupRequest,
+  LeaveGroupRequest,
+  ListGroupsRequest,
+} from "../../proto/generated/messages.ts";
+import { type Access, groupNeed, type Need, type OperationOn, topicNeed } from "../access.ts";
+import type { Caller } from "../caller.ts";
+import { type Done, doneIf, type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+
+/** What a member owns. */
+export interface Membership {
+  readonly kind: "membership";
+  readonly generation: number;
+  readonly since: number | null;
+  readonly version: number;
+  readonly partitions: readonly PartitionPlace[];
+  readonly givesUp: readonly PartitionPlace[];
+}
+
+type Groups = {
+  readonly kind: "groups";
+  readonly groups: readonly GroupInfo[];
+  readonly next: string;
+};
+type Found = Extract<Answer, { kind: "partitions" }>["partitions"];
+
+/** Later entries of the log would not change these refusals. */
+const NEED_NO_CONFIRMATION: ReadonlySet<Fault["code"]> = new Set([
+  "permission-denied",
+  "malformed",
+  "not-leader",
+]);
+
+export class GroupRequests {
+  readonly #node: NodeRequests;
+  readonly #access: Access;
+
+  constructor(node: NodeRequests, access: Access) {
+    this.#node = node;
+    this.#access = access;
+  }
+
+  async join(caller: Caller, request: JoinGroupRequest): Promise<Membership | Faulted> {
+    const { instance, topics } = request;
+    for (const topic of topics) {
+      const what = validateTopicName(topic);
+      if (what !== null) return { kind: "fault", fault: { code: "invalid-topic", topic, what } };
+      const fault = this.#access.refusal(caller, topicNeed(topic, "read"));
+      if (fault !== null) return { kind: "fault", fault };
+    }
+    return this.#member(caller, { ...request, kind: "join", instance: instance || null });
+  }
+
+  heartbeat(caller: Caller, request: HeartbeatRequest): Promise<Membership | Faulted> {
+    const { instance, released, waitMs } = request;
+    const ids = released.map(({ id }) => id as PartitionId);
+    const own = { instance: instance || null, released: ids };
+    return this.#member(caller, { ...request, kind: "heartbeat", ...own }, waitMs);
+  }
+
+  async leave(caller: Caller, request: LeaveGroupRequest): Promise<Done | Faulted> {
+    const { group, member, instance } = request;
+    const own = { kind: "leave", group, member, instance: instance || null } as const;
+    return doneIf(await this.#askAsMember(caller, own), "group-member");
+  }
+
+  async #member(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Membership | Faulted> {
+    const answer = await this.#askAsMember(caller, request, waitMs);
+    if (answer.kind !== "group-member" || answer.answer.kind !== "assigned") {
+      return { kind: "fault", fault: faultOf(answer) };
+    }
+    const { generation, since, version, givesUp } = answer.answer;
+    const { places: partitions } = answer;
+    const fault = this.#refusalOfPlaces(caller, partitions);
+    if (fault !== null) return { kind: "fault", fault };
+    const asked = new Set(givesUp);
+    const given = partitions.filter(({ id }) => asked.has(id));
+    return { kind: "membership", generation, since, version, partitions, givesUp: given };
+  }
+
+  async #askAsMember(caller: Caller, request: GroupRequest, waitMs = 0): Promise<Answer | Faulted> {
+    // The answer renews the member's lease, so it must not come from a deposed leader.
+    const fault = this.#refusal(caller, request.group) ?? (await this.confirmLeader(caller));
+    if (fault !== null) return { kind: "fault", fault };
+    const timeout = (this.#node.timeout + millis(waitMs)) as Micros;
+    return this.#node.ask(caller, { kind: "group-member", request }, timeout);
+  }
+
+  async commit(caller: Caller, request: CommitOffsetsRequest): Promise<Done | Faulted> {
+    const change = await this.checkedCommit(caller, request);
+    if ("code" in change) return { kind: "fault", fault: change };
+    return this.#node.change(caller, { kind: "group", change }, { isForward: request.forwardOnly });
+  }
+
+  /** Checks everything but the membership, which the log decides. */
+  async checkedCommit(caller: Caller, request: CommitOffsetsRequest): Promise<GroupCommit | Fault> {
+    const { group, member, generation } = request;
+    const fault = this.#refusal(caller, group);
+    if (fault !== null) return fault;
+    let offsets = await this.#checkedOffsets(caller, request);
+    if ("code" in offsets && !NEED_NO_CONFIRMATION.has(offsets.code)) {
+      // This member may not have the partition or the records yet.
+      offsets = (await this.confirmLeader(caller)) ?? (await this.#checkedOffsets(caller, request));
+    }
+    if ("code" in offsets) return offsets;
+    const what = validateOffsets(offsets);
+    if (what !== null) return { code: "malformed", what };
+    const by = member === "" ? null : { generation, member };
+    return { kind: "commit", group, by, offsets };
+  }
+
+  /** Each partition must exist, be open to the client, and have reached the offset. */
+  async #checkedOffsets(
+    caller: Caller,
+    request: CommitOffsetsRequest,
+  ): Promise<GroupOffset[] | Fault> {
+    const named: (PartitionId | TopicPlace)[] = [];
+    for (const { partition: place } of request.offsets) {
+      if (place === null) return { code: "malformed", what: "partition: missing" };
+      const { id, topic: name, partition } = place;
+      const refused = name === "" ? null : this.#access.refusal(caller, topicNeed(name, "read"));
+      if (refused !== null) return refused;
+      named.push(name === "" ? (id as PartitionId) : { name, partition });
+    }
+    const found = await this.findPartitions(caller, named);
+    return "code" in found ? found : this.#offsetsIn(caller, request, found);
+  }
+
+  #offsetsIn(caller: Caller, request: CommitOffsetsRequest, found: Found): GroupOffset[] | Fault {
+    const offsets: GroupOffset[] = [];
+    for (const [at, { partition, offset, metadata }] of request.offsets.entries()) {
+      const place = found[at] as Found[number];
+      if ("code" in place) {
+        // A member goes on with its other partitions when a topic is deleted.
+        const isLost = request.member !== "" && partition?.topic === "";
+        return isLost
+          ? { code: "partition-not-owned", partition: partition.id as PartitionId }
+          : place;
+      }
+      const { id, topic, startOffset, endOffset } = place;
+      const refused = this.#access.refusalOfUnnamed(caller, topic);
+      if (refused !== null) return refused;
+      // An offset before the start is valid: retention may overtake a reader.
+      if (offset > endOffset)
+        return { code: "offset-out-of-range", offset, startOffset, endOffset };
+      offsets.push({ partition: id, offset: offset as Offset, metadata });
+    }
+    return offsets;
+  }
+
+  /**
+   * Finds partitions for an entry that this leader will append. Checks no rights. A new leader first
+   * waits for its own commit, because until then a name may still lead to a deleted topic.
+   */
+  async findPartitions(
+    caller: Caller,
+    partitions: readonly (PartitionId | TopicPlace)[],
+  ): Promise<Found | Fault> {
+    const request = { kind: "read-partitions", partitions, isLive: true } as const;
+    let answer = await this.#node.ask(caller, request);
+    if (answer.kind === "fault" && answer.fault.code === "not-leader") {
+      const isNew = this.#node.raft()?.role === "leader";
+      const fault = isNew ? await this.confirmLeader(caller) : answer.fault;
+      if (fault !== null) return fault;
+      answer = await this.#node.ask(caller, request);
+    }
+    return answer.kind === "partitions" ? answer.partitions : faultOf(answer);
+  }
+
+  /** Null if a majority still follows this node, and it has everything that is committed. */
+  async confirmLeader(caller: Caller): Promise<Fault | null> {
+    const answer = await this.#node.ask(caller, { kind: "check-tail" });
+    return answer.kind === "tail" ? null : faultOf(answer);
+  }
+
+  /** Deleting offsets needs the same rights as setting them. */
+  async delete(caller: Caller, group: string): Promise<Done | Faulted> {
+    const refused = this.#refusal(caller, group, "delete") ?? (await this.confirmLeader(caller));
+    if (refused !== null) return { kind: "fault", fault: refused };
+    const answer = await this.#node.ask(caller, { kind: "read-groups", names: [group] });
+    const fault =
+      answer.kind === "groups"
+        ? this.#refusalOfPlaces(caller, answer.groups[0]?.offsets ?? [])
+        : faultOf(answer);
+    if (fault !== null) return { kind: "fault", fault };
+    return this.#node.change(caller, { kind: "group", change: { kind: "delete", group } });
+  }
+
+  /** The groups that the client may use, by name, with the topics that it may see. */
+  list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+    return this.#node.confirmed(caller, () => this.#list(caller, request));
+  }
+
+  async #list(caller: Caller, request: ListGroupsRequest): Promise<Groups | Faulted> {
+    const { name, consistency, from } = request;
+    const refused = name === "" ? null : this.#refusal(caller, name, "describe");
+    const fault = refused ?? (await this.#node.freshen(caller, consistency));
+    if (fault !== null) return { kind: "fault", fault };
+    const names = name === "" ? null : [name];
+    const groups: GroupInfo[] = [];
+    let next: string | undefined = from ?? "";
+    do {
+      const answer: Answer = await this.#node.ask(caller, {
+        kind: "read-groups",
+        names,
+        from: next,
+      });
+      if (answer.kind !== "groups") return { kind: "fault", fault: faultOf(answer) };
+      const visible = this.#access.filter(caller, (allows) =>
+        answer.groups.flatMap((group) => this.#visiblePart(group, allows) ?? []),
+      );
+      if ("code" in visible) return { kind: "fault", fault: visible };
+      groups.push(...visible);
+      next = answer.next;
+    } while (next !== undefined && (from === null || groups.length === 0));
+    if (name !== "" && groups.length === 0) {
+      return { kind: "fault", fault: { code: "group-not-found", group: name } };
+    }
+    // The client may not be allowed to see the next group, so it gets the lowest possible name.
+    return { kind: "groups", groups, next: next === undefined ? "" : `${groups.at(-1)?.name}\0` };
+  }
+
+  #visiblePart(group: GroupInfo, allows: (need: Need) => boolean): GroupInfo | null {
+    if (!allows(groupNeed(group.name, "describe"))) return null;
+    const known = new Map<string, boolean>();
+    const maySee = (topic: string) => {
+      if (!known.has(topic)) known.set(topic, allows(topicNeed(topic, "describe")));
+      return known.get(topic);
+    };
+    const members = group.members.map((member) => {
+      const partitions = member.partitions.filter(({ topic }) => maySee(topic));
+      return { ...member, topics: member.topics.filter(maySee), partitions };
+    });
+    const offsets = group.offsets.filter(
+      ({ topic, negative }) => maySee(topic) && negative === undefined,
+    );
+    return { ...group, members, topics: group.topics.filter(maySee), offsets };
+  }
+
+  #refusalOfPlaces(caller: Caller, places: readonly PartitionPlace[]): Fault | null {
+    for (const topic of new Set(places.map((place) => place.topic))) {
+      const fault = this.#access.refusalOfUnnamed(caller, topic);
+      if (fault !== null) return fault;
+    }
+    return null;
+  }
+
+  #refusal(caller: Caller, group: string, operation?: OperationOn<"group">): Fault | null {
+    const what = validateGroupName(group);
+    if (what !== null) return { code: "malformed", what: `group: ${what}` };
+    return this.#access.refusal(caller, groupNeed(group, operation));
+  }
+}

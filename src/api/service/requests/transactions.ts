@@ -1,0 +1,113 @@
+// Requests about transactions: those of Cairn's clients, and those of operators. A transaction's
+// records take the way of all appends.
+
+import type { Fault } from "../../../core/base/faults.ts";
+import { KAFKA_PRODUCER_MIN } from "../../../core/entries/record-batch.ts";
+import type { ProducerChange } from "../../../core/entries/transactions.ts";
+import type { TransactionInfo } from "../../../core/ports/client-requests.ts";
+import type {
+  EndTransactionRequest,
+  OpenSessionRequest,
+  OpenTransaction,
+  SessionResponse,
+} from "../../proto/generated/messages.ts";
+import {
+  type Access,
+  clusterNeed,
+  type Need,
+  topicNeed,
+  transactionNeed,
+  WHOLE_LOG,
+} from "../access.ts";
+import type { Caller } from "../caller.ts";
+import { type Faulted, faultOf, type NodeRequests } from "../node-requests.ts";
+import type { GroupRequests } from "./groups.ts";
+
+type Changed = Promise<SessionResponse | Faulted>;
+
+export class TransactionRequests {
+  readonly #node: NodeRequests;
+  readonly #access: Access;
+  readonly #groups: GroupRequests;
+
+  constructor(node: NodeRequests, access: Access, groups: GroupRequests) {
+    this.#node = node;
+    this.#access = access;
+    this.#groups = groups;
+  }
+
+  async open(caller: Caller, request: OpenSessionRequest): Changed {
+    const { transactionId: id, producerId: newProducerId, timeoutMs } = request;
+    const fault = this.#access.refusal(caller, transactionNeed(id));
+    if (fault !== null) return refused(fault);
+    if (newProducerId === 0 || newProducerId >= KAFKA_PRODUCER_MIN)
+      return refused({ code: "malformed", what: "producer_id: expected 1 to 2^48-1" });
+    return this.#change(caller, { kind: "init", id, by: null, timeoutMs, newProducerId });
+  }
+
+  async end(caller: Caller, request: EndTransactionRequest): Changed {
+    const { transactionId: id, offsets } = request;
+    const fault = this.#access.refusal(caller, transactionNeed(id));
+    if (fault !== null) return refused(fault);
+    if (!request.commit) return this.#change(caller, endOf(id, request, "abort"));
+    const commit = offsets && (await this.#groups.checkedCommit(caller, offsets));
+    if (commit !== null && "code" in commit) return refused(commit);
+    const commits = commit === null ? [] : [commit];
+    return this.#change(caller, { ...endOf(id, request, "commit"), commits });
+  }
+
+  async list(caller: Caller): Promise<{ transactions: OpenTransaction[] } | Faulted> {
+    const open = await this.#readOpen(caller, null);
+    if ("code" in open) return refused(open);
+    const transactions = this.#access.filter(caller, (allows) => {
+      // In the policy, an administrator of the cluster sees all of them.
+      const maySee = (need: Need): boolean =>
+        allows(need) || allows({ ...need, object: WHOLE_LOG, anyOf: ["admin"] });
+      return open
+        .filter(({ id }) => maySee(transactionNeed(id, "describe")))
+        .map(({ id, timestamp: startedMs, timeoutMs, partitions }) => {
+          const held = partitions.flatMap(({ topic, partition, firstOffset }) =>
+            firstOffset !== null && maySee(topicNeed(topic, "describe"))
+              ? [{ topic, partition, firstOffset }]
+              : [],
+          );
+          return { id, startedMs, timeoutMs, partitions: held };
+        });
+    });
+    if ("code" in transactions) return refused(transactions);
+    return { transactions: transactions.sort((a, b) => a.startedMs - b.startedMs) };
+  }
+
+  async abort(caller: Caller, id: string): Changed {
+    const found =
+      this.#access.refusal(caller, clusterNeed("alter")) ?? (await this.#readOpen(caller, [id]));
+    if ("code" in found) return refused(found);
+    const [open] = found;
+    if (open !== undefined) return this.#change(caller, endOf(id, open, "abort"));
+    return refused({ code: "transaction-state", what: "no transaction with this id is open" });
+  }
+
+  async #readOpen(
+    caller: Caller,
+    ids: string[] | null,
+  ): Promise<readonly TransactionInfo[] | Fault> {
+    const fault = await this.#node.freshen(caller, "linearizable");
+    if (fault !== null) return fault;
+    const answer = await this.#node.ask(caller, { kind: "read-transactions", ids, isOpen: true });
+    return answer.kind === "transactions" ? answer.transactions : faultOf(answer);
+  }
+
+  async #change(caller: Caller, change: ProducerChange): Changed {
+    const result = await this.#node.transact(caller, change);
+    return "code" in result ? refused(result) : result;
+  }
+}
+
+function endOf(id: string, { producerId, epoch }: SessionResponse, outcome: "commit" | "abort") {
+  const by = { producerId, epoch };
+  return { kind: "end", id, by, outcome, raisesEpoch: true, commits: [] } as const;
+}
+
+function refused(fault: Fault): Faulted {
+  return { kind: "fault", fault };
+}

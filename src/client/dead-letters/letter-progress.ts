@@ -1,0 +1,139 @@
+// Which dead letters of a topic still wait. A compacted topic, NAME.replayed, has the next offset of
+// each partition, and the letters beyond it that were retried or discarded singly.
+
+import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
+import { PROGRESS_SUFFIX } from "../../core/base/dead-letters.ts";
+import type { RecordInput } from "../arguments.ts";
+import { CairnError } from "../errors.ts";
+import type { GroupClient } from "../groups/remote-group.ts";
+
+export interface Place {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+const TOMBSTONES_MAX = 1000;
+
+export class LetterProgress {
+  readonly name: string;
+  readonly letters: TopicDescription;
+  /** The id of the topic of progress; 0 if there is none. */
+  id = 0;
+  /** How far that topic has been read. */
+  end = 0;
+  readonly #client: GroupClient;
+  readonly #until: { readonly signal?: AbortSignal };
+  /** The offset after the letters that a key stands for. */
+  readonly #values = new Map<string, number>();
+
+  constructor(
+    client: GroupClient,
+    letters: TopicDescription,
+    until: { readonly signal?: AbortSignal },
+  ) {
+    this.name = letters.name + PROGRESS_SUFFIX;
+    this.letters = letters;
+    this.#client = client;
+    this.#until = until;
+  }
+
+  async open(mayCreate: boolean): Promise<void> {
+    const [{ topics }, { name }] = [this.#client, this];
+    const settings = { cleanup: "compact" } as const;
+    if (mayCreate)
+      await topics.create(name, { settings, partitions: 1, ifMissing: true, ...this.#until });
+    const topic = await topics.describe(name, this.#until).catch((error: CairnError) => {
+      if (!mayCreate && error.code === "unknown-topic") return null;
+      throw error;
+    });
+    if (topic === null) return;
+    if (topic.settings.cleanup !== "compact") {
+      const what = `the topic ${name} holds the progress of replays, so its cleanup must be compact`;
+      throw new CairnError("malformed", what);
+    }
+    this.id = topic.id;
+    await this.read();
+    if (![...this.#values.keys()].some((key) => this.#isForeign(key))) return;
+    const what = `${name} was copied from another cluster, so it cannot tell which letters were replayed`;
+    const remedy = `delete it, and then trim or discard those letters in ${this.letters.name}`;
+    throw new CairnError("change-refused", `${what}; ${remedy}`);
+  }
+
+  /** Another id is that of earlier letters only if their topic was created again after this one. */
+  #isForeign(key: string): boolean {
+    const [id, own] = [Number.parseInt(key, 10), this.letters.id];
+    return id > own || (id < own && this.id > own);
+  }
+
+  /** The read waits for the open transaction of another replay. */
+  async read(): Promise<void> {
+    const topic = this.#client.topics.get(this.name);
+    const place = { partition: 0, ...this.#until };
+    const end = await topic.checkTail(place);
+    for await (const record of topic.read({ ...place, from: this.end, ifTrimmed: "earliest" }))
+      this.apply([{ key: Buffer.from(record.key ?? []).toString(), value: record.text() }]);
+    this.end = end;
+  }
+
+  apply(changes: readonly RecordInput[]): void {
+    for (const { key, value } of changes) {
+      if (value === "") this.#values.delete(`${key}`);
+      else this.#values.set(`${key}`, Number(value));
+    }
+  }
+
+  /** Keys begin with the id of the letters' topic, so one that is created again begins anew. */
+  keyOf(partition: number, offset?: number): string {
+    return `${this.letters.id}/${partition}${offset === undefined ? "" : `/${offset}`}`;
+  }
+
+  nextOf(partition: number): number {
+    return this.#values.get(this.keyOf(partition)) ?? 0;
+  }
+
+  isWaiting({ partition, offset }: Place): boolean {
+    return offset >= this.nextOf(partition) && !this.#values.has(this.keyOf(partition, offset));
+  }
+
+  /**
+   * The records that settle these letters of one partition, or all up to the last of them. They delete
+   * the keys that are obsolete then.
+   */
+  changesFor(places: readonly Place[], isSingly: boolean): RecordInput[] {
+    const last = places.at(-1) as Place;
+    const { partition } = last;
+    const first = isSingly ? this.#firstOf(partition) : last.offset + 1;
+    const obsolete = this.#singlesOf(partition).filter((each) => each < first);
+    return [
+      ...(isSingly ? places : [last]).map(({ offset }) => ({
+        key: this.keyOf(partition, isSingly ? offset : undefined),
+        value: `${offset + 1}`,
+      })),
+      ...obsolete
+        .slice(0, TOMBSTONES_MAX)
+        .map((each) => ({ key: this.keyOf(partition, each), value: "" })),
+    ];
+  }
+
+  /** Counts the offsets from `from` to before `end` that were neither replayed nor discarded. */
+  countWaiting(partition: number, from: number, end: number): number {
+    const first = Math.max(from, this.nextOf(partition));
+    const singles = this.#singlesOf(partition).filter((each) => each >= first && each < end);
+    return Math.max(0, end - first - singles.length);
+  }
+
+  /** Returns the offset at which a group's lag would be the number of waiting letters. */
+  countingOffsetOf(partition: number): number {
+    const first = this.#firstOf(partition);
+    return first + this.#singlesOf(partition).filter((each) => each >= first).length;
+  }
+
+  #firstOf(partition: number): number {
+    return Math.max(this.nextOf(partition), this.letters.partitions[partition]?.startOffset ?? 0);
+  }
+
+  #singlesOf(partition: number): number[] {
+    const prefix = `${this.keyOf(partition)}/`;
+    return [...this.#values].flatMap(([key, next]) => (key.startsWith(prefix) ? [next - 1] : []));
+  }
+}

@@ -1,0 +1,319 @@
+// Makes one attempt at a record, and decides what follows: the record is finished, is tried again
+// after a pause, moves to a retry topic, becomes a dead letter, or stops the worker.
+
+import { AsyncResource } from "node:async_hooks";
+import { isThenable } from "../arguments.ts";
+import type { DeadLetters, Original } from "../dead-letters/dead-letters.ts";
+import { CairnError } from "../errors.ts";
+import type { OffsetCommit } from "../groups/claims.ts";
+import type { Decoders } from "../groups/group-consumer.ts";
+import { withLost } from "../groups/lost-signal.ts";
+import type { MemberClock } from "../groups/member-ports.ts";
+import type { LogRecord } from "../reads/reader.ts";
+import { inRecordSpan } from "../record-traces.ts";
+import type { CallLock } from "./call-lock.ts";
+import { errorText, isMissingRight } from "./error-texts.ts";
+import { type Failure, HandlerCall } from "./handler-call.ts";
+import type { PartitionRunner } from "./partition-runner.ts";
+import type { RetryTopics } from "./retry-topics.ts";
+import type { Delivery, Handler, WorkPolicy } from "./worker-options.ts";
+
+export interface AttemptParts {
+  readonly group: string;
+  readonly clock: MemberClock;
+  readonly policy: WorkPolicy;
+  readonly batchTimeoutMs: number;
+  readonly handler: Handler<unknown>;
+  readonly decoders: Decoders<LogRecord, unknown>;
+  readonly deadLetters: DeadLetters | null;
+  readonly retries: RetryTopics | null;
+  readonly lock: CallLock;
+  readonly stop: AbortSignal;
+  fail(error: unknown): void;
+  emitWarning(code: string, what: string): void;
+}
+
+type Outcome = Parameters<PartitionRunner["settle"]>[1];
+/** A record that waits for `later` needs no slot. */
+type Result = Outcome | { readonly later: Promise<Outcome> };
+
+/** What has happened to a record in this process. */
+interface RetryCounts {
+  failures: number;
+  interruptions: number;
+}
+
+interface Attempt {
+  readonly runner: PartitionRunner;
+  /** In the runner's partition, which may belong to a retry topic. */
+  readonly offset: number;
+  readonly original: Original;
+  readonly counts: RetryCounts;
+  readonly call: HandlerCall;
+  readonly delivery: Delivery;
+}
+
+const HANDLER_FAILED = "CAIRN_HANDLER_FAILED";
+const BACKOFF_MS_MAX = 30_000;
+/**
+ * A handler can itself cause the loss of its partition, for example by blocking the event loop. So a
+ * record fails after this many more interrupted calls than `retries`.
+ */
+const SPARE_INTERRUPTIONS = 3;
+/** A suspect that is retried without end must not keep interrupting all other handlers. */
+const CALLS_ALONE_MAX = 10;
+/** A suspect that has timed out may still kill the process, so it stays alone for a while. */
+const OVERRUN_TIMEOUTS = 3;
+const OVERRUN_MS_MAX = 60_000;
+
+export class Attempts {
+  readonly #parts: AttemptParts;
+  /** The asynchronous context in which the program has started the worker. */
+  readonly #scope = new AsyncResource("CairnWorker");
+  /** By the partition's id and the offset. They outlast the loss of the partition. */
+  readonly #retryCounts = new Map<number, Map<number, RetryCounts>>();
+
+  constructor(parts: AttemptParts) {
+    this.#parts = parts;
+  }
+
+  /** Another process may have finished records that failed here. */
+  forgetBefore({ place }: PartitionRunner, next: number): void {
+    const retryCounts = this.#retryCounts.get(place.id);
+    for (const offset of retryCounts?.keys() ?? []) if (offset < next) retryCounts?.delete(offset);
+  }
+
+  /** Never rejects. */
+  async make(runner: PartitionRunner, record: LogRecord): Promise<Result> {
+    const { lock, clock } = this.#parts;
+    const { crashes } = runner;
+    try {
+      const attempt = this.#prepare(runner, record);
+      const refused = this.#maybeRefuse(attempt);
+      if (refused !== null) return refused;
+      const { offset, original, counts } = attempt;
+      const isSuspect = original.wasPoison === true || crashes.isSuspect(offset);
+      const isAlone = isSuspect && counts.failures < CALLS_ALONE_MAX;
+      const { isSearching } = crashes;
+      const noted = isSearching && !isAlone ? crashes.noteCall(offset) : null;
+      if (noted !== null) await runner.until(noted);
+      const hasLock = noted === null && !isAlone && lock.tryShared();
+      if (!hasLock && !(await this.#awaitLock(attempt, isAlone))) return "left";
+      const calledAt = isSearching ? clock.now() : 0;
+      runner.calls.add(attempt.call);
+      const failure = await attempt.call.run(() => this.#handleInScope(attempt));
+      if (isSearching) crashes.callEnded(clock.now() - calledAt);
+      if (attempt.call.overrun !== null) crashes.callAbandoned(attempt.call.overrun);
+      if (isAlone) await this.#unmark(attempt);
+      runner.calls.delete(attempt.call);
+      lock.release();
+      if (failure === null && !attempt.call.mayHaveQuit) return this.#finished(attempt);
+      return await this.#failed(attempt, failure);
+    } catch (error) {
+      return this.#stopWith(error);
+    }
+  }
+
+  #prepare(runner: PartitionRunner, record: LogRecord): Attempt {
+    const { clock, batchTimeoutMs, retries } = this.#parts;
+    const [{ id, topic, partition }, { offset }] = [runner.place, record];
+    const original = retries?.originalOf(topic, record) ?? {
+      topic,
+      partition,
+      partitionId: id,
+      record,
+      attempts: 0,
+      delays: 0,
+    };
+    const counts = this.#retryCounts.get(id)?.get(offset) ?? { failures: 0, interruptions: 0 };
+    const call = new HandlerCall(clock, batchTimeoutMs, () => this.#claim(runner, offset));
+    const facts = {
+      topic: original.topic,
+      partition: original.partition,
+      offset: original.record.offset,
+      attempt: original.attempts + counts.failures + 1,
+    };
+    const delivery = withLost(facts, () => call.lost);
+    return { runner, offset, original, counts, call, delivery };
+  }
+
+  /** Moves a record that must not run. Null if it may. */
+  #maybeRefuse(attempt: Attempt): Result | null {
+    const { policy, retries, deadLetters, emitWarning } = this.#parts;
+    const { runner, offset, original, counts, delivery } = attempt;
+    if (original.isOrphan) {
+      const what = `a retry in ${runner.place.topic} from before ${original.topic} was deleted and created again`;
+      const remedy = "delete a group's retry topics together with their source";
+      emitWarning("CAIRN_RETRY_TOPIC", `has found ${what}; ${remedy}`);
+      // A record of the new topic may have the same offset, and the handler cannot tell them apart.
+      if (deadLetters !== null) return this.#giveUp(attempt, new Error(`this is ${what}`));
+    }
+    const isPoison = runner.crashes.isPoison(offset);
+    if (!isPoison && counts.interruptions < policy.retries + SPARE_INTERRUPTIONS) return null;
+    const error = isPoison
+      ? new Error("the process died twice while it handled only this record")
+      : interruptedTooOften(counts);
+    this.#report(error, delivery);
+    if (!retries?.hasDelayFor(original)) return this.#giveUp(attempt, error);
+    return this.#postpone(retries, attempt, error, isPoison);
+  }
+
+  /** False if the runner ends first. */
+  async #awaitLock({ runner, offset, original }: Attempt, isAlone: boolean): Promise<boolean> {
+    const { lock } = this.#parts;
+    if (!(await lock.take(isAlone, runner.ending))) return false;
+    if (isAlone) await runner.until(runner.crashes.mark(offset, original.wasPoison === true));
+    if (!runner.ending.aborted) return true;
+    if (isAlone) void runner.crashes.unmark();
+    lock.release();
+    return false;
+  }
+
+  /** A call that has timed out and still runs keeps its mark, until its record is finished. */
+  async #unmark({ runner, call }: Attempt): Promise<void> {
+    const overrunMs = Math.min(OVERRUN_TIMEOUTS * this.#parts.batchTimeoutMs, OVERRUN_MS_MAX);
+    if (call.overrun !== null) await runner.until(call.overrun, overrunMs);
+    // While the mark is stored, a crash in any other call would count against this record.
+    if (call.overrun === null) await runner.until(runner.crashes.unmark());
+  }
+
+  #claim(runner: PartitionRunner, offset: number): OffsetCommit {
+    if (this.#parts.policy.order === "partition") return runner.batch.claim(offset + 1);
+    const why = "its commit would pass earlier records that are still running";
+    const error = new CairnError(
+      "malformed",
+      `transaction: consumes does not work with order "key": ${why}`,
+    );
+    this.#parts.fail(error);
+    throw error;
+  }
+
+  /** Each call gets a copy of the worker's context, so `enterWith` reaches no other call. */
+  #handleInScope(attempt: Attempt): unknown {
+    return this.#scope.runInAsyncScope(newScope).runInAsyncScope(this.#handle, this, attempt);
+  }
+
+  #handle({ original: { topic, record }, delivery, call }: Attempt): unknown {
+    const { group, handler, decoders } = this.#parts;
+    const handle = (item: unknown) => {
+      // The call may have been abandoned while the codec was at work.
+      call.throwIfAborted();
+      return inRecordSpan(group, topic, record, () => handler(item, delivery));
+    };
+    // Each attempt decodes again, because the last one may have modified the value.
+    const decoded = decoders.get(topic)?.decode(record);
+    return decoded === undefined ? handle(record) : decoded.then(handle, markInvalid);
+  }
+
+  #finished({ runner, offset }: Attempt, outcome: Outcome = "finished"): Outcome {
+    this.#retryCounts.get(runner.place.id)?.delete(offset);
+    return outcome;
+  }
+
+  #stopWith(error: unknown): Outcome {
+    this.#parts.fail(error);
+    return "left";
+  }
+
+  async #failed(attempt: Attempt, failure: Failure | null): Promise<Result> {
+    const { policy, retries, stop } = this.#parts;
+    const { runner, offset, original, counts, call, delivery } = attempt;
+    const { batch, place } = runner;
+    if (batch.isFinished(offset)) {
+      // A transaction has committed the record. Another attempt would double its effect.
+      if (failure !== null) this.#report(failure.error, delivery);
+      return this.#finished(attempt);
+    }
+    this.#retryCounts.set(
+      place.id,
+      (this.#retryCounts.get(place.id) ?? new Map()).set(offset, counts),
+    );
+    // A stop or a lost partition may be the cause, so the record is not blamed.
+    if (failure === null || call.isInterrupted || stop.aborted) {
+      counts.interruptions++;
+      return "left";
+    }
+    const { error } = failure;
+    this.#report(error, delivery);
+    // Every record would fail in the same way.
+    if (isMissingRight(error)) throw error;
+    const isQuick = counts.failures < policy.retries && original.delays === 0;
+    const isDelayed = retries?.hasDelayFor(original) === true;
+    if (!(isQuick || isDelayed) || !(await this.#isRetryable(call, error)))
+      return this.#giveUp(attempt, error);
+    if (isQuick || retries === null) return { later: this.#backOff(attempt) };
+    return this.#postpone(retries, attempt, error, false);
+  }
+
+  #postpone(retries: RetryTopics, attempt: Attempt, error: unknown, wasPoison: boolean): Result {
+    const { runner, offset, original, delivery } = attempt;
+    const retry = { ...original, attempts: delivery.attempt, wasPoison };
+    const claim = () => this.#claim(runner, offset);
+    return this.#moved(attempt, retries.postpone(runner.batch, claim, retry, error));
+  }
+
+  async #isRetryable(call: HandlerCall, error: unknown): Promise<boolean> {
+    if (invalid.has(error as object)) return false;
+    const answer = this.#parts.policy.isRetryable?.(error);
+    return (isThenable(answer) ? await call.inTime("isRetryable", answer) : answer) ?? true;
+  }
+
+  /** The worker does not wait for `onError`, but stops if it fails. */
+  #report(error: unknown, delivery: Delivery): void {
+    const { policy, emitWarning, stop, fail } = this.#parts;
+    const { topic, partition, offset } = delivery;
+    if (policy.onError === undefined)
+      emitWarning(
+        HANDLER_FAILED,
+        `failed at record ${offset} of ${topic}/${partition}: ${errorText(error)}`,
+      );
+    const result: unknown = policy.onError?.(error, delivery);
+    if (!isThenable(result)) return;
+    Promise.resolve(result).catch((failure) => {
+      if (stop.aborted)
+        emitWarning(HANDLER_FAILED, `has an onError that failed: ${errorText(failure)}`);
+      else fail(failure);
+    });
+  }
+
+  #giveUp(attempt: Attempt, error: unknown): Result {
+    const { deadLetters } = this.#parts;
+    if (deadLetters === null) throw error;
+    const { runner, original, delivery } = attempt;
+    return this.#moved(
+      attempt,
+      deadLetters(runner.batch, { ...original, attempts: delivery.attempt }, error),
+    );
+  }
+
+  #moved(attempt: Attempt, isDurable: Promise<boolean>): Result {
+    const outcomeOf = (isMoved: boolean) => (isMoved ? this.#finished(attempt, "moved") : "left");
+    return { later: isDurable.then(outcomeOf, (error) => this.#stopWith(error)) };
+  }
+
+  /** Jitter keeps records from retrying in step. */
+  async #backOff({ runner, counts }: Attempt): Promise<Outcome> {
+    const { backoffMs } = this.#parts.policy;
+    const doubledMs = backoffMs * 2 ** Math.min(counts.failures++, 30);
+    const ms = Math.min(doubledMs, Math.max(backoffMs, BACKOFF_MS_MAX));
+    await runner.pause(Math.max(1, ms * (1 - Math.random() / 4)));
+    return runner.ending.aborted ? "left" : "again";
+  }
+}
+
+const newScope = () => new AsyncResource("CairnHandler");
+
+/** The errors of records that fail their codec or schema, which no retry can fix. */
+const invalid = new WeakSet<object>();
+
+/** An asynchronous codec may only have failed to reach its registry. */
+function markInvalid(error: CairnError): never {
+  if (error.facts["codec"] !== "rejected") invalid.add(error);
+  throw error;
+}
+
+function interruptedTooOften({ interruptions }: RetryCounts): CairnError {
+  const what = `the partition was lost during ${interruptions} calls of the handler for this record`;
+  const why = "it may block the event loop for longer than sessionTimeoutMs";
+  return new CairnError("partition-not-owned", `${what}; ${why}`);
+}

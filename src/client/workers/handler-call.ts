@@ -1,0 +1,144 @@
+// One call of a worker's handler. Each call ends: JavaScript cannot stop a function, so one that takes
+// too long is abandoned. Its signal `lost` is aborted, and so is its transaction. When a call has
+// ended, it is certain whether a transaction has committed its record.
+
+import { isThenable } from "../arguments.ts";
+import { CairnError } from "../errors.ts";
+import { claimable, type OffsetCommit, type Outcome } from "../groups/claims.ts";
+import type { MemberClock } from "../groups/member-ports.ts";
+
+export interface Failure {
+  readonly error: unknown;
+}
+
+export class HandlerCall {
+  /** The partition was lost or had to be handed over, so the record may not be to blame. */
+  isInterrupted = false;
+  /** Set while an abandoned function goes on. Resolves when it ends. */
+  overrun: Promise<void> | null = null;
+  readonly #clock: MemberClock;
+  readonly #timeoutMs: number;
+  readonly #claim: () => OffsetCommit;
+  /** PERF: it is made on first use, because an AbortSignal is costly. */
+  #lost: AbortController | null = null;
+  #abortion: { readonly reason: unknown } | null = null;
+  #mayClaim = true;
+  #isOver = false;
+  #transaction: { readonly abort: AbortController; readonly ended: Promise<Outcome> } | null = null;
+  #abandon: ((limit: string) => void) | null = null;
+
+  constructor(clock: MemberClock, timeoutMs: number, claim: () => OffsetCommit) {
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+    this.#claim = claim;
+  }
+
+  get lost(): AbortSignal {
+    if (this.#lost === null) {
+      this.#lost = new AbortController();
+      claimable.set(this.#lost.signal, () => this.#watchedClaim());
+      if (this.#abortion !== null) this.#lost.abort(this.#abortion.reason);
+    }
+    return this.#lost.signal;
+  }
+
+  /** A handler that looks at `lost` may return without having finished its record. */
+  get mayHaveQuit(): boolean {
+    return this.#lost?.signal.aborted === true;
+  }
+
+  throwIfAborted(): void {
+    if (this.#abortion !== null) this.lost.throwIfAborted();
+  }
+
+  /** Null if `handle` has succeeded. */
+  async run(handle: () => unknown): Promise<Failure | null> {
+    try {
+      const result = handle();
+      if (isThenable(result)) await this.inTime("the handler", result);
+      this.#mayClaim = false;
+      if (this.#transaction !== null) await this.#awaitForgotten(this.#transaction.ended);
+      return null;
+    } catch (error) {
+      this.#mayClaim = false;
+      this.#transaction?.abort.abort(error);
+      await this.#transaction?.ended;
+      return { error };
+    } finally {
+      this.#isOver = true;
+    }
+  }
+
+  partitionLost(): void {
+    this.isInterrupted = true;
+    this.#abort(undefined);
+  }
+
+  handOver(): void {
+    this.isInterrupted = true;
+    this.#abandon?.("rebalanceTimeoutMs, and its partition has to move");
+  }
+
+  /** Settles like a promise of the program, or abandons it after the timeout. */
+  inTime<Result>(what: string, promise: PromiseLike<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const end = () => {
+        cancel();
+        if (this.#abandon === abandon) this.#abandon = null;
+      };
+      const fail = (error: unknown) => {
+        end();
+        reject(error);
+      };
+      const abandon = (limit: string) => {
+        const error = new CairnError("deadline-exceeded", `${what} has not ended within ${limit}`);
+        this.#mayClaim = false;
+        this.overrun = Promise.allSettled([promise]).then(() => {
+          this.overrun = null;
+        });
+        fail(error);
+        this.#abort(error);
+      };
+      const ms = this.#timeoutMs;
+      const cancel = this.#clock.alarm(ms, () => abandon(`batchTimeoutMs, ${ms} ms`));
+      this.#abandon = abandon;
+      Promise.resolve(promise).then((result) => {
+        end();
+        resolve(result);
+      }, fail);
+    });
+  }
+
+  #abort(reason: unknown): void {
+    if (this.#isOver) return;
+    this.#abortion ??= { reason };
+    this.#lost?.abort(reason);
+  }
+
+  /** The handler has returned without awaiting its transaction. */
+  async #awaitForgotten(ended: Promise<Outcome>): Promise<void> {
+    if ((await this.inTime("the handler's transaction", ended)) === "committed") return;
+    const what = "the handler has not awaited its transaction, which then failed";
+    throw new CairnError("transaction-state", what);
+  }
+
+  #watchedClaim(): OffsetCommit {
+    if (!this.#mayClaim) {
+      const what = "transaction: consumes: this call of the handler has ended or timed out";
+      throw new CairnError("transaction-state", what);
+    }
+    const claim = this.#claim();
+    const abort = new AbortController();
+    let end: (outcome: Outcome) => void;
+    const ended = new Promise<Outcome>((resolve) => {
+      end = resolve;
+    });
+    this.#transaction = { abort, ended };
+    const settle = (outcome: Outcome) => {
+      claim.settle(outcome);
+      this.#transaction = null;
+      end(outcome);
+    };
+    return { ...claim, abort, settle };
+  }
+}

@@ -1,0 +1,151 @@
+// The options of a worker, their defaults and their checks.
+
+import {
+  count,
+  maybeFunction,
+  oneOf,
+  type TopicName,
+  texts,
+  topicName,
+  wrong,
+} from "../arguments.ts";
+import { CairnError } from "../errors.ts";
+import { CONSUME_OPTIONS, type ConsumeOptions } from "../groups/group-consumer.ts";
+import { strictOptions } from "../options.ts";
+
+/**
+ * The second argument of a handler. Do not use the offset to recognize a repeat: a replayed dead
+ * letter gets a new one, and a restore or a re-created topic reuses old ones. Use an id that the
+ * producer puts into the record.
+ */
+export interface Delivery {
+  /** The record's original topic, also in a delayed retry. */
+  readonly topic: string;
+  /** The record's partition in that topic. */
+  readonly partition: number;
+  /** The record's offset in that partition. */
+  readonly offset: number;
+  /** The number of this attempt, from 1. Each process counts the quick retries for itself. */
+  readonly attempt: number;
+  /** Aborted when this call has timed out or this process has lost the partition: stop working. */
+  readonly lost: AbortSignal;
+}
+
+/**
+ * Handles one record, and may be async. Returning finishes the record, and throwing fails the
+ * attempt.
+ */
+export type Handler<Item> = (record: Item, delivery: Delivery) => unknown;
+
+const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
+
+/** The options of `group.work`. */
+export interface WorkOptions extends ConsumeOptions {
+  /**
+   * How many calls of the handler run at once. Default 1. A record that waits for a retry does not
+   * count.
+   */
+  readonly concurrency?: number;
+  /**
+   * Which records run one after the other: all of a partition (default), or those of a partition
+   * that have the same key. With "key", records without a key have no order.
+   */
+  readonly order?: "partition" | "key";
+  /** How often a record is tried again after a throw or a timeout. May be Infinity. Default 3. */
+  readonly retries?: number;
+  /** The longest pause before the first retry. A pause below 30 s doubles up to that. Default 200. */
+  readonly backoffMs?: number;
+  /**
+   * After `retries`, the record is tried once more after each of these delays. It waits in a topic of
+   * the group, so later records overtake it. Default: none.
+   */
+  readonly retryDelaysMs?: readonly number[];
+  /** The pause between two commits. A crash repeats that much more work. Default 0. */
+  readonly commitIntervalMs?: number;
+  /**
+   * Return false for an error that no retry can fix. Default: every error of the handler is
+   * retried. If this function throws, `work` rejects.
+   */
+  readonly isRetryable?: (error: unknown) => boolean | PromiseLike<boolean>;
+  /** The topic for records that still fail; created if it is missing. Default: the worker stops. */
+  readonly deadLetter?: TopicName;
+  /**
+   * Called for each failed attempt. Default: a process warning, at most once a minute. If this
+   * function throws, `work` rejects.
+   */
+  readonly onError?: (error: unknown, delivery: Delivery) => void;
+  /**
+   * Signals of the process that stop the worker, as aborting `signal` does: any of SIGTERM, SIGINT,
+   * SIGHUP, SIGQUIT and SIGUSR2. Default: none.
+   */
+  readonly stopOn?: readonly (typeof STOP_SIGNALS)[number][];
+}
+
+/** Settles when the worker has ended. */
+export interface RunningWorker extends Promise<void> {
+  /**
+   * Whether it is a member of its group, hears from the cluster, and is not stopping. With
+   * `from: "latest"`, the group has also stored where it begins.
+   */
+  readonly isReady: boolean;
+}
+
+export interface WorkPolicy {
+  readonly order: "partition" | "key";
+  readonly retryDelaysMs: readonly number[] | undefined;
+  readonly commitIntervalMs: number;
+  readonly concurrency: number;
+  readonly retries: number;
+  readonly backoffMs: number;
+  readonly isRetryable: WorkOptions["isRetryable"];
+  readonly deadLetter: string | undefined;
+  readonly onError: WorkOptions["onError"];
+  readonly stopOn: readonly string[];
+}
+
+export const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
+  "concurrency",
+  "order",
+  "retryDelaysMs",
+  "commitIntervalMs",
+  "retries",
+  "backoffMs",
+  "isRetryable",
+  "deadLetter",
+  "onError",
+  "stopOn",
+  ...CONSUME_OPTIONS,
+];
+
+export function workPolicy(options: WorkOptions): WorkPolicy {
+  const {
+    concurrency = 1,
+    retries = 3,
+    backoffMs = 200,
+    stopOn = [],
+  } = strictOptions("work", options, WORK_OPTIONS);
+  if (!(concurrency >= 1)) throw wrong("work: concurrency", "1 or more", concurrency);
+  const deadLetter = options.deadLetter ?? null;
+  const limit = (place: string, value: number) =>
+    value === Infinity ? value : count(place, value);
+  const delays = options.retryDelaysMs ?? undefined;
+  if (delays !== undefined && !Array.isArray(delays))
+    throw wrong("work: retryDelaysMs", "a list", delays);
+  if (delays?.length && retries === Infinity)
+    throw new CairnError(
+      "malformed",
+      "work: retryDelaysMs follow the retries, so retries cannot be Infinity",
+    );
+  return {
+    order: oneOf("work: order", ["partition", "key"], options.order ?? "partition"),
+    retryDelaysMs: delays && Array.from(delays, (ms) => count("work: retryDelaysMs", ms)),
+    commitIntervalMs: count("work: commitIntervalMs", options.commitIntervalMs ?? 0),
+    concurrency: limit("work: concurrency", concurrency),
+    retries: limit("work: retries", retries),
+    backoffMs: count("work: backoffMs", backoffMs),
+    isRetryable: maybeFunction("work: isRetryable", options.isRetryable),
+    deadLetter: deadLetter === null ? undefined : topicName("work: deadLetter", deadLetter),
+    onError: maybeFunction("work: onError", options.onError),
+    stopOn: texts("work: stopOn", stopOn).map((name) => oneOf("work: stopOn", STOP_SIGNALS, name)),
+  };
+}

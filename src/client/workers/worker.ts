@@ -1,0 +1,168 @@
+// A worker calls a handler for each record of a group's partitions. This file shares the slots of
+// `concurrency`: topics take turns after each record, and so do the partitions of a topic. partition-runner.ts
+// keeps the order within a partition, and attempts.ts decides what becomes of a record.
+
+import { untilAborted } from "../abort-signals.ts";
+import type { GroupMember } from "../groups/group-member.ts";
+import type { LogRecord } from "../reads/reader.ts";
+import { type AttemptParts, Attempts } from "./attempts.ts";
+import type { Job } from "./job-window.ts";
+import { PartitionRunner, type PartitionRunnerPorts } from "./partition-runner.ts";
+
+export interface WorkerParts extends Omit<AttemptParts, "stop" | "fail"> {
+  readonly rebalanceTimeoutMs: number;
+  readonly recordsMax: number;
+  /** Aborted by the program, or by the worker at its first failure. */
+  readonly stop: AbortController;
+}
+
+/** Handlers that never wait for I/O would keep heartbeats, commits and signals from running. */
+const YIELD_EVERY_MS = 50;
+/** With this much in its runners, the worker reads on only for a free slot. */
+const HELD_BYTES = 32 * 1024 * 1024;
+/** Bounds the memory when everything fails. */
+const HELD_BYTES_MAX = 256 * 1024 * 1024;
+
+export class Worker {
+  readonly #parts: WorkerParts;
+  readonly #ports: PartitionRunnerPorts;
+  readonly #attempts: Attempts;
+  /** By the signal `lost` of the partition's batches. */
+  readonly #runners = new WeakMap<AbortSignal, PartitionRunner>();
+  /** The runners with a job, by topic. The first runner of the first topic is next. */
+  readonly #turns = new Map<string, Set<PartitionRunner>>();
+  readonly #members: GroupMember<LogRecord>[] = [];
+  readonly #readers: Promise<void>[] = [];
+  readonly #failures: unknown[] = [];
+  #running = 0;
+  #isDispatching = false;
+  /** Since when calls have begun without a turn of the event loop. */
+  #busySince: number | null = null;
+  #onIdle: (() => void) | undefined;
+
+  constructor(parts: WorkerParts) {
+    const shared = {
+      ...parts,
+      stop: parts.stop.signal,
+      fail: (error: unknown) => this.#fail(error),
+    };
+    this.#parts = parts;
+    this.#attempts = new Attempts(shared);
+    this.#ports = {
+      ...shared,
+      workerId: Math.floor(Math.random() * 2 ** 32),
+      held: { bytes: 0, batches: 0 },
+      hasFailed: () => this.#failures.length > 0,
+      changed: (runner) => {
+        this.#enqueue(runner);
+        this.#dispatch();
+        if (this.#ports.held.batches === 0) this.#onIdle?.();
+      },
+    };
+  }
+
+  /** Ends after a stop or a failure, once all calls have ended and their work is committed. */
+  async run(): Promise<void> {
+    const { stop, held } = this.#ports;
+    await untilAborted([stop], () => () => undefined);
+    await Promise.all(this.#readers);
+    if (held.batches > 0)
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve;
+      });
+    await Promise.all(this.#members.map((member) => member.leave()));
+    if (this.#failures.length > 0) throw this.#failures[0];
+  }
+
+  /**
+   * Works on the partitions of this member, too. A member's topics are fixed, and joining again would
+   * interrupt its calls. So retry topics that appear later get a member of their own.
+   */
+  add(member: GroupMember<LogRecord>): void {
+    this.#members.push(member);
+    this.#readers.push(this.#read(member));
+  }
+
+  async #read(member: GroupMember<LogRecord>): Promise<void> {
+    const { recordsMax } = this.#parts;
+    const { stop, held } = this.#ports;
+    const hasRoom = () => held.bytes < (this.#hasSlot ? HELD_BYTES_MAX : HELD_BYTES);
+    try {
+      for (;;) {
+        const batch = await member.take(recordsMax, stop, hasRoom);
+        const runner = this.#runners.get(batch.lost) ?? new PartitionRunner(batch, this.#ports);
+        this.#runners.set(batch.lost, runner);
+        this.#attempts.forgetBefore(runner, batch.records[0]?.offset ?? 0);
+        runner.begin(batch);
+      }
+    } catch (error) {
+      if (!stop.aborted) this.#fail(error);
+    }
+  }
+
+  get #hasSlot(): boolean {
+    return this.#running < this.#parts.policy.concurrency;
+  }
+
+  #fail(error: unknown): void {
+    this.#failures.push(error);
+    this.#parts.stop.abort();
+  }
+
+  #enqueue(runner: PartitionRunner): void {
+    if (!runner.hasJob) return;
+    const { topic } = runner.place;
+    this.#turns.set(topic, (this.#turns.get(topic) ?? new Set<PartitionRunner>()).add(runner));
+  }
+
+  #nextRunner(): PartitionRunner {
+    const runners = this.#turns.values().next().value as Set<PartitionRunner>;
+    const runner = runners.values().next().value as PartitionRunner;
+    runners.delete(runner);
+    this.#turns.delete(runner.place.topic);
+    if (runners.size > 0) this.#turns.set(runner.place.topic, runners);
+    return runner;
+  }
+
+  #dispatch(): void {
+    if (this.#isDispatching) return;
+    const { clock } = this.#parts;
+    this.#isDispatching = true;
+    while (this.#hasSlot && this.#turns.size > 0) {
+      if (this.#mustYield()) {
+        void clock.pause(1).then(() => {
+          this.#busySince = null;
+          this.#isDispatching = false;
+          this.#dispatch();
+        });
+        return;
+      }
+      for (const member of this.#members) member.checkLease();
+      const runner = this.#nextRunner();
+      const job = runner.take();
+      this.#enqueue(runner);
+      if (job !== null) void this.#run(runner, job);
+    }
+    this.#isDispatching = false;
+    if (this.#hasSlot) for (const member of this.#members) member.roomChanged();
+  }
+
+  #mustYield(): boolean {
+    const { clock } = this.#parts;
+    if (this.#busySince !== null) return clock.now() - this.#busySince >= YIELD_EVERY_MS;
+    this.#busySince = clock.now();
+    clock.alarm(YIELD_EVERY_MS / 2, () => {
+      this.#busySince = null;
+    });
+    return false;
+  }
+
+  async #run(runner: PartitionRunner, job: Job): Promise<void> {
+    this.#running++;
+    const result = await this.#attempts.make(runner, job.record as LogRecord);
+    this.#running--;
+    if (typeof result === "string") return runner.settle(job, result);
+    this.#dispatch();
+    runner.settle(job, await result.later);
+  }
+}

@@ -1,0 +1,58 @@
+// Sizes of the pieces in which the log reads, writes and caches. They change how many steps its
+// work takes, and never the result or a format. The simulator makes them small, so that its short
+// logs need many steps, too. Each default is a constant in the file that uses it.
+
+export const LOG_SIZE_NAMES = [
+  // Bytes of a store that a scan or a copy reads at once: a multiple of 8, and at least a sector.
+  "scanChunkBytes",
+  // checkpoint-files.ts: the first read, which includes the header, and each later one.
+  "checkpointFirstBytes",
+  "checkpointPieceBytes",
+  // src/core/node/replica/checkpoints.ts
+  "largeCheckpointBytes",
+  // reader.ts and range-reader.ts
+  "readsInFlightMax",
+  "readBytesMax",
+  "probeBytes",
+  // rows.ts and partition-reader.ts
+  "gapBytes",
+  "spanBytesMax",
+  "spanSegmentsMax",
+  // Of sealed-index.ts and partition-reader.ts.
+  "hintsMax",
+  // sealed-index.ts and caches.ts
+  "blockSlots",
+  "largeEntryBytes",
+  "blocksMax",
+  // archive/table.ts. A table is a cache, so one with blocks of another size is rebuilt.
+  "tableBlockSlots",
+  // writer.ts
+  "groupBytesMax",
+  "largeGroupBytes",
+  // resident-tail.ts
+  "slackMin",
+  "entryOverheadBytes",
+  // pace.ts
+  "stepWork",
+  // catalogue.ts
+  "surplusSealsMax",
+  // src/core/node/replica/applier.ts and digests.ts
+  "applyBytesMax",
+  "digestReadBytes",
+  // src/core/node/duties/compaction.ts and latest-records.ts
+  "compactReadBytes",
+  "compactRecordsMin",
+  "keysBytesMax",
+  "blockRecords",
+  // src/core/node/duties/abort-lists.ts
+  "abortedRangesMax",
+  "listRangesMax",
+  // src/core/offload/object-cache.ts and src/core/node/offload
+  "objectBlockBytes",
+  "objectCacheBytes",
+  "objectBytesMin",
+  "objectBytesMax",
+] as const;
+
+/** A size that is absent has its default. */
+export type LogSizes = { readonly [Name in (typeof LOG_SIZE_NAMES)[number]]?: number | undefined };

@@ -1,0 +1,405 @@
+// Decides when the log moves segments to the archive and merges its files (src/core/log/archive). Each
+// member does this on its own, in rounds: adopt, read the keys of compacted topics, merge. While
+// its disk is nearly full, a round takes seconds instead of a minute.
+
+import { assert } from "../../base/assert.ts";
+import { ARCHIVE_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  millis,
+  NEVER,
+  NO_INDEX,
+  type PartitionId,
+} from "../../base/ids.ts";
+import { ownerOf } from "../../entries/entry.ts";
+import { compactWithinMs } from "../../entries/topics.ts";
+import type { StartOf } from "../../log/archive/summary.ts";
+import type { LogOutput } from "../../log/protocol.ts";
+import { startsIn } from "../../state/starts.ts";
+import type { NodeContext } from "../context.ts";
+import type { Links } from "../peers/links.ts";
+import { COMPACTED_MAX, encodeCompacted } from "../peers/wire/compaction-wire.ts";
+import type { PeerPayload } from "../peers/wire/wire.ts";
+import { Compacting } from "./compaction.ts";
+import type { Duty, Pressure } from "./duties.ts";
+
+const ROUND: Micros = millis(60_000);
+/** How often within a round the duty looks whether the log has finished a step. */
+const POLLS = 60;
+/** The rest between two rounds is this many times shorter while the disk is nearly full. */
+const HURRY = 30;
+/** The active segment is sealed after this many rounds in which it has had dead records. */
+const SEAL_ROUNDS = 5;
+/** Trimmed records that are still in the log need rounds for a seal, a checkpoint and an adoption. */
+const FREEING_ROUNDS = 3;
+/** A file that is mostly live is copied once it has had dead records for this many rounds. */
+const DEAD_ROUNDS = 1440;
+/** A leader keeps its log for this many rounds for followers that are catching up. */
+const FOLLOWER_ROUNDS = 15;
+/** The warning that nothing is compacted is repeated after this many rounds. */
+const WARNING_ROUNDS = 60;
+
+type Ways = Pick<Links, "routeTo" | "send">;
+
+export class Archiving implements Duty {
+  readonly #context: NodeContext;
+  readonly #links: Ways;
+  readonly #compacting: Compacting;
+  readonly #round: Micros;
+  #phase: "resting" | "adopting" | "reading" | "merging" = "resting";
+  #next: Instant = NEVER;
+  /** The commit index at each of the last rounds, oldest first. */
+  #commits: LogIndex[] = [];
+  #matches = new Map<MemberId, LogIndex>();
+  /** Up to this entry the log may have trims that the state has not counted. */
+  #uncountedTo = NO_INDEX;
+  /** The segment after `sealedIndex` has waited for this many rounds. */
+  #waiting = { sealedIndex: NO_INDEX, rounds: 0 };
+  /** The archive's generation when this node last began to count how far it has compacted. */
+  #generation = 0;
+  /** The archive's end at the last merge; null if another merge is needed anyway. */
+  #mergedTo: LogIndex | null = null;
+  /** The first segment, which begins at `offset`, has had trimmed records of `default` for too long. */
+  #trimmed = { offset: 0, overdueAt: NEVER };
+  #passAt = 0 as Instant;
+  /** When keys were last read. */
+  #readAt = 0 as Instant;
+  #hasFailed = false;
+  #pausedRounds = 0;
+  #pressure: Pressure = "plenty";
+  /** The last trim when this round began; null if a pin holds it up. */
+  #roundTrimIndex: number | null = null;
+  /** The same for the last FREEING_ROUNDS rounds that no pin has held up, newest first. */
+  #freedTrimIndexes: readonly number[] = [];
+
+  constructor(context: NodeContext, links: Ways) {
+    const { replica, options, output, packing } = context;
+    this.#context = context;
+    this.#links = links;
+    this.#round = options.cleanAfter ?? ROUND;
+    this.#compacting = new Compacting(
+      replica,
+      output.notice.bind(output),
+      packing,
+      this.#round,
+      options.logSizes,
+    );
+  }
+
+  get deadline(): Instant {
+    const isOff = this.#phase === "resting" && this.#next === NEVER;
+    return isOff ? this.#trimmed.overdueAt : this.#next;
+  }
+
+  get awaitsEntries(): boolean {
+    return this.#phase === "reading";
+  }
+
+  start(): void {
+    this.#uncountedTo = this.#context.replica.checkpoints.index;
+  }
+
+  advance(now: Instant): void {
+    this.#followGeneration();
+    const { state, log } = this.#context.replica;
+    const { baseOffset: offset } = log.merges.firstSegment;
+    if (state.startOffset <= offset || state.featureLevel < ARCHIVE_LEVEL)
+      this.#trimmed.overdueAt = NEVER;
+    else if (this.#trimmed.offset !== offset || this.#trimmed.overdueAt === NEVER)
+      this.#trimmed = { offset, overdueAt: after(now, (DEAD_ROUNDS * this.#round) as Micros) };
+    if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded(now))
+      this.#next = after(now, this.#restTime);
+  }
+
+  onPressure(now: Instant, pressure: Pressure): void {
+    // The last merge has left files that are now worth a copy.
+    if (this.#pressure === "plenty") this.#mergedTo = null;
+    this.#pressure = pressure;
+    if (this.#phase === "resting" && this.#isNeeded(now))
+      this.#next = earlier(this.#next, after(now, this.#restTime));
+  }
+
+  get #restTime(): Micros {
+    return this.#pressure === "plenty" ? this.#round : this.#shortRestTime;
+  }
+
+  /** Followers have at least an election timeout to get a segment before it leaves the log. */
+  get #shortRestTime(): Micros {
+    const short = Math.max(
+      Math.ceil(this.#round / HURRY),
+      this.#context.options.electionTimeoutMin,
+    );
+    return Math.min(this.#round, short) as Micros;
+  }
+
+  /** Whether records are refused, and fewer than `rounds` have followed the last trim or deletion. */
+  #owesSpace(rounds: number): boolean {
+    const freedIndex = this.#freedTrimIndexes[rounds - 1] ?? 0;
+    return this.#pressure === "full" && freedIndex < this.#lastTrimIndex;
+  }
+
+  /** Whether a pin may keep removed records on a full disk. */
+  get #isHeldUp(): boolean {
+    return this.#context.replica.isPinned && this.#owesSpace(FREEING_ROUNDS);
+  }
+
+  /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
+  #isNeeded(now: Instant): boolean {
+    const { state, log } = this.#context.replica;
+    // COMPAT 0.1b: it has no archive.
+    if (state.featureLevel < ARCHIVE_LEVEL) return state.topics.compacted.length > 0;
+    if (state.topics.isUsed || log.origin.index < log.start.index) return true;
+    if (now >= this.#trimmed.overdueAt || this.#pressure === "full") return true;
+    const [start, sealedEnd] = [log.start, log.merges.activeSegment.before];
+    return sealedEnd.index - start.index > 2 * Math.max(0, sealedEnd.endOffset - start.endOffset);
+  }
+
+  onMessage(_now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.kind === "compacted") this.#compacting.received(from, payload.message);
+  }
+
+  onLogOutput(_now: Instant, { refilled, hasFoundCorrupt }: LogOutput): void {
+    if (refilled !== null || hasFoundCorrupt) this.#mergedTo = null;
+  }
+
+  /** Frames of a peer may bring back records that this node had removed. The others must know at once. */
+  #followGeneration(): void {
+    const { generation } = this.#context.replica.log.merges;
+    if (generation === this.#generation) return;
+    this.#generation = generation;
+    this.#tell(this.#compacting.progress.map(([id]) => [id, NO_INDEX]));
+    this.#compacting.reset();
+    this.#mergedTo = null;
+  }
+
+  alarm(now: Instant): void {
+    if (now < this.#next) return;
+    const { log } = this.#context.replica;
+    this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
+    this.#followGeneration();
+    if (this.#context.replica.isPinned) this.#roundTrimIndex = null;
+    if (this.#isHeldUp) for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
+    if (log.merges.isRunning) return;
+    // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
+    if (this.#phase === "resting" && this.#isHeldUp) return;
+    // Reading keys can take minutes, so that waits until the trimmed records are gone.
+    if (this.#owesSpace(1) && this.#phase === "reading") this.#compacting.cancel();
+    // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
+    if (this.#context.replica.state.featureLevel < ARCHIVE_LEVEL) {
+      this.#maybeWarn();
+      this.#compacting.begin(now, NO_INDEX);
+      this.#rest(now);
+    } else if (this.#phase === "resting") this.#adopt(now);
+    else if (this.#phase === "merging") this.#finish(now);
+    else if (this.#phase === "adopting") this.#choose(now);
+    else if (!this.#compacting.isRead) this.#readKeys(now);
+    else if (!this.#context.replica.isPinned && !this.#awaitsCheckpoint(now)) this.#merge(now);
+  }
+
+  /** The disk may have no room for it, so after a round the merge goes on without compaction. */
+  #awaitsCheckpoint(now: Instant): boolean {
+    const { log, checkpoints } = this.#context.replica;
+    const { decidedBy } = this.#compacting;
+    if (decidedBy <= log.checkpointIndex) return false;
+    if (checkpoints.index < decidedBy) checkpoints.take();
+    if (now - this.#readAt >= this.#round) this.#compacting.cancel();
+    return true;
+  }
+
+  #maybeWarn(): void {
+    if (this.#pausedRounds++ % WARNING_ROUNDS !== 0) return;
+    const why = `compaction needs feature level ${ARCHIVE_LEVEL}: upgrade all members, and remove the setting feature-level, which ends the way back to older builds`;
+    this.#context.output.notice("warn", "compaction-paused", { why });
+  }
+
+  get #lastTrimIndex(): LogIndex {
+    return Math.max(
+      this.#context.replica.state.topics.lastTrimIndex,
+      this.#uncountedTo,
+    ) as LogIndex;
+  }
+
+  #adopt(now: Instant): void {
+    const { replica } = this.#context;
+    const { log, state, checkpoints } = replica;
+    this.#phase = "adopting";
+    this.#roundTrimIndex = replica.isPinned ? null : this.#lastTrimIndex;
+    this.#maybeSeal(now);
+    // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
+    if (checkpoints.index < Math.max(this.#lastTrimIndex, log.merges.activeSegment.before.index))
+      checkpoints.request();
+    replica.stepLog(now, {
+      kind: "adopt",
+      upTo: this.#adoptable(),
+      trimIndex: this.#lastTrimIndex,
+    });
+    if (log.room === "full" && !replica.hasMachine) {
+      // There may be no room for that checkpoint. A state machine may still need the records.
+      const { index: at } = state.committed;
+      replica.stepLog(now, { kind: "free", at, startOf: startsIn(state.encodeCommitted()) });
+    }
+  }
+
+  /** Entries stay in the log for a round, for followers and for the comparison of digests. */
+  #adoptable(): LogIndex {
+    const { state, raft, log } = this.#context.replica;
+    const [oldest = NO_INDEX] = this.#commits;
+    let upTo: number = this.#commits.at(-1) ?? NO_INDEX;
+    const followers = raft?.status().peers ?? [];
+    for (const { peer: id, matchIndex } of followers) {
+      const isCatchingUp =
+        matchIndex >= log.start.index && matchIndex > (this.#matches.get(id) ?? 0);
+      if (isCatchingUp) upTo = Math.min(upTo, Math.max(matchIndex, oldest));
+    }
+    this.#matches = new Map(followers.map(({ peer, matchIndex }) => [peer, matchIndex]));
+    this.#commits = [...this.#commits, state.committed.index].slice(-FOLLOWER_ROUNDS);
+    assert(upTo <= state.committed.index, "only committed entries are archived", upTo);
+    return upTo as LogIndex;
+  }
+
+  /** Nothing leaves the active segment, which a quiet cluster may not fill for years. */
+  #maybeSeal(now: Instant): void {
+    const { replica } = this.#context;
+    const { log, state } = replica;
+    const { index: sealedIndex } = log.merges.activeSegment.before;
+    const startOf = (id: PartitionId) =>
+      state.topics.placeOf(ownerOf(id)) === null
+        ? null
+        : state.topics.committedRecords(ownerOf(id)).startOffset;
+    const changed = state.topics.compacted.filter(({ partitions }) =>
+      partitions.some((id) => state.topics.committedRecords(id).changedIndex > sealedIndex),
+    );
+    // With a near deadline, waiting for the segment would take too much of it.
+    const hurriedMs = (4 * SEAL_ROUNDS * this.#round) / 1000;
+    const isHurried = changed.some(({ settings }) => compactWithinMs(settings) < hurriedMs);
+    const hasWork =
+      (this.#lastTrimIndex > sealedIndex && log.merges.activeSegment.hasDead(startOf)) ||
+      log.corruptEntries.some(({ head }) => head.index > sealedIndex) ||
+      changed.length > 0;
+    const before = this.#waiting.sealedIndex === sealedIndex ? this.#waiting.rounds : 0;
+    this.#waiting = { sealedIndex, rounds: hasWork ? before + 1 : 0 };
+    const isForced = this.#mustSeal(startOf);
+    if ((this.#waiting.rounds >= SEAL_ROUNDS || isHurried || isForced) && log.room === "plenty")
+      replica.stepLog(now, { kind: "roll", isForced });
+  }
+
+  /** On a full disk, trimmed records leave at once, and control entries before they use up its room. */
+  #mustSeal(startOf: StartOf): boolean {
+    const { log } = this.#context.replica;
+    if (this.#pressure !== "full") return false;
+    const { activeSegment } = log.merges;
+    const { workBytes = Infinity } = log.spaceFigures ?? {};
+    return activeSegment.end > workBytes / 4 || activeSegment.hasDead(startOf);
+  }
+
+  #choose(now: Instant): void {
+    const { log } = this.#context.replica;
+    this.#compacting.sealed(log.start.index);
+    const isCompacting = this.#compacting.begin(now, log.start.index);
+    const hasChanged =
+      this.#mergedTo !== log.start.index || log.merges.mergedAt < Math.max(this.#lastTrimIndex, 1);
+    // Old fences become dead without any entry.
+    const deadMs = Math.max(
+      this.#context.clocks.time(now) - log.merges.deadSince,
+      (now - this.#passAt) / 1000,
+    );
+    const isDue = deadMs >= this.#deadMsMax;
+    const hasFiles = log.origin.index < log.start.index;
+    if (isCompacting || (hasFiles && (hasChanged || isDue))) this.#phase = "reading";
+    else this.#rest(now);
+  }
+
+  get #deadMsMax(): number {
+    return (DEAD_ROUNDS * this.#round) / 1000;
+  }
+
+  /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
+  #readKeys(now: Instant): void {
+    this.#next = NEVER;
+    const { log } = this.#context.replica;
+    this.#compacting.read(now, log.start.index, (then, work) => {
+      this.#readAt = then;
+      this.#next = after(
+        then,
+        Math.min(this.#round, Math.max(log.periodOf(work), then - now)) as Micros,
+      );
+    });
+  }
+
+  #merge(now: Instant): void {
+    const { replica, clocks } = this.#context;
+    const { latest: compaction, deletionsBefore } = this.#compacting;
+    this.#phase = "merging";
+    this.#passAt = now;
+    this.#mergedTo = replica.log.start.index;
+    const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
+    replica.stepLog(now, {
+      kind: "merge",
+      generation: this.#generation,
+      compaction,
+      deletionsBefore,
+      isUrgent: this.#pressure !== "plenty",
+      ...times,
+    });
+  }
+
+  #finish(now: Instant): void {
+    const { isPartial } = this.#compacting;
+    this.#compacting.finish(now, this.#context.replica.log.merges.compactedTo);
+    this.#rest(now);
+    if (isPartial && !this.#hasFailed) this.#next = after(now, this.#shortRestTime);
+  }
+
+  #rest(now: Instant): void {
+    this.#phase = "resting";
+    this.#next = this.#isNeeded(now) ? after(now, this.#restTime) : NEVER;
+    if (this.#roundTrimIndex !== null)
+      this.#freedTrimIndexes = [this.#roundTrimIndex, ...this.#freedTrimIndexes].slice(
+        0,
+        FREEING_ROUNDS,
+      );
+    this.#report(now);
+    const { replica, output } = this.#context;
+    replica.staleKeys.review(now);
+    const fault = replica.log.merges.takeFault();
+    if (fault !== null && !this.#hasFailed)
+      output.notice("warn", "merge-failed", { why: fault.code });
+    this.#hasFailed = fault !== null;
+  }
+
+  /** Tells the archive and the other members how far this node has compacted. */
+  #report(now: Instant): void {
+    const { replica } = this.#context;
+    const known = new Map(replica.log.summary.marks.map(({ id, cleanTo }) => [id, cleanTo]));
+    // After a start, only the archive knows.
+    const progress = this.#compacting.progress.map(
+      ([id, through]) => [id, Math.max(through, known.get(id) ?? 0) as LogIndex] as const,
+    );
+    const marks = progress
+      .filter(([id, cleanTo]) => cleanTo > (known.get(id) ?? 0))
+      .map(([id, cleanTo]) => ({ id, cleanTo, purgedTo: NO_INDEX }));
+    if (marks.length > 0)
+      replica.stepLog(now, { kind: "compacted", marks, generation: this.#generation });
+    this.#tell(progress);
+  }
+
+  #tell(progress: Compacting["progress"]): void {
+    const { replica } = this.#context;
+    for (const { id } of replica.state.committedMembership.members) {
+      const route = id === replica.self ? null : this.#links.routeTo(id, "control");
+      if (route === null) continue;
+      for (let at = 0; at < progress.length; at += COMPACTED_MAX) {
+        const partitions = progress.slice(at, at + COMPACTED_MAX);
+        this.#links.send(
+          route.link,
+          encodeCompacted(route.route, { kind: "compacted", partitions }),
+        );
+      }
+    }
+  }
+}

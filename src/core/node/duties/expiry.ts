@@ -1,0 +1,188 @@
+// The leader removes idle rows from the state: those whose time is over, and the longest idle ones
+// when a newcomer finds a table full. src/core/state/idle-rows.ts says which may go. All of it follows from
+// the replicated state, so a new leader goes on where the last one stopped.
+
+import { assert } from "../../base/assert.ts";
+import { type Fault, PRODUCERS_FULL } from "../../base/faults.ts";
+import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import type { Control } from "../../entries/entry.ts";
+import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
+import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
+import type { State } from "../../state/state.ts";
+import { IDS_FULL } from "../../state/transactions/transactions.ts";
+import type { Replica } from "../replica.ts";
+import type { ReportNotice } from "./age-guard.ts";
+import type { Clocks } from "./clocks.ts";
+import type { DiskGuard } from "./disk-guard.ts";
+import type { Duty } from "./duties.ts";
+
+const POLL_MS_MAX = 10_000;
+/** The most rows that go in one step. With the longest names they take 128 KiB. */
+const ROWS_MAX = 500;
+const PAUSE = millis(10);
+/** A full table gives up this share at once, so that few newcomers need an entry for it. */
+const ROOM_SHARE = 1 / 1000;
+
+export interface ExpiryParts {
+  readonly replica: Pick<Replica, "state" | "raft" | "logTimeSince" | "settleEvents" | "propose">;
+  readonly clocks: Pick<Clocks, "stamp">;
+  readonly diskGuard: Pick<DiskGuard, "refusal">;
+  readonly notice: ReportNotice;
+  /** A newcomer has found a table full. */
+  crowded(now: Instant): void;
+}
+
+export class Expiry implements Duty {
+  readonly #parts: ExpiryParts;
+  #polledAt = 0 as Instant;
+  #next: Instant = NEVER;
+  /** The last change of topics after which no producer of a deleted one is left. */
+  #sweptIndex = -1;
+  /** PERF: a search that finds nothing may pass many rows, so it is not repeated for each request. */
+  #futile: { readonly table: AgeingTable; readonly time: WallMs } | null = null;
+
+  constructor(parts: ExpiryParts) {
+    this.#parts = parts;
+  }
+
+  get deadline(): Instant {
+    return this.#next;
+  }
+
+  advance(now: Instant): void {
+    const { replica } = this.#parts;
+    if (replica.raft?.role !== "leader") {
+      this.#next = NEVER;
+      return;
+    }
+    if (this.#next === NEVER) this.#polledAt = now;
+    const isDue = this.#next <= now;
+    if (isDue) this.#polledAt = now;
+    const next = isDue && this.#poll(now) ? after(now, PAUSE) : this.#nextPoll();
+    // The settings may have become shorter.
+    if (isDue || next < this.#next) this.#next = Math.max(next, now + 1) as Instant;
+  }
+
+  #nextPoll(): Instant {
+    const { settings, idleClock } = this.#parts.replica.state;
+    const ms = Math.min(POLL_MS_MAX, idleClock.stepMs / 4, settings.latest["idle-grace-ms"] / 2);
+    return after(this.#polledAt, millis(Math.ceil(ms)));
+  }
+
+  /** Removes rows because of which a request was refused. True if it is worth another try. */
+  makeRoom(now: Instant, fault: Fault): boolean {
+    const table = tableOf(fault);
+    if (table === null) return false;
+    const { state } = this.#parts.replica;
+    this.#parts.crowded(now);
+    // Without these entries the tables make room by themselves.
+    if (!state.hasExpiryEntries && table !== "transactional-ids") return false;
+    const time = this.#parts.clocks.stamp(now);
+    if (this.#futile?.table === table && Math.abs(time - this.#futile.time) < 50) return false;
+    const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
+    const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
+    const needed = table === "groups" ? size - max + 1 : wanted;
+    const rows = spareRows(new IdleRows(state, time), table, wanted, needed);
+    this.#futile = rows.length === 0 && table === "producers" ? { table, time } : null;
+    return this.#remove(now, time, rows);
+  }
+
+  /** True if rows were removed, and more may be due. */
+  #poll(now: Instant): boolean {
+    const { replica } = this.#parts;
+    replica.settleEvents();
+    const { state, logTimeSince } = replica;
+    const time = this.#parts.clocks.stamp(now);
+    const idle = new IdleRows(state, time);
+    const { stepMs } = state.idleClock;
+    const silentMs = time - state.end.timestamp;
+    // After a start or a leap, this duty is not the first to put a time into the log that may be wrong.
+    if (silentMs <= stepMs && this.#remove(now, time, this.#dueRows(idle))) return true;
+    const isSilent = silentMs > 0 && now - logTimeSince >= millis(Math.ceil(stepMs / 2));
+    if (isSilent && idle.isAgeing && state.hasExpiryEntries)
+      this.#propose(now, time, { kind: "expiry", producers: [], groups: [] });
+    return false;
+  }
+
+  #dueRows(idle: IdleRows): IdleRow[] {
+    const { state } = this.#parts.replica;
+    const expired = first((take) => idle.expired(take));
+    if (expired.length > 0) return expired;
+    // A limit was lowered, or transactions have committed offsets of new groups.
+    for (const table of state.hasExpiryEntries ? AGEING_TABLES : []) {
+      const over = limitOf(table).size(state) - limitOf(table).max(state);
+      const excess = over > 0 ? spareRows(idle, table, over, over) : [];
+      if (excess.length > 0) return excess;
+    }
+    if (this.#sweptIndex === state.topics.topicsChangedIndex) return [];
+    const orphans = first((take) => idle.orphans(take));
+    if (orphans.length === 0) this.#sweptIndex = state.topics.topicsChangedIndex;
+    return orphans;
+  }
+
+  /** False if there are no rows, or if the log did not take the entries. */
+  #remove(now: Instant, time: WallMs, rows: readonly IdleRow[]): boolean {
+    for (const row of rows)
+      assert(!isInUse(this.#parts.replica.state, row), "only idle rows expire", row.kind);
+    const producers = rows.flatMap((row) =>
+      row.kind === "producer" ? { id: row.pair.id, partition: row.pair.partition } : [],
+    );
+    const groups = rows.flatMap((row) => (row.kind === "group" ? row.name : []));
+    const entries = rows.flatMap((row): Control | [] =>
+      row.kind === "transactional-id"
+        ? { kind: "transaction", change: { kind: "expire", id: row.id } }
+        : [],
+    );
+    if (entries.length < rows.length) entries.push({ kind: "expiry", producers, groups });
+    if (rows.length === 0 || !entries.every((control) => this.#propose(now, time, control)))
+      return false;
+    // It is logged before the commit, which may come under another leader.
+    const names = rows.flatMap((row) =>
+      row.kind === "group" && row.offsetCount > 0 ? row.name : [],
+    );
+    if (names.length > 0)
+      this.#parts.notice("warn", "offsets-expired", { groups: names.join(", ") });
+    return true;
+  }
+
+  #propose(now: Instant, time: WallMs, control: Control): boolean {
+    const { replica, diskGuard } = this.#parts;
+    const { end } = replica.state;
+    if (replica.raft?.role === "leader" && diskGuard.refusal() === null)
+      replica.propose(now, controlDraft(control, time), () => undefined);
+    return replica.state.end !== end;
+  }
+}
+
+function tableOf(fault: Fault): AgeingTable | null {
+  if (fault === PRODUCERS_FULL) return "producers";
+  if (fault === IDS_FULL) return "transactional-ids";
+  const limit = fault.code === "overloaded" ? fault.limit : undefined;
+  return limit === "groups" || limit === "group-offsets" ? limit : null;
+}
+
+function isInUse({ groups, transactions, topics }: State, row: IdleRow): boolean {
+  if (row.kind === "group") return groups.hasMembers(row.name);
+  if (row.kind === "transactional-id") return transactions.latest(row.id)?.phase === "open";
+  return transactions.isOpen(row.pair.id) && topics.exists(row.pair.partition);
+}
+
+/** Rows that free `wanted` places of a table. Committed offsets go only to free `needed` places. */
+function spareRows(idle: IdleRows, table: AgeingTable, wanted: number, needed: number): IdleRow[] {
+  let freed = 0;
+  return first((take) =>
+    idle.spare(table, (row) => {
+      const offsets = row.kind === "group" ? row.offsetCount : 0;
+      if (freed >= (offsets > 0 ? needed : wanted)) return false;
+      freed += table === "group-offsets" ? offsets : 1;
+      return take(row);
+    }),
+  );
+}
+
+function first(list: (take: Take) => void): IdleRow[] {
+  const taken: IdleRow[] = [];
+  list((row) => taken.length < ROWS_MAX && taken.push(row) > 0);
+  return taken;
+}

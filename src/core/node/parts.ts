@@ -1,0 +1,289 @@
+// Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
+// line here.
+
+import type { MemberId, Micros } from "../base/ids.ts";
+import { nameOf } from "../entries/cluster-members.ts";
+import { BATCH_BYTES_MAX } from "../entries/topics.ts";
+import type { LogOpened } from "../log/protocol.ts";
+import type { NodeContext } from "./context.ts";
+import { AbortLists } from "./duties/abort-lists.ts";
+import { Archiving } from "./duties/archiving.ts";
+import { DeclaredTopics } from "./duties/declared-topics.ts";
+import { DiskBudget } from "./duties/disk-budget.ts";
+import { DiskGuard } from "./duties/disk-guard.ts";
+import type { Duty } from "./duties/duties.ts";
+import { Expiry } from "./duties/expiry.ts";
+import { FirstSettings } from "./duties/first-settings.ts";
+import { LimitWatch } from "./duties/limit-watch.ts";
+import { LogClock } from "./duties/log-clock.ts";
+import { Retention } from "./duties/retention.ts";
+import { ScrubSchedule } from "./duties/scrub.ts";
+import { TransactionDuty } from "./duties/transactions.ts";
+import { Handover } from "./health/handover.ts";
+import { Health } from "./health/health.ts";
+import { Setups } from "./health/setups.ts";
+import { VoterSettings } from "./health/voter-settings.ts";
+import { Withholding } from "./health/withholding.ts";
+import { Administration } from "./membership/administration.ts";
+import { AdmissionWatch } from "./membership/admission-watch.ts";
+import { Bootstrap } from "./membership/bootstrap.ts";
+import { CopiedLog } from "./membership/copied-log.ts";
+import { ElectionWatch } from "./membership/election-watch.ts";
+import { acceptedLevel, FeatureLevel } from "./membership/feature-level.ts";
+import { MajorityWatch } from "./membership/majority-watch.ts";
+import { notLeader } from "./node-status.ts";
+import { Offloading } from "./offload/offloading.ts";
+import { AppendSender } from "./peers/append-sender.ts";
+import type { ClusterInfo } from "./peers/cluster-info.ts";
+import { Links, type LinksOptions } from "./peers/links.ts";
+import { Peers } from "./peers/peers.ts";
+import type { BackupFinding, NodeOptions } from "./protocol.ts";
+import { EntryRepair } from "./repair/entry-repair.ts";
+import { LogComparison } from "./repair/log-comparison.ts";
+import { LostTrims } from "./repair/lost-trims.ts";
+import { RecoveryWatch } from "./repair/recovery-watch.ts";
+import { StartRepair } from "./repair/start-repair.ts";
+import { Appends } from "./requests/appends.ts";
+import { Backups } from "./requests/backups.ts";
+import { ConsumerGroups } from "./requests/consumer-groups.ts";
+import { Fetches } from "./requests/fetches.ts";
+import { Forwarding } from "./requests/forwarding.ts";
+import { Reads } from "./requests/reads.ts";
+import { Requests, type Standing } from "./requests/requests.ts";
+import { buildTransfer } from "./transfer/parts.ts";
+
+/** Accepted links: two for each member, and as many again while links are replaced. */
+const LINKS_ACCEPTED_MAX = 256;
+/** Nodes that are not members and are dialed because they said hello. */
+const UNKNOWN_DIALERS_MAX = 16;
+
+/** The parts that node.ts calls by name. */
+export interface Parts {
+  readonly links: Links;
+  readonly peers: Peers;
+  readonly requests: Requests;
+  readonly bootstrap: Bootstrap;
+  readonly comparison: LogComparison;
+  readonly entryRepair: EntryRepair;
+  readonly offloading: Offloading;
+  readonly setups: Setups;
+  readonly pins: Duty;
+  readonly duties: readonly Duty[];
+}
+
+export function buildParts(
+  context: NodeContext,
+  opened: LogOpened,
+  backup: BackupFinding | null,
+): Parts {
+  const { options, replica, clocks, output } = context;
+  const { electionTimeoutMax: timeout } = options;
+  const notice = output.notice.bind(output);
+  const links: Links = buildLinks(context, {
+    instanceId: opened.identity.instanceId,
+    awaits: (node) => bootstrap.awaits(node),
+    claim: (name) => admin.claimTo(name),
+  });
+  const bootstrap = new Bootstrap(context, links, backup);
+  const level = new FeatureLevel(context, links);
+  const standing = standingOf(context, links, bootstrap, level);
+  const diskBudget = new DiskBudget(context, links);
+  const sentTo = (peer: MemberId): number => transfer.uploads.sentTo(peer);
+  const admin = new Administration(context, links, bootstrap, diskBudget, standing, sentTo);
+  const comparison = new LogComparison(context, links);
+  const entryRepair = new EntryRepair(replica, links, output, timeout);
+  const diskGuard = new DiskGuard(context, diskBudget, (): boolean => handover.isPending());
+  const appendSender = new AppendSender(replica, links, output, (index) => {
+    // A corrupt entry that the other members have trimmed never comes back.
+    if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
+  });
+  const transfer = buildTransfer(context, links);
+  const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
+
+  const limits = new LimitWatch(context);
+  const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.poll(now) });
+  const { settingDuties, setups, retention } = buildSettings(context, links);
+  const built = buildRequests(context, links, { standing, admin, diskGuard, expiry, retention });
+  const { requests, forwarding, reads, backups, groups, offloading } = built;
+  const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
+
+  const duties: Duty[] = [
+    clocks,
+    links,
+    peers,
+    reads,
+    backups,
+    requests,
+    forwarding,
+    bootstrap,
+    level,
+    ...settingDuties,
+    built.declared,
+    new RecoveryWatch(replica, output, opened),
+    comparison,
+    new ScrubSchedule(options, replica),
+    entryRepair,
+    replica.staleKeys,
+    ...transfer.duties,
+    new StartRepair(replica, links, transfer.downloads, timeout, options.refillBytesMax),
+    new LostTrims(replica, links, output, timeout),
+    diskBudget,
+    diskGuard,
+    retention,
+    offloading,
+    new LogClock(replica, clocks, notice),
+    admin,
+    groups,
+    new TransactionDuty(context, diskGuard),
+    new AbortLists(context, diskGuard),
+    expiry,
+    limits,
+    new Archiving(context, links),
+    new CopiedLog(context),
+    new MajorityWatch(replica, links, output),
+    new ElectionWatch(context, links),
+    new AdmissionWatch(options, replica, links, output),
+    ...handover.duties,
+    setups,
+  ];
+  const named = { links, peers, requests, bootstrap, comparison, entryRepair, offloading };
+  return { ...named, pins: transfer.pins, setups, duties };
+}
+
+/** The parts that depend on what the voters were started with. */
+function buildSettings(context: NodeContext, links: Links) {
+  const { replica, clocks, output } = context;
+  const voters = new VoterSettings(context, links);
+  const firstSettings = new FirstSettings(context, voters);
+  return {
+    settingDuties: [voters, firstSettings],
+    setups: new Setups(context, links, firstSettings, voters),
+    retention: new Retention(() => voters.retention, replica, clocks, output.notice.bind(output)),
+  };
+}
+
+interface HealthSources {
+  readonly diskBudget: DiskBudget;
+  readonly diskGuard: DiskGuard;
+  readonly offloading: Offloading;
+}
+
+function buildHandover(context: NodeContext, links: Links, sources: HealthSources) {
+  const { replica } = context;
+  const { diskBudget, diskGuard } = sources;
+  const withholding = new Withholding(context);
+  const health = new Health(context, links, () => ({
+    "disk-full": replica.log.room === "full",
+    "withholds-records": withholding.isWithholding,
+    "disk-nearly-full": replica.log.room === "scarce" || diskBudget.pressure !== "plenty",
+    "snapshot-unreadable": diskGuard.hasLostBase,
+    "wrong-store": sources.offloading.storeFault !== null,
+  }));
+  const handover = new Handover(context, health, diskGuard);
+  return {
+    duties: [withholding, health, handover],
+    isPending: () => handover.isPending,
+  };
+}
+
+interface RequestHelpers {
+  readonly standing: Standing;
+  readonly admin: Administration;
+  readonly diskGuard: DiskGuard;
+  readonly expiry: Expiry;
+  readonly retention: Retention;
+}
+
+function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpers) {
+  const { options, replica, clocks, output } = context;
+  const { standing, admin, diskGuard, expiry, retention } = helpers;
+  const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
+  const offloading = new Offloading(context, {
+    links,
+    retention,
+    loaded: (now, partitions) => fetches.loaded(now, partitions),
+  });
+  const appends = new Appends(options, replica, diskGuard, clocks, forwarding, expiry, offloading);
+  const { requestsWaitingMax } = options;
+  const fetches: Fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects);
+  const reads = new Reads(replica, output, standing.notLeader);
+  const backups = new Backups(replica, output, options.backupTimeout);
+  const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
+  const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
+  const declared = new DeclaredTopics(
+    context,
+    () => diskGuard.refusal() !== null || standing.withoutTopics().length > 0,
+  );
+  const requests: Requests = new Requests({ replica, output, standing, declared, ...handlers });
+  return { requests, declared, ...handlers };
+}
+
+function buildLinks(
+  context: NodeContext,
+  hello: Pick<LinksOptions, "instanceId" | "awaits" | "claim">,
+): Links {
+  const { options, start } = context;
+  const linksOptions: LinksOptions = {
+    ...hello,
+    start,
+    self: options.name,
+    address: options.address,
+    contacts: options.members,
+    clusterInfo: () => clusterInfoOf(context),
+    redialMin: options.redialMin,
+    redialMax: redialMaxOf(options),
+    bodyBytesMax: Math.max(options.batchBytesMax, BATCH_BYTES_MAX),
+    acceptedMax: LINKS_ACCEPTED_MAX,
+    unknownDialersMax: UNKNOWN_DIALERS_MAX,
+  };
+  return new Links(linksOptions, context.now());
+}
+
+function clusterInfoOf(context: NodeContext): ClusterInfo {
+  const { options, replica } = context;
+  const { clusterId, founding, hasLog, state } = replica;
+  const { committed, end } = state;
+  const commitIndex = replica.raft?.knownCommitIndex ?? committed.index;
+  return {
+    clusterId,
+    isClusterIdGiven: options.isClusterIdDerived !== true,
+    hasLog,
+    founding,
+    members: state.membership.members.map(({ id }) => nameOf(id)),
+    reach: { commitIndex, lastIndex: end.index, lastTerm: end.term },
+    kafkaAddress: options.kafkaAddress,
+    rack: options.rack ?? "",
+    levels: { committed: state.featureLevel, accepted: acceptedLevel(context) },
+  };
+}
+
+function standingOf(
+  { lifecycle, replica }: NodeContext,
+  links: Links,
+  bootstrap: Bootstrap,
+  level: FeatureLevel,
+): Standing {
+  return {
+    notServing: () => (lifecycle.isServing ? bootstrap.refusal : lifecycle.refusal),
+    notReading() {
+      const isStopping = lifecycle.phase === "stopping" || lifecycle.phase === "stopped";
+      return isStopping ? { code: "not-serving", state: "stopping" } : bootstrap.refusal;
+    },
+    notLeader: () => notLeader(replica, links),
+    raisingFault: (wanted) => level.validateRaising(wanted),
+    featureFault: (needed) => level.validate(needed),
+    withoutTopics() {
+      if (replica.state.latestFeatureLevel > 0) return [];
+      const others = replica.state.membership.members.filter(({ id }) => id !== replica.self);
+      return others.filter(({ id }) => !links.knowsTopics(id)).map(({ id }) => nameOf(id));
+    },
+  };
+}
+
+/**
+ * Limits the pause between dials to half an election timeout. Peers that restart must get this node's
+ * report before they elect a leader (src/core/raft/peer-logs.ts), and cannot dial it if its address has changed.
+ */
+function redialMaxOf({ redialMin, redialMax, electionTimeoutMin }: NodeOptions): Micros {
+  return Math.min(redialMax, Math.max(redialMin, Math.floor(electionTimeoutMin / 2))) as Micros;
+}

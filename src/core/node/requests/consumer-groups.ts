@@ -1,0 +1,257 @@
+// Consumer groups at this node. While it leads, the machine of src/core/groups decides who owns which
+// partition, and each of its generations becomes an entry of the log.
+
+import type { Fault } from "../../base/faults.ts";
+import { KAFKA_LEVEL } from "../../base/features.ts";
+import {
+  after,
+  type Instant,
+  type LogIndex,
+  millis,
+  type NodeId,
+  type RequestId,
+  type Term,
+} from "../../base/ids.ts";
+import { controlDraft } from "../../entries/control.ts";
+import { CONSUMER_TYPE, type Generation, type GroupCommit } from "../../entries/groups.ts";
+import {
+  type GroupAnswer,
+  type GroupDescription,
+  type GroupRequest,
+  isJoin,
+} from "../../groups/group-requests.ts";
+import { Groups } from "../../groups/groups.ts";
+import { TOO_LARGE } from "../../groups/host.ts";
+import type { GroupOutput } from "../../groups/protocol.ts";
+import type { Clocks } from "../duties/clocks.ts";
+import type { Expiry } from "../duties/expiry.ts";
+import type { OutputDraft } from "../output.ts";
+import type { NodeOptions } from "../protocol.ts";
+import type { Replica } from "../replica.ts";
+import { placesOf } from "./group-reads.ts";
+
+/** What the groups need to know about the other members of the cluster. */
+export interface GroupPeers {
+  notLeader(): Fault;
+  featureFault(level: number): Fault | null;
+  /** Members that may not be able to read entries of consumer groups. */
+  withoutTopics(): readonly NodeId[];
+}
+
+const WARNING_PAUSE = millis(60_000);
+
+export class ConsumerGroups {
+  readonly #replica: Replica;
+  readonly #clocks: Clocks;
+  readonly #output: Pick<OutputDraft, "answer" | "notice">;
+  readonly #peers: GroupPeers;
+  readonly #expiry: Pick<Expiry, "makeRoom">;
+  /** Followers take no larger entry. */
+  readonly #entryBytesMax: number;
+  readonly #machine: Groups;
+  /** The term in which the machine leads; null while it does not. */
+  #ledTerm: Term | null = null;
+  /** Requests without an answer, with their groups. */
+  readonly #waiting = new Map<RequestId, string>();
+  #topicsChangedIndex = 0 as LogIndex;
+  #nextWarningAt = 0 as Instant;
+
+  constructor(
+    replica: Replica,
+    output: Pick<OutputDraft, "answer" | "notice">,
+    peers: GroupPeers,
+    clocks: Clocks,
+    options: Pick<NodeOptions, "batchBytesMax" | "groups">,
+    expiry: Pick<Expiry, "makeRoom">,
+  ) {
+    this.#expiry = expiry;
+    this.#entryBytesMax = options.batchBytesMax;
+    this.#replica = replica;
+    this.#clocks = clocks;
+    this.#output = output;
+    this.#peers = peers;
+    this.#machine = new Groups(
+      {
+        partitionsOf: (topic) => replica.state.topics.partitionsOf(topic),
+        generationOf: (group) => replica.state.groups.generationOf(group),
+        isDeleted: (partition) => replica.state.topics.placeOf(partition) === null,
+      },
+      options.groups,
+    );
+  }
+
+  get deadline(): Instant {
+    return this.#machine.deadline;
+  }
+
+  alarm(now: Instant): void {
+    if (this.#machine.deadline <= now) this.#machine.step(now, { kind: "deadline" });
+  }
+
+  stop(fault: Fault): void {
+    for (const id of this.#waiting.keys()) this.#answer(id, { kind: "refused", fault });
+    this.#ledTerm = null;
+    this.#machine.step(0 as Instant, { kind: "follow" });
+    this.#machine.takeOutput();
+  }
+
+  /** A request of a member. This node leads. */
+  request(now: Instant, id: RequestId, request: GroupRequest): void {
+    this.#waiting.set(id, request.group);
+    const fault = this.#refusalOfMember(now, request);
+    if (fault !== null) {
+      this.#answer(id, { kind: "refused", fault });
+      return;
+    }
+    this.#follow(now);
+    this.#machine.step(now, { kind: "request", id, request });
+  }
+
+  #refusalOfMember(now: Instant, request: GroupRequest): Fault | null {
+    const { kind, group } = request;
+    const { topics } = this.#replica.state;
+    const nodes = topics.isUsed ? "" : this.#peers.withoutTopics().join(", ");
+    if (nodes !== "") return { code: "topics-unsupported", nodes };
+    const isKafka = kind === "classic-join" || kind === "consumer-heartbeat";
+    const tooOld = isKafka ? this.#peers.featureFault(KAFKA_LEVEL) : null;
+    if (tooOld !== null) return tooOld;
+    return isJoin(request) ? this.#makeRoomFor(now, group) : null;
+  }
+
+  /** Returns why there is no room for the group; null if there is. */
+  #makeRoomFor(now: Instant, group: string): Fault | null {
+    const check = () => {
+      const { groups, end } = this.#replica.state;
+      return groups.checkRoom(group, end.timestamp);
+    };
+    if (check() === null) return null;
+    this.#replica.settleEvents();
+    const fault = check();
+    return fault !== null && this.#expiry.makeRoom(now, fault) ? check() : fault;
+  }
+
+  /** Why a commit of a member is refused before it is proposed; null if the log decides. */
+  refusalOf(now: Instant, commit: GroupCommit): Fault | null {
+    this.#follow(now);
+    return this.#machine.checkCommit(now, commit);
+  }
+
+  /** Only then does `describe` know the members. */
+  get isLeading(): boolean {
+    return this.#ledTerm !== null;
+  }
+
+  /** The members that the leader has now, which may not be in the log yet. */
+  describe(group: string): GroupDescription | null {
+    return this.#machine.describe(group);
+  }
+
+  /** True when the request was waiting here; it is answered as cancelled. */
+  maybeCancel(now: Instant, id: RequestId): boolean {
+    const group = this.#waiting.get(id);
+    if (group === undefined) return false;
+    this.#machine.step(now, { kind: "cancelled", id, group });
+    this.#answer(id, { kind: "refused", fault: { code: "cancelled" } });
+    return true;
+  }
+
+  /** Follows leadership and topics, and performs what the machine has decided. */
+  advance(now: Instant): void {
+    this.#follow(now);
+    for (;;) {
+      const output = this.#machine.takeOutput();
+      if (output === null) return;
+      for (const { id, answer } of output.answers) {
+        if (answer.kind === "refused") this.#maybeWarn(now, id, answer.fault);
+        this.#answer(id, answer);
+      }
+      for (const change of output.changes) this.#propose(now, change);
+    }
+  }
+
+  /** Logs the refusal of a consumer with another protocol, because librdkafka does not show the reason. */
+  #maybeWarn(now: Instant, id: RequestId, fault: Fault): void {
+    if (fault.code !== "protocol-mismatch" || now < this.#nextWarningAt) return;
+    this.#nextWarningAt = after(now, WARNING_PAUSE);
+    const group = this.#waiting.get(id) ?? null;
+    const remedy =
+      "to change a group's protocol, stop all its consumers before you start the new ones";
+    this.#output.notice("warn", "group-protocol-refused", { group, why: fault.what, remedy });
+  }
+
+  #follow(now: Instant): void {
+    const { raft, state } = this.#replica;
+    const isLeader = raft?.role === "leader" && state.committed.term === raft.term;
+    const term = isLeader ? raft.term : null;
+    const { topicsChangedIndex } = state.topics;
+    if (term !== this.#ledTerm) {
+      this.#ledTerm = term;
+      const groups = term === null ? [] : state.groups.inUse();
+      this.#machine.step(now, term === null ? { kind: "follow" } : { kind: "lead", term, groups });
+    } else if (topicsChangedIndex !== this.#topicsChangedIndex && isLeader) {
+      this.#machine.step(now, { kind: "topics-changed" });
+    }
+    this.#topicsChangedIndex = topicsChangedIndex;
+  }
+
+  #propose(now: Instant, { group, generation }: GroupOutput["changes"][number]): void {
+    const change = {
+      kind: "generation",
+      group,
+      generation: this.#withFormer(group, generation),
+    } as const;
+    const step = (at: Instant, kind: "begun" | "not-begun", fault?: Fault) =>
+      this.#machine.step(at, { kind, group, generation: generation.number, fault });
+    const replica = this.#replica;
+    replica.settleEvents();
+    this.#makeRoomFor(now, group);
+    // A group without members expires some time after this entry, so the entry needs the present
+    // time, not that of the last entry.
+    const draft = controlDraft({ kind: "group", change }, this.#clocks.stamp(now));
+    const isLeader = replica.raft?.role === "leader";
+    const admission = replica.state.admit(draft, { expectedEndOffset: null });
+    if (admission.kind === "refused") step(now, "not-begun", admission.fault);
+    else if (draft.bytes.length > this.#entryBytesMax) step(now, "not-begun", TOO_LARGE);
+    else if (!isLeader) step(now, "not-begun");
+    else {
+      replica.propose(now, draft, ({ kind }, then) => {
+        step(then, kind === "committed" ? "begun" : "not-begun");
+      });
+    }
+  }
+
+  /** A group whose last member has gone keeps its topics, so that its lag still counts them. */
+  #withFormer(name: string, generation: Generation): Generation {
+    const { groups, committed, featureLevel } = this.#replica.state;
+    const last = groups.view(name, committed.timestamp)?.group.generation;
+    if (generation.members.length > 0 || last === undefined || featureLevel < KAFKA_LEVEL)
+      return generation;
+    // Kafka's tools take a topic away from a classic group by deleting its offsets.
+    const wanted = last.protocol === null ? last.members.flatMap(({ topics }) => topics) : [];
+    const former = { type: last.protocol?.type ?? CONSUMER_TYPE, topics: [...new Set(wanted)] };
+    return { ...generation, former };
+  }
+
+  #answer(requestId: RequestId, answer: GroupAnswer): void {
+    // The request may have been answered as cancelled.
+    if (!this.#waiting.delete(requestId)) return;
+    if (answer.kind === "refused") {
+      const { fault } = answer;
+      const known = fault.code === "not-leader" ? this.#peers.notLeader() : fault;
+      this.#output.answer({ kind: "fault", requestId, fault: known });
+      return;
+    }
+    const places = placesOf(
+      this.#replica.state,
+      answer.kind === "assigned" ? answer.partitions : [],
+    );
+    const { topics } = this.#replica.state;
+    const topicIds = new Map(
+      places.map(({ topic }) => {
+        const { createdIndex: id = 0, createdAt = 0 } = topics.get(topic) ?? {};
+        return [topic, { id, createdAt }];
+      }),
+    );
+    this.#output.answer({ kind: "group-member", requestId, answer, places, topicIds });
+  }
+}

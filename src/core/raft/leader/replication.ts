@@ -1,0 +1,222 @@
+// What a leader sends to its peers (paper, 5.3): heartbeats, entries, checkpoints for peers that
+// are too far behind, and new commit indexes that no entries carry. progress.ts decides which
+// entries each peer needs next.
+
+import {
+  after,
+  earlier,
+  type Instant,
+  type LogIndex,
+  type MemberId,
+  type Micros,
+  NEVER,
+  NO_INDEX,
+  NO_TERM,
+  type Offset,
+  type Term,
+} from "../../base/ids.ts";
+import type { RecoveryTarget } from "../lost-entries.ts";
+import type { RaftMessage } from "../protocol.ts";
+import type { Server } from "../server.ts";
+import type { PeerTable } from "./peers.ts";
+import type { Progress } from "./progress.ts";
+
+/**
+ * A peer without readers learns of a commit after this many times commitNoticeDelay. Under a steady
+ * load it learns of it earlier, from the next entries, so that a first reader there is not far
+ * behind.
+ */
+const NO_READERS_DELAY_FACTOR = 25;
+
+export class Replication {
+  readonly #server: Server;
+  readonly #peers: PeerTable;
+  readonly #term: Term;
+  /** Counts heartbeat rounds. Replies repeat it, so the leader knows what they answer. */
+  #round = 0;
+  /** Since when a peer has needed a commit notice; NEVER if none does. */
+  #uninformedSince: Instant = NEVER;
+  #deadline: Instant = NEVER;
+  #now: Instant;
+  /** Since when entries after this commit index have waited; null if all are committed. */
+  #uncommitted: { readonly after: LogIndex; readonly since: Instant } | null = null;
+
+  constructor(server: Server, peers: PeerTable, now: Instant) {
+    this.#now = now;
+    this.#server = server;
+    this.#peers = peers;
+    this.#term = server.term;
+  }
+
+  get round(): number {
+    return this.#round;
+  }
+
+  /** When to send the next commit index, unless entries or a heartbeat carry it before. */
+  get deadline(): Instant {
+    return this.#deadline;
+  }
+
+  /** Sends a heartbeat to every peer. */
+  beginRound(now: Instant): void {
+    this.#now = now;
+    this.#round += 1;
+    this.#noteUncommitted(now);
+    for (const peer of this.#peers) this.#sendHeartbeat(peer);
+  }
+
+  #noteUncommitted(now: Instant): void {
+    const { log, commitIndex } = this.#server;
+    if (log.lastIndex === commitIndex) this.#uncommitted = null;
+    else if (this.#uncommitted?.after !== commitIndex) {
+      this.#uncommitted = { after: commitIndex, since: now };
+    }
+  }
+
+  /**
+   * Sends each peer the entries that may be sent now, and the commit index if it has waited long
+   * enough.
+   */
+  flush(now: Instant): void {
+    // A leader without peers has no regular rounds that would notice waiting entries.
+    if (this.#peers.size === 0) this.#noteUncommitted(now);
+    this.#deadline = NEVER;
+    for (const peer of this.#peers) {
+      this.#replicate(now, peer);
+      if (!this.#needsCommitNotice(peer)) continue;
+      this.#uninformedSince = earlier(this.#uninformedSince, now);
+      const due = after(this.#uninformedSince, this.#noticeDelayOf(peer));
+      if (now >= due) this.#sendHeartbeat(peer);
+      else this.#deadline = earlier(this.#deadline, due);
+    }
+    if (this.#deadline === NEVER) this.#uninformedSince = NEVER;
+  }
+
+  /**
+   * A linearizable read at the peer `to` proceeds once the peer knows that `readIndex` is
+   * committed. Tells it at once, or as soon as it has the entries.
+   */
+  readWaits(to: MemberId, readIndex: LogIndex): void {
+    const peer = this.#peers.get(to);
+    if (peer === undefined) return;
+    peer.readWaits(readIndex);
+    if (peer.hasWaitingRead && this.#needsCommitNotice(peer)) this.#sendHeartbeat(peer);
+  }
+
+  #noticeDelayOf({ isUnread, hasWaitingRead }: Progress): Micros {
+    const { commitNoticeDelay = 0 as Micros } = this.#server.options;
+    if (hasWaitingRead) return 0 as Micros;
+    return isUnread ? ((NO_READERS_DELAY_FACTOR * commitNoticeDelay) as Micros) : commitNoticeDelay;
+  }
+
+  /** Whether the peer has committed entries and was not notified of the commit yet. */
+  #needsCommitNotice({ matchIndex, sentCommit }: Progress): boolean {
+    return Math.min(matchIndex, this.#server.commitIndex) > sentCommit;
+  }
+
+  /** Asks whether the last append has arrived. If it has not, the peer refuses. */
+  askPipeline(peer: Progress): void {
+    this.#sendEmpty(peer, (peer.nextIndex - 1) as LogIndex, this.#server.commitIndex);
+  }
+
+  /**
+   * A heartbeat refers only to entries that the peer is known to have. So it may overtake appends
+   * that are in flight, and the peer can answer it at once. It carries the whole commit index:
+   * the peer commits only what matches, but a peer that has restarted must learn that it is behind.
+   */
+  #sendHeartbeat(peer: Progress): void {
+    const { commitIndex } = this.#server;
+    const known = Math.min(peer.matchIndex, commitIndex) as LogIndex;
+    this.#sendEmpty(peer, peer.matchIndex, commitIndex, this.#peers.recoveryTargetOf(peer));
+    peer.commitSent(known);
+  }
+
+  #replicate(now: Instant, peer: Progress): void {
+    const { log, options, outbox, commitIndex } = this.#server;
+    while (peer.mayAppend(log, commitIndex)) {
+      if (peer.needsSnapshot(log.startIndex)) {
+        this.#sendSnapshot(peer);
+        break;
+      }
+      const prevIndex = (peer.nextIndex - 1) as LogIndex;
+      const prevTerm = log.termAt(prevIndex);
+      // Without the term of the entry before the log's first one, no append can be built.
+      if (prevTerm === null) return;
+      const bytesMax = options.appendBytesMax;
+      const lastIndex = peer.mode === "probe" ? log.lastIndex : log.lastWithin(prevIndex, bytesMax);
+      outbox.send({
+        kind: "entries",
+        to: peer.peer,
+        term: this.#term,
+        prevIndex,
+        prevTerm,
+        lastIndex,
+        bytesMax,
+        commitIndex,
+        round: this.#round,
+      });
+      peer.appendSent(now, lastIndex, commitIndex);
+    }
+  }
+
+  #sendSnapshot(peer: Progress): void {
+    const { log, outbox } = this.#server;
+    const at = log.startIndex;
+    outbox.send({ kind: "snapshot", to: peer.peer, term: this.#term, round: this.#round, at });
+    peer.snapshotSent(at);
+  }
+
+  #sendEmpty(
+    { peer, isFull }: Progress,
+    prevIndex: LogIndex,
+    commitIndex: LogIndex,
+    mend: RecoveryTarget | null = null,
+  ): void {
+    const { log, outbox } = this.#server;
+    const prevTerm = log.termAt(prevIndex);
+    const message: RaftMessage = {
+      kind: "append-request",
+      term: this.#term,
+      // If the entry is trimmed, it is committed, and referring to the empty log is enough.
+      prevIndex: prevTerm === null ? NO_INDEX : prevIndex,
+      prevTerm: prevTerm ?? NO_TERM,
+      commitIndex,
+      round: this.#round,
+      entries: [],
+    };
+    const withTarget = mend === null ? message : { ...message, mend };
+    const complete = isFull ? { ...withTarget, ...this.#trimmed } : withTarget;
+    outbox.send({ kind: "message", to: peer, message: complete });
+  }
+
+  /** What a peer with a full disk may delete. */
+  get #trimmed(): { readonly startOffset?: Offset; readonly keptFrom?: LogIndex } {
+    const { startOffset, keptFrom } = this.#server.options;
+    if (startOffset === undefined) return {};
+    const index = this.#trimIndex;
+    const kept = keptFrom?.(index) ?? null;
+    return { startOffset: startOffset(index), ...(kept === null ? {} : { keptFrom: kept }) };
+  }
+
+  /**
+   * Peers with full disks get the trims up to this index: normally the committed ones. If
+   * nothing can be committed without those peers, the trim that would make room for them cannot be
+   * committed either, so uncommitted trims are sent, too. If such a trim is lost, the host
+   * proposes it again (src/core/node/repair/lost-trims.ts).
+   */
+  get #trimIndex(): LogIndex {
+    const { log, commitIndex } = this.#server;
+    const mayCommit = this.#peers.haveQuorumWithRoom(this.#now) && !this.#isStalled;
+    return mayCommit ? commitIndex : log.lastIndex;
+  }
+
+  /**
+   * Whether nothing was committed for as long as a disk may take. A peer with room may answer every
+   * heartbeat and still write nothing, because its disk hangs or the entries do not reach it.
+   */
+  get #isStalled(): boolean {
+    const { commitIndex, disk } = this.#server;
+    const waiting = this.#uncommitted;
+    return waiting?.after === commitIndex && this.#now >= after(waiting.since, disk.timeout);
+  }
+}

@@ -1,0 +1,93 @@
+// A record as one line of JSON, which `consume --json` writes and `produce --from-json` reads.
+
+import type { ReadRecord, RecordToAppend } from "../../client/client.ts";
+import { isCount } from "../../core/base/ids.ts";
+import { withExtras } from "../../core/entries/record-batch.ts";
+
+/** The latest time that a Date can represent. A compressed batch may claim a later one. */
+const DATE_MS_MAX = 8.64e15;
+
+/** The value as text, or as base64 if it is not UTF-8. */
+export function jsonOf(record: ReadRecord): string {
+  const { partition, offset, timestampMs, value, key, headers } = record;
+  const time = new Date(Math.min(timestampMs, DATE_MS_MAX)).toISOString();
+  const place = partition === undefined ? { offset } : { partition, offset };
+  const fields: Record<string, unknown> = { ...place, time, ...textOrBase64("value", value) };
+  if (key !== undefined) Object.assign(fields, textOrBase64("key", key));
+  fields["headers"] = headersJsonOf(headers);
+  return JSON.stringify(withExtras(fields, record.isNull, record.createdMs));
+}
+
+/** Undefined if there are none. */
+export function headersJsonOf(headers: ReadRecord["headers"] = []): object[] | undefined {
+  if (headers.length === 0) return undefined;
+  return headers.map(({ name, value, isNull }) => ({
+    name,
+    ...textOrBase64("value", value),
+    isNull,
+  }));
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+export function textOrBase64(name: string, bytes: Uint8Array): Record<string, string> {
+  try {
+    return { [name]: utf8.decode(bytes) };
+  } catch {
+    const encoded = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    return { [name === "value" ? "base64" : `${name}Base64`]: encoded.toString("base64") };
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** The log gives a record a new place and time. Any other field would be lost, so it is refused. */
+const KNOWN = [
+  "partition",
+  "offset",
+  "time",
+  "value",
+  "base64",
+  "key",
+  "keyBase64",
+  "headers",
+  "isNull",
+  "createdMs",
+];
+
+/** Returns what is wrong with the line if it is no record. */
+export function recordOfJson(line: Uint8Array): RecordToAppend | string {
+  let fields: Fields;
+  try {
+    fields = Object(JSON.parse(utf8.decode(line)));
+  } catch {
+    return "is not JSON in UTF-8";
+  }
+  if (fields["value"] === null && fields["base64"] == null)
+    fields = { ...fields, value: "", isNull: true };
+  const value = bytesIn(fields, "value", "base64");
+  if (value === null) return 'needs a text as "value", or bytes as "base64"';
+  const unknown = Object.keys(fields).find((name) => !KNOWN.includes(name));
+  if (unknown !== undefined) return `has "${unknown}", which is no field of a record`;
+  const headers = [];
+  for (const header of [fields["headers"] ?? []].flat().map(Object) as Fields[]) {
+    const [name, content] = [header["name"], bytesIn(header, "value", "base64")];
+    if (typeof name !== "string" || content === null)
+      return 'has a header without "name" or "value"';
+    headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
+  }
+  const { isNull, createdMs } = fields;
+  if (isNull !== undefined && typeof isNull !== "boolean") return 'needs true or false as "isNull"';
+  if (createdMs !== undefined && !isCount(createdMs)) return 'needs a whole number as "createdMs"';
+  const record = withExtras({ value, headers }, isNull, createdMs);
+  if ((fields["key"] ?? fields["keyBase64"]) == null) return record;
+  const key = bytesIn(fields, "key", "keyBase64");
+  return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, ...record };
+}
+
+function bytesIn(fields: Fields, textName: string, base64Name: string): Uint8Array | null {
+  const [text, base64] = [fields[textName], fields[base64Name]];
+  if (typeof text === "string") return Buffer.from(text);
+  const bytes = Buffer.from(String(base64), "base64");
+  return bytes.toString("base64") === base64 ? bytes : null;
+}
