@@ -1,4 +1,4 @@
-// The folder of a test decides its suite, and the scripts of package.json pick suites with
+// The path of a test decides its suite, and the scripts of package.json pick suites with
 // `--project`. `npx vitest run FILE` runs any one file.
 import path from "node:path";
 import { defineConfig, type Plugin } from "vitest/config";
@@ -9,9 +9,8 @@ import { summary } from "./test/summary.ts";
 
 const root = import.meta.dirname;
 
-/** The folders of test/ that `npm test` leaves out. Every other folder is in the suite "unit". */
+/** The folders of test/ with a suite of their own. The others are in "unit", which `npm test` runs. */
 const FOLDERS = {
-  slow: ["backup", "gossip", "offload"],
   sim: ["sim", "properties"],
   e2e: ["e2e", "examples"],
   connections: ["connections"],
@@ -19,39 +18,8 @@ const FOLDERS = {
   deep: ["deep"],
 };
 
-/** These files of other folders belong to "slow", too. They would double the time of `npm test`. */
-const SLOW_FILES = [
-  "adapters/offload-store",
-  "adapters/peer-links",
-  "checks/nodes",
-  "checks/outcomes",
-  "checks/programs",
-  "checks/whole-runs",
-  "cli/certs",
-  "cli/mirror",
-  "cli/restore",
-  "client/dead-letters",
-  "client/slow-links",
-  "kafka/mutations",
-  "log/damage",
-  "log/maintenance",
-  "log/misreads",
-  "log/partition-reads",
-  "log/refill",
-  "log/sealed-reads",
-  "log/store-scan",
-  "node/archiving",
-  "node/disk-budget",
-  "node/full-archive",
-  "node/quiet-compaction",
-  "node/snapshots",
-  "proto/all-messages",
-  "service/authorization-matrix",
-  "service/bounds",
-  "service/grpc-server",
-  "service/rest-server",
-  "testing/settings",
-].map((name) => `test/${name}.test.ts`);
+/** The suite "slow" has the unit tests that together would double the time of `npm test`. */
+const SLOW_FILES = "test/**/*.slow.test.ts";
 
 /** The suites whose tests may take longer than usual. */
 const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connections: 900_000 };
@@ -105,11 +73,10 @@ export default defineConfig({
       suite(
         "unit",
         ["test/**/*.test.ts"],
-        [...filesIn([...Object.values(FOLDERS).flat(), "machine"]), ...SLOW_FILES],
+        [...filesIn([...Object.values(FOLDERS).flat(), "machine"]), SLOW_FILES],
       ),
-      ...Object.entries(FOLDERS).map(([name, folders]) =>
-        suite(name, [...filesIn(folders), ...(name === "slow" ? SLOW_FILES : [])]),
-      ),
+      suite("slow", [SLOW_FILES]),
+      ...Object.entries(FOLDERS).map(([name, folders]) => suite(name, filesIn(folders))),
       machineSuite(),
     ],
   },

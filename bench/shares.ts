@@ -7,11 +7,11 @@ import { type Profiler, Session } from "node:inspector";
 const PARTS: readonly (readonly [string, string])[] = [
   ["/dist/sim/checks/", "checkers (sim/checks)"],
   ["/dist/sim/", "world, ports, clients (sim)"],
-  ["/dist/src/node/", "turns, links, wire (src/core/node)"],
-  ["/dist/src/raft/", "consensus (src/core/raft)"],
-  ["/dist/src/log/", "log (src/core/log)"],
-  ["/dist/src/state/", "state (src/core/state)"],
-  ["/dist/src/base/", "bytes, chance (src/core/base)"],
+  ["/dist/src/core/node/", "turns, links, wire (src/core/node)"],
+  ["/dist/src/core/raft/", "consensus (src/core/raft)"],
+  ["/dist/src/core/log/", "log (src/core/log)"],
+  ["/dist/src/core/state/", "state (src/core/state)"],
+  ["/dist/src/core/base/", "bytes, chance (src/core/base)"],
   ["/node_modules/", "libraries"],
 ];
 const COLLECTION = "garbage collection";

@@ -98,7 +98,9 @@ function safe(text) {
 }
 
 function readScenarios() {
-  const files = readdirSync(path.join(root, "scenarios")).filter((file) => file.endsWith(".json"));
+  const files = readdirSync(path.join(root, "scenarios"), { recursive: true }).filter((file) =>
+    file.endsWith(".json"),
+  );
   return Object.fromEntries(
     files.map((file) => [path.basename(file, ".json"), JSON.parse(read(`scenarios/${file}`))]),
   );

@@ -113,7 +113,7 @@ export function makeCommand(): Command {
       parseProfile,
       DEFAULT_PROFILE,
     )
-    .option("--plan <file>", "run a plan file, such as scenarios/*.json")
+    .option("--plan <file>", "run a plan file, such as scenarios/*/*.json")
     .option("--mutant <name>", "add this bug to the code, and find a seed that detects it")
     .addOption(rare("--replay <dir>", "replay the recordings of `cairn agent --record`"))
     .addOption(

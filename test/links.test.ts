@@ -5,7 +5,18 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 
-const FOLDERS = ["bench", "deploy", "docs", "examples", "proto", "scripts", "sim", "src", "test"];
+const FOLDERS = [
+  "bench",
+  "deploy",
+  "docs",
+  "examples",
+  "proto",
+  "scenarios",
+  "scripts",
+  "sim",
+  "src",
+  "test",
+];
 const files = FOLDERS.flatMap((folder) =>
   readdirSync(folder, { recursive: true, withFileTypes: true }),
 )

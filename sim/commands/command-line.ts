@@ -8,6 +8,7 @@ import { readText } from "../../src/terminal/text-file.ts";
 import { BadPlan, decodePlan, type Plan } from "../plan/plan.ts";
 import { PROFILES, type Profile } from "../plan/profiles.ts";
 import { EXIT_USAGE } from "../run.ts";
+import { planFileOf } from "./scenarios.ts";
 
 /** Prints a line. Tests pass their own function. */
 export type Print = (line: string) => void;
@@ -70,7 +71,7 @@ export async function runCommand(
 export function readPlan(file: string): Plan {
   let text: string;
   try {
-    text = readText(file, "--plan");
+    text = readText(planFileOf(file), "--plan");
   } catch (error) {
     throw new UsageError((error as Error).message);
   }

@@ -61,7 +61,7 @@ export function makeCommand(): Command {
     .description("Makes the plan of a failing run as small as possible.")
     .option("--seed <name>", "shrink the plan of this seed", parseSeed)
     .option("--profile <name>", "the profile of --seed", parseProfile)
-    .option("--plan <file>", "shrink a plan file, such as scenarios/*.json")
+    .option("--plan <file>", "shrink a plan file, such as scenarios/*/*.json")
     .option("--mutant <name>", "add this bug first; without a seed, shrink the first that fails")
     .option("--out <file>", "where to save the plan (default: .cairn/shrunk/NAME.json)")
     .option("--seconds <count>", "stop after this time", parseCount, 60)

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 
 import { OsClock } from "../../src/adapters/os-clock.ts";
 import type { Instant } from "../../src/core/base/ids.ts";
-import { until } from "./peer-end.ts";
+import { until } from "./peers/peer-end.ts";
 
 describe("the clock of a paused process", () => {
   let server: Server;

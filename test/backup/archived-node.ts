@@ -30,7 +30,7 @@ import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topic
 import type { ProducerEpoch } from "../../src/core/entries/transactions.ts";
 import type { Answer } from "../../src/core/ports/client-requests.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
-import { type LoneNode, runAlone } from "../node/lone-node.ts";
+import { type LoneNode, runAlone } from "../core/node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
 
 const FILE_BYTES = 3000;

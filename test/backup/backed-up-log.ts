@@ -12,7 +12,7 @@ import type { LogIndex, Micros, Offset, RequestId, Term } from "../../src/core/b
 import { type Entry, LOG_START, type LogPoint, pointAfter } from "../../src/core/entries/entry.ts";
 import type { Answer, BackupBase, NodeStatus } from "../../src/core/ports/client-requests.ts";
 import { encodeStateAt, State } from "../../src/core/state/state.ts";
-import { entryAfter } from "../log/driver.ts";
+import { entryAfter } from "../core/log/driver.ts";
 
 /** Small, so that a short log has several segments. */
 export const SEGMENT_BYTES = 1500;

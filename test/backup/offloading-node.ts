@@ -20,7 +20,7 @@ import type { Identity } from "../../src/core/log/protocol.ts";
 import type { ObjectStorePort } from "../../src/core/ports/object-store.ts";
 import type { FoundPartition } from "../../src/core/state/topic-state.ts";
 import { Output } from "../../src/terminal/terminal.ts";
-import type { LoneNode } from "../node/lone-node.ts";
+import type { LoneNode } from "../core/node/lone-node.ts";
 import { ArchivedNode } from "./archived-node.ts";
 
 const RELIABLE = {

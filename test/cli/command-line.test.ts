@@ -43,7 +43,7 @@ async function helpOf(args: readonly string[]): Promise<string> {
 }
 
 describe("help", () => {
-  // The simulator's help is the simulator's own (test/sim/main.test.ts).
+  // The simulator's help is the simulator's own (test/sim/commands/main.test.ts).
   test.each(
     paths.filter(([name]) => name !== "sim").map((path) => [path.join(" "), path] as const),
   )("of `cairn %s` fits a screen, and has an example", async (_name, path) => {

@@ -11,8 +11,8 @@ import {
 } from "../../src/client/client.ts";
 import type { Fault } from "../../src/core/base/faults.ts";
 import type { NodeId, Offset } from "../../src/core/base/ids.ts";
-import { TestServer, type TestServerOptions } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
+import { TestServer, type TestServerOptions } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
 import { fill } from "./servers.ts";
 
 let cluster = new MemoryCluster();

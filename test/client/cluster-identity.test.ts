@@ -3,8 +3,8 @@
 import { createServer } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type CairnClient, type ConnectOptions, connect } from "../../src/client/client.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
 import { errorOf } from "./servers.ts";
 
 const OURS = "a".repeat(32);

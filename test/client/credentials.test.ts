@@ -3,11 +3,11 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { type CairnClient, type CredentialsSource, connect } from "../../src/client/client.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
+import { until } from "../api/service/stock-client.ts";
+import { type Pems, TestCertificates } from "../api/service/test-certificates.ts";
 import { naming } from "../naming.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
-import { until } from "../service/stock-client.ts";
-import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 
 const authorities: TestCertificates[] = [];
 let server: TestServer;

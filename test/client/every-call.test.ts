@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { CairnClient, CallOptions } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
 import { CairnError } from "../../src/client/errors.ts";
-import { until } from "../service/stock-client.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 type Method = (client: CairnClient, options: CallOptions) => Promise<unknown>;

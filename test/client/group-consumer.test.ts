@@ -18,7 +18,7 @@ import type {
 import type { ReadRecord } from "../../src/client/reads/reader.ts";
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { GroupRequest } from "../../src/core/groups/group-requests.ts";
-import { Leader } from "../groups/machine.ts";
+import { Leader } from "../core/groups/machine.ts";
 
 const RECORDS = 12;
 const place = (id: number): GroupPartition => ({ id, topic: "a", partition: id - 1 });

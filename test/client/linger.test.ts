@@ -7,8 +7,8 @@ import {
   type ConnectOptions,
   connect,
 } from "../../src/client/client.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
 
 const servers: TestServer[] = [];
 const clients: CairnClient[] = [];

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { CairnClient } from "../../src/client/client.ts";
-import { until } from "../service/stock-client.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const servers = new Servers();

@@ -7,7 +7,7 @@ import type { AppendRequest } from "../../src/api/proto/rpc-messages.ts";
 import { Caller } from "../../src/api/service/caller.ts";
 import { AppendPlaces } from "../../src/api/service/topic-places.ts";
 import { DEFAULT_PLACE } from "../../src/core/ports/client-requests.ts";
-import { until } from "../service/stock-client.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const servers = new Servers();

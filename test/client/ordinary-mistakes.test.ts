@@ -6,9 +6,9 @@ import { createServer } from "node:net";
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
 import { connect } from "../../src/client/client.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
-import { until } from "../service/stock-client.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const servers = new Servers();

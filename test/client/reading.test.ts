@@ -3,8 +3,8 @@
 import { describe, expect, test } from "vitest";
 import { type CairnClient, connect, type LogRecord } from "../../src/client/client.ts";
 import { flattened } from "../../src/client/leavable.ts";
-import type { TestServer } from "../service/grpc-harness.ts";
-import { until } from "../service/stock-client.ts";
+import type { TestServer } from "../api/service/grpc-harness.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, fill, Servers } from "./servers.ts";
 
 const servers = new Servers();

@@ -17,11 +17,11 @@ import { encodeProduceRequest } from "../../src/api/proto/log-v1.ts";
 import { RPC } from "../../src/api/proto/rpcs.ts";
 import { registerCairnResolver, resolverOptions } from "../../src/client/resolver.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
+import { CHANNEL_OPTIONS, until } from "../api/service/stock-client.ts";
+import { type Pems, TestCertificates } from "../api/service/test-certificates.ts";
 import { useFolder } from "../e2e/program.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
-import { CHANNEL_OPTIONS, until } from "../service/stock-client.ts";
-import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 
 const asIs = (bytes: Buffer) => bytes;
 const PRODUCE = "/log.v1.Log/Produce";

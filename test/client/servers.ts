@@ -7,8 +7,8 @@ import {
   type ConnectOptions,
   connect,
 } from "../../src/client/client.ts";
-import { TestServer, type TestServerOptions } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
+import { TestServer, type TestServerOptions } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
 
 export class Servers {
   #cluster = new MemoryCluster();

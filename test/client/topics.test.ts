@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import type { Topic, TopicReadOptions } from "../../src/client/client.ts";
 import { partitionOfKey } from "../../src/core/base/partitioner.ts";
 import type { ClientRequest } from "../../src/core/ports/client-requests.ts";
-import { until } from "../service/stock-client.ts";
+import { until } from "../api/service/stock-client.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const servers = new Servers();

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { ArchiveRun } from "../../sim/fuzzers/archive/archive-run.ts";
 import { Copy } from "../../sim/fuzzers/archive/copy.ts";
 import { Prng } from "../../src/core/base/prng.ts";
-import { digestOf } from "../log/fake-disk.ts";
+import { digestOf } from "../core/log/fake-disk.ts";
 
 test("no crash during an adoption, merge, snapshot or repair loses a record", () => {
   const prng = new Prng("46");

@@ -5,11 +5,11 @@ import { expect, test } from "vitest";
 
 import { Prng } from "../../src/core/base/prng.ts";
 import type { LogOptions } from "../../src/core/log/protocol.ts";
+import { OPTIONS } from "../core/log/driver.ts";
+import { Enumeration } from "../core/log/recovery/crash-enumeration.ts";
+import { REPORTED_BY_STATE } from "../core/log/recovery/crash-model.ts";
+import { drawnSteps, Workload } from "../core/log/recovery/crash-workload.ts";
 import { cases } from "../effort.ts";
-import { Enumeration } from "../log/crash-enumeration.ts";
-import { REPORTED_BY_STATE } from "../log/crash-model.ts";
-import { drawnSteps, Workload } from "../log/crash-workload.ts";
-import { OPTIONS } from "../log/driver.ts";
 
 const IMAGES = cases(10_000);
 const FIRST_SEED = Number(process.env["CRASH_SEED"] ?? randomInt(1e9));

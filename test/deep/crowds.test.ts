@@ -19,10 +19,10 @@ import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
 import { encodeRequest } from "../../src/api/kafka/protocol/messages.ts";
 import { Fetch, Produce } from "../../src/api/kafka/protocol/record-apis.ts";
 import { concat } from "../../src/core/base/encoding/bytes.ts";
+import { RawClient } from "../api/kafka/raw-client.ts";
+import { StockClient } from "../api/service/stock-client.ts";
+import { type Pems, TestCertificates } from "../api/service/test-certificates.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "../e2e/program.ts";
-import { RawClient } from "../kafka/raw-client.ts";
-import { StockClient } from "../service/stock-client.ts";
-import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 import { until } from "../until.ts";
 
 const host = "127.0.0.1";

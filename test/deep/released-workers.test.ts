@@ -4,7 +4,7 @@ import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import type { CairnClient, Delivery } from "../../src/client/client.ts";
 import { startCluster } from "../../src/exports/testing.ts";
-import { testGroupHelpers } from "../e2e/group-helpers.ts";
+import { testGroupHelpers } from "../e2e/groups/group-helpers.ts";
 import { releasedMain } from "./releases.ts";
 
 const main = releasedMain("1cfd309e");

@@ -23,8 +23,8 @@ import {
   type FrozenBytes,
   type StateMachine,
 } from "../../src/exports/node.ts";
+import { type Pems, TestCertificates } from "../api/service/test-certificates.ts";
 import { naming } from "../naming.ts";
-import { type Pems, TestCertificates } from "../service/test-certificates.ts";
 
 /** Remembers all texts. */
 class Facts implements StateMachine {

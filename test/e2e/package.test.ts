@@ -19,9 +19,9 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
 import { withSeed } from "../effort.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {

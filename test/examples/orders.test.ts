@@ -9,9 +9,9 @@ import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { connect, fromProfile } from "../../src/client/client.ts";
-import { TestServer } from "../service/grpc-harness.ts";
-import { MemoryCluster } from "../service/memory-node.ts";
-import { TestCertificates } from "../service/test-certificates.ts";
+import { TestServer } from "../api/service/grpc-harness.ts";
+import { MemoryCluster } from "../api/service/memory-node.ts";
+import { TestCertificates } from "../api/service/test-certificates.ts";
 
 let certificates: TestCertificates;
 let server: TestServer;

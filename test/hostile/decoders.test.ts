@@ -26,9 +26,9 @@ import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
 import { encodeSnapshot } from "../../src/core/node/peers/wire/snapshot-wire.ts";
 import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
+import { DECODERS, randomMessage } from "../api/proto/messages.ts";
+import { bytesOf, vectors } from "../core/gossip/vectors.ts";
 import { cases } from "../effort.ts";
-import { bytesOf, vectors } from "../gossip/vectors.ts";
-import { DECODERS, randomMessage } from "../proto/messages.ts";
 import { Mutator } from "./mutations.ts";
 
 const INPUTS = cases(5000);

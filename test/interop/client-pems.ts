@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import type { Profile } from "../../src/client/profile.ts";
-import type { Pems } from "../service/test-certificates.ts";
+import type { Pems } from "../api/service/test-certificates.ts";
 
 export function readClientPems(profile: Profile, subject: string): Pems {
   const files = profile.subjects[subject];

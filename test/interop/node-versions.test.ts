@@ -9,8 +9,8 @@ import { afterAll, describe, expect, test } from "vitest";
 import { STATUS_DETAILS_TRAILER } from "../../src/api/proto/rpc-status.ts";
 import { LocalCluster } from "../../src/cli/dev/local-cluster.ts";
 import { writeProfile } from "../../src/cli/profile.ts";
+import { StockClient, until } from "../api/service/stock-client.ts";
 import { mainFile, repository, useFolder, useProgram } from "../e2e/program.ts";
-import { StockClient, until } from "../service/stock-client.ts";
 import { readClientPems } from "./client-pems.ts";
 
 useProgram();

@@ -11,8 +11,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { LOCAL_MEMBERS } from "../../src/cli/dev/local-cluster.ts";
 import { fetchTool } from "../deploy/tools.ts";
-import { consume, offloadingCluster } from "../e2e/offloading-cluster.ts";
 import { Running, useFolder, useProgram } from "../e2e/program.ts";
+import { consume, offloadingCluster } from "../e2e/storage/offloading-cluster.ts";
 import { until } from "../until.ts";
 
 const MIB = 2 ** 20;

@@ -16,7 +16,7 @@ const folder = mkdtempSync(path.join(tmpdir(), "cairn-page-"));
 const file = path.join(folder, "run.html");
 
 /** It has no programs, so the browser runs it itself. */
-const PLAN = "scenarios/new-voter-outvotes-a-wrong-clock.json";
+const PLAN = "scenarios/elections/new-voter-outvotes-a-wrong-clock.json";
 
 let browser: Browser;
 const troubles: string[] = [];

@@ -1,6 +1,6 @@
 // The bounds within which forgetting.pml is checked. Servers are letters, and `a` leads at first.
 // Unless a case says otherwise, it has one fault, one further election and one proposal.
-// test/raft/forgetting.test.ts plays each counterexample on the real code, under the same name.
+// test/core/raft/forgetting.test.ts plays each counterexample on the real code, under the same name.
 
 // biome-ignore format: a table
 export const CASES = [

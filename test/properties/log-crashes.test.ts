@@ -8,10 +8,6 @@ import type { LogIndex } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { storeFile } from "../../src/core/log/format/file-names.ts";
 import type { LogOptions } from "../../src/core/log/protocol.ts";
-import { cases } from "../effort.ts";
-import { Enumeration } from "../log/crash-enumeration.ts";
-import { REPORTED_BY_STATE } from "../log/crash-model.ts";
-import { type Step, Workload } from "../log/crash-workload.ts";
 import {
   entriesAfter,
   hardStateOf,
@@ -22,7 +18,11 @@ import {
   reopened,
   takingTurns,
   topicsAfter,
-} from "../log/driver.ts";
+} from "../core/log/driver.ts";
+import { Enumeration } from "../core/log/recovery/crash-enumeration.ts";
+import { REPORTED_BY_STATE } from "../core/log/recovery/crash-model.ts";
+import { type Step, Workload } from "../core/log/recovery/crash-workload.ts";
+import { cases } from "../effort.ts";
 
 /** Small enough that a few entries roll, and a zeroed slot shows. */
 const TINY: LogOptions = {

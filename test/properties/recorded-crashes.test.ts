@@ -29,10 +29,12 @@ import type {
   OpenRefusal,
 } from "../../src/core/log/protocol.ts";
 import type { Disk } from "../../src/core/ports/disk.ts";
-import { INDEX_KINDS } from "../adapters/index-kinds.ts";
-import { until } from "../adapters/peer-end.ts";
-import { directoryImage, RecordingDisk } from "../contract/recording-disk.ts";
-import { crashImages } from "../log/crash-images.ts";
+import { directoryImage, RecordingDisk } from "../adapters/contract/recording-disk.ts";
+import { INDEX_KINDS } from "../adapters/disk/index-kinds.ts";
+import { until } from "../adapters/peers/peer-end.ts";
+import { entriesAfter, entriesOf, hardStateOf, headerOf, OPTIONS } from "../core/log/driver.ts";
+import { type DiskImage, digestOf } from "../core/log/fake-disk.ts";
+import { crashImages } from "../core/log/recovery/crash-images.ts";
 import {
   type Bounds,
   endOf,
@@ -42,9 +44,7 @@ import {
   REPORTED_BY_STATE,
   STATE_BYTES,
   stateOf,
-} from "../log/crash-model.ts";
-import { entriesAfter, entriesOf, hardStateOf, headerOf, OPTIONS } from "../log/driver.ts";
-import { type DiskImage, digestOf } from "../log/fake-disk.ts";
+} from "../core/log/recovery/crash-model.ts";
 
 const SMALL: LogOptions = {
   ...OPTIONS,

@@ -1,4 +1,4 @@
-// What members remember of each other's logs, in whole clusters. test/raft/rollbacks.test.ts has the
+// What members remember of each other's logs, in whole clusters. test/core/raft/rollbacks.test.ts has the
 // rules of one server.
 
 import { expect, test } from "vitest";

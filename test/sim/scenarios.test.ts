@@ -2,11 +2,13 @@
 // that the plan is named after, and all of those runs must pass. A situation that few seeds reach
 // belongs in scripts.test.ts.
 
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import type { Call } from "../../sim/clients/history.ts";
 import { recordsIn } from "../../sim/clients/sim-packing.ts";
 import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
+import { readPlan } from "../../sim/commands/command-line.ts";
+import { scenariosIn } from "../../sim/commands/scenarios.ts";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { decodePlan, type Plan } from "../../sim/plan/plan.ts";
 import { REQUEST_IDS } from "../../sim/programs/node-service.ts";
@@ -25,7 +27,7 @@ import type { StoreOperation } from "../../src/core/ports/object-store.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
-const DIRECTORY = new URL("../../scenarios/", import.meta.url);
+const FILES = scenariosIn("scenarios");
 
 /** Counts what nodes answer to the client library. */
 class LibraryAnswers implements Observer {
@@ -925,7 +927,7 @@ const OUTCOMES: Readonly<Record<string, Assertions>> = {
   },
 };
 
-const names = readdirSync(DIRECTORY).map((file) => file.replace(/\.json$/, ""));
+const names = [...FILES.keys()];
 
 describe("the scenarios", () => {
   test("all have a fault that is checked here", () => {
@@ -933,8 +935,14 @@ describe("the scenarios", () => {
     expect(names).toEqual(expect.arrayContaining(Object.keys(OUTCOMES)));
   });
 
+  test("are found without their subject's folder", () => {
+    for (const [name, file] of FILES)
+      expect(readPlan(`scenarios/${name}.json`)).toEqual(readPlan(file));
+    expect(() => readPlan("scenarios/unknown.json")).toThrow("scenarios/unknown.json");
+  });
+
   test.each(names)("%s", async (name) => {
-    const plan = decodePlan(readFileSync(new URL(`${name}.json`, DIRECTORY), "utf8"));
+    const plan = decodePlan(readFileSync(FILES.get(name) ?? "", "utf8"));
     expect(plan.why.length).toBeGreaterThan(0);
     await trySeeds(plan.seed, async (seed) => {
       const [dangers, serving] = [new Dangers(), new Serving()];

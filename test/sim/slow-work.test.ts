@@ -14,7 +14,7 @@ import {
   type WorkOptions,
 } from "../../src/client/client.ts";
 import { cases } from "../effort.ts";
-import { calm, deadLetters, fill, numbers, until, warnings } from "./worker-tools.ts";
+import { calm, deadLetters, fill, numbers, until, warnings } from "./app/worker-tools.ts";
 
 const BY_KEY = { order: "key", concurrency: 32 } as const;
 const fail = () => Promise.reject(new Error("no"));

@@ -6,7 +6,7 @@ import { planOf } from "../../sim/plan/plan.ts";
 import { Worker } from "../../sim/programs/transactions/worker.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
 
-const SCENARIO = new URL("../../scenarios/late-end-of-a-transaction.json", import.meta.url);
+const SCENARIO = new URL("../../scenarios/clients/late-end-of-a-transaction.json", import.meta.url);
 
 async function violationWith(changes: object): Promise<string | undefined> {
   const draft = JSON.parse(readFileSync(SCENARIO, "utf8"));

@@ -1,6 +1,6 @@
 // The Disk port for one flat data directory, with most work done by the thread pool. It keeps the
 // operations on each file in order and translates errors; src/core/log decides what is written. The
-// simulated counterpart is sim/world/sim-disk.ts; test/contract/disk.contract.ts tests both.
+// simulated counterpart is sim/world/sim-disk.ts; test/adapters/contract/disk.contract.ts tests both.
 //
 // Nearly every write of the log is followed by a sync of the same file. Both are then made with one
 // system call (O_DSYNC), which saves one way through the thread pool and one turn of the event

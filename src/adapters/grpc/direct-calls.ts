@@ -2,7 +2,7 @@
 // grpc-js. These cost more than the node's own work for a small append, and copy a large one.
 //
 // grpc-js still owns the connections, and gets all other calls: streams of answers, compressed
-// requests and invalid headers. Clients see no difference (test/service/direct-calls.test.ts).
+// requests and invalid headers. Clients see no difference (test/adapters/grpc/direct-calls.test.ts).
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { CallParts } from "./direct-call.ts";

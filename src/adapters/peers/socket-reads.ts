@@ -3,7 +3,7 @@
 //
 // This is Node's option `onread`, which it offers only for sockets that a program dials. So the
 // fields of that option are set here. If a later Node.js has other ones, the socket delivers its
-// own buffers again (test/adapters/socket-reads.test.ts notices).
+// own buffers again (test/adapters/peers/socket-reads.test.ts notices).
 
 import type { Socket } from "node:net";
 

@@ -5,7 +5,7 @@
 //   afterwards   | header | table | value value value     | other fields |
 //
 // It reads records in the form that protobuf libraries write. Any other request, and a malformed
-// one, goes to decodeAppendRequest. Both give the same body (test/proto/append-in-place.test.ts).
+// one, goes to decodeAppendRequest. Both give the same body (test/api/proto/append-in-place.test.ts).
 
 import { DEAD_HEADER_PREFIX } from "../../core/base/dead-letters.ts";
 import { allocateInSlab } from "../../core/base/encoding/slab.ts";

@@ -1,6 +1,6 @@
 // Timeouts that measure silence: they do not run out while a large message of their call is moving.
 // grpc-js reports only whole messages, so this looks at the HTTP/2 stream below a call. If a later
-// grpc-js keeps that elsewhere, these become plain timeouts (test/client/slow-links.test.ts notices).
+// grpc-js keeps that elsewhere, these become plain timeouts (test/client/slow-links.slow.test.ts notices).
 
 import type { ClientHttp2Stream } from "node:http2";
 import type { ClientTime } from "../client-time.ts";

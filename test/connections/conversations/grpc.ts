@@ -6,7 +6,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } f
 import { gzipSync } from "node:zlib";
 import { expect } from "vitest";
 import { frameAll } from "../../../src/adapters/grpc/framed-messages.ts";
-import { methodTypes } from "../../proto/reference-proto.ts";
+import { methodTypes } from "../../api/proto/reference-proto.ts";
 import type { Target } from "../rig/breaks.ts";
 import type { Stage } from "../rig/stage.ts";
 import {

@@ -11,8 +11,8 @@ import {
 } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { Fetch, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
-import { errorsIn, RawClient } from "../../kafka/raw-client.ts";
-import { batchOf } from "../../kafka/samples.ts";
+import { errorsIn, RawClient } from "../../api/kafka/raw-client.ts";
+import { batchOf } from "../../api/kafka/samples.ts";
 import type { Target } from "../rig/breaks.ts";
 import { freePort, type Security, type Stage } from "../rig/stage.ts";
 import {

@@ -7,8 +7,8 @@ import path from "node:path";
 import { afterAll, type TestContext } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { type CairnClient, connect } from "../../../src/client/client.ts";
+import { type Pems, TestCertificates } from "../../api/service/test-certificates.ts";
 import { repository } from "../../e2e/program.ts";
-import { type Pems, TestCertificates } from "../../service/test-certificates.ts";
 import { BreakingProxy } from "./proxy.ts";
 import { type Environment, PROGRAMS, Subject } from "./subject.ts";
 

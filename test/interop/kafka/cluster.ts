@@ -7,8 +7,8 @@ import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { writeProfile } from "../../../src/cli/profile.ts";
+import { RawClient } from "../../api/kafka/raw-client.ts";
 import { useFolder, useProgram } from "../../e2e/program.ts";
-import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 
 /** One request on a connection of its own. */

@@ -10,7 +10,7 @@ import {
   type KafkaHead,
   kafkaPrefix,
 } from "../../../src/core/entries/kafka-batch.ts";
-import { errorsIn } from "../../kafka/raw-client.ts";
+import { errorsIn } from "../../api/kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import type { Transcript } from "./transcript.ts";
 

@@ -6,10 +6,10 @@ import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { CreateTopics, DescribeConfigs } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
+import { RawClient } from "../../api/kafka/raw-client.ts";
+import { batchOf } from "../../api/kafka/samples.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, Running, repository, start, useFolder, useProgram } from "../../e2e/program.ts";
-import { RawClient } from "../../kafka/raw-client.ts";
-import { batchOf } from "../../kafka/samples.ts";
 import { until } from "../../until.ts";
 
 const kafkajs = fetchTool("kafka", "kafkajs");

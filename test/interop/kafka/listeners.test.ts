@@ -13,8 +13,8 @@ import {
 } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { FindCoordinator } from "../../../src/api/kafka/protocol/group-apis.ts";
+import { RawClient } from "../../api/kafka/raw-client.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../../e2e/program.ts";
-import { RawClient } from "../../kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import { send } from "./cluster.ts";
 

@@ -9,10 +9,10 @@ import { HANDLERS } from "../../../src/api/kafka/broker/handlers.ts";
 import { SaslAuthenticate, SaslHandshake } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
+import { CASES, startWorld } from "../../api/kafka/handler-cases.ts";
+import { errorsIn, RawClient } from "../../api/kafka/raw-client.ts";
+import { overTls, rule } from "../../api/service/rules.ts";
 import { useFolder } from "../../e2e/program.ts";
-import { CASES, startWorld } from "../../kafka/handler-cases.ts";
-import { errorsIn, RawClient } from "../../kafka/raw-client.ts";
-import { overTls, rule } from "../../service/rules.ts";
 import { until } from "../../until.ts";
 import { requireDriver } from "./cluster.ts";
 

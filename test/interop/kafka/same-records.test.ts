@@ -6,9 +6,9 @@ import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { type CairnClient, connect } from "../../../src/client/client.ts";
+import { TestCertificates } from "../../api/service/test-certificates.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, jsonLines, start, useFolder, useProgram } from "../../e2e/program.ts";
-import { TestCertificates } from "../../service/test-certificates.ts";
 import { until } from "../../until.ts";
 
 type Bytes = Buffer | null;

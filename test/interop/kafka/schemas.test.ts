@@ -5,9 +5,9 @@ import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { beforeAll, describe, expect, test } from "vitest";
 import type { Fields } from "../../../src/api/kafka/protocol/schema.ts";
+import { APIS } from "../../api/kafka/samples.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { useFolder } from "../../e2e/program.ts";
-import { APIS } from "../../kafka/samples.ts";
 
 interface SchemaField {
   readonly name: string;

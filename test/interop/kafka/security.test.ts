@@ -20,10 +20,10 @@ import {
   DescribeConfigs,
   IncrementalAlterConfigs,
 } from "../../../src/api/kafka/protocol/topic-apis.ts";
+import { RawClient } from "../../api/kafka/raw-client.ts";
+import { type Pems, TestCertificates } from "../../api/service/test-certificates.ts";
 import { fetchTool } from "../../deploy/tools.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "../../e2e/program.ts";
-import { RawClient } from "../../kafka/raw-client.ts";
-import { type Pems, TestCertificates } from "../../service/test-certificates.ts";
 import { until } from "../../until.ts";
 
 const PASSWORD = "pä ss,=word";

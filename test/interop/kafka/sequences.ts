@@ -9,7 +9,7 @@ import type { Api, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { ListTransactions } from "../../../src/api/kafka/protocol/transaction-apis.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
-import { errorsIn, RawClient } from "../../kafka/raw-client.ts";
+import { errorsIn, RawClient } from "../../api/kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import { fetched, newTopic } from "./conversations.ts";
 

@@ -4,7 +4,7 @@ import { batchesIn } from "../../../sim/programs/kafka/kafka-reader.ts";
 import { OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
 import { Fetch, InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import * as transaction from "../../../src/api/kafka/protocol/transaction-apis.ts";
-import { errorsIn } from "../../kafka/raw-client.ts";
+import { errorsIn } from "../../api/kafka/raw-client.ts";
 import { until } from "../../until.ts";
 import { batch, fetched, produced } from "./conversations.ts";
 import type { PlayOf, Step } from "./sequences.ts";
@@ -89,7 +89,7 @@ export const transactions: PlayOf = (broker, name, prng) => {
       broker.send(transaction.EndTxn, { ...as(by), committed }, version),
     );
     if (answer.errorCode === 0 && !isOld) become(answer);
-    // Kafka 4.3 answers 48 at the epoch before an abort (KAFKA-20785). test/kafka demands 90 of Cairn.
+    // Kafka 4.3 answers 48 at the epoch before an abort (KAFKA-20785). test/api/kafka demands 90 of Cairn.
     const now = answer.errorCode === 48 && !isOld ? await describe() : undefined;
     const isAborted = now?.transactionState === "CompleteAbort";
     return isAborted && now.producerEpoch === by.producerEpoch + 1 ? 90 : answer.errorCode;

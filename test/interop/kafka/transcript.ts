@@ -9,7 +9,7 @@ import {
   readKafkaHead,
   readKafkaRecords,
 } from "../../../src/core/entries/kafka-batch.ts";
-import { RawClient } from "../../kafka/raw-client.ts";
+import { RawClient } from "../../api/kafka/raw-client.ts";
 
 /** The values of an answer by the paths of their fields. */
 type Fields = Record<string, unknown>;

@@ -1,0 +1,67 @@
+// Topic ids through restores, removed brokers, and the pauses of long requests.
+
+import { expect, test } from "vitest";
+import {
+  brokersFor,
+  clusterOf,
+  inTurns,
+  topicIdOf,
+} from "../../../src/api/kafka/broker/cluster.ts";
+import type { Call } from "../../../src/api/kafka/broker/handler.ts";
+import { StatusHistory } from "../../../src/api/kafka/broker/status-history.ts";
+import { millis } from "../../../src/core/base/ids.ts";
+import { type Founding, idAfter } from "../../../src/core/entries/founding.ts";
+import type { NodeStatus } from "../../../src/core/ports/client-requests.ts";
+
+test("a topic keeps its id through restores, and a later topic never gets that id", () => {
+  const first = { id: "0123456789abcdef".repeat(2), at: 0, madeOf: null } as Founding;
+  const restored = (former: Founding, digit: string) =>
+    ({
+      id: idAfter(former, digit.repeat(32)),
+      at: former.at + 60_000,
+      madeOf: former.id,
+    }) as Founding;
+  const idIn = (founding: Founding, createdAt = 5000) =>
+    topicIdOf({ id: founding.id, founding }, { id: 7, createdAt });
+  const second = restored(first, "a");
+  expect([idIn(second), idIn(restored(second, "b"))]).toEqual([idIn(first), idIn(first)]);
+  expect(idIn(second, 70_000)).not.toBe(idIn(first));
+  // An upgrade changes no id in a cluster that an earlier build has restored.
+  expect(idIn({ ...second, id: "c".repeat(32) })).toMatch(/^c{18}0+7$/);
+});
+
+test("a removed member stays a broker for 30 s, and only for librdkafka", () => {
+  const statusOf = (membershipIndex: number, ...names: string[]) => {
+    const members = names.map((id) => ({ id, isUp: true, kafkaAddress: `${id}:9092` }));
+    return { membershipIndex, members } as unknown as NodeStatus;
+  };
+  let [status, now] = [statusOf(1, "n1", "n2"), 0];
+  const history = new StatusHistory({
+    service: { status: () => status },
+    clock: { now: () => now },
+  } as Call);
+  const hostsFor = (software: string) =>
+    brokersFor({ software, history } as Call, clusterOf(status)).map(({ host }) => host);
+  history.update();
+  status = statusOf(2, "n1");
+  expect([hostsFor("librdkafka 2"), hostsFor("kgo 1")]).toEqual([["n1", "n2"], ["n1"]]);
+  now = millis(30_000);
+  expect(hostsFor("librdkafka 2")).toEqual(["n1"]);
+});
+
+test.each([
+  [0, "abcde"],
+  [15, "ab cd e"],
+  [500, "a b c d e"],
+])("checks of %d ms each run as %j", async (ms, expected) => {
+  let [now, steps] = [0, ""];
+  const after = (_ms: number, task: () => void) => {
+    steps += " ";
+    task();
+  };
+  await inTurns({ clock: { now: () => now }, after } as Call, [..."abcde"], (item) => {
+    steps += item;
+    now += millis(ms);
+  });
+  expect(steps).toBe(expected);
+});

@@ -1,0 +1,117 @@
+// Rights, offsets and lag of consumer groups, with a real node behind the service.
+
+import { expect, onTestFinished, test } from "vitest";
+import type { TopicPartition } from "../../../src/api/proto/generated/messages.ts";
+import { Caller } from "../../../src/api/service/caller.ts";
+import type { Membership } from "../../../src/api/service/requests/groups.ts";
+import { connect } from "../../../src/client/client.ts";
+import { startCluster } from "../../../src/testing/test-cluster.ts";
+import { loneService } from "./lone-service.ts";
+
+const [root, clerk] = [new Caller("root"), new Caller("clerk")];
+const ME = { group: "g", member: "m", instance: "" };
+const byId = (id: number) => ({ id, topic: "", partition: 0 });
+const refusal = (code: string) => ({ kind: "fault", fault: { code } });
+
+/** "open" has the partitions 1 and 2, "wages" 3 and 4. */
+async function start() {
+  const { service, host, run } = loneService(["group/g", "topic/open"]);
+  const { groups, topics } = service;
+  for (const name of ["open", "wages"])
+    await run(topics.create(root, { name, partitions: 2, settings: {} }));
+  const commit = (caller: Caller, places: readonly TopicPartition[], offset = 0, group = "g") => {
+    const offsets = places.map((partition) => ({ partition, offset, metadata: "" }));
+    return run(
+      groups.commit(caller, { group, member: "", generation: 0, offsets, forwardOnly: false }),
+    );
+  };
+  const beat = (caller: Caller, { generation, version }: Membership) =>
+    run(
+      groups.heartbeat(caller, { ...ME, generation, version, released: [], waitMs: 1000 }),
+    ) as Promise<Membership>;
+  const join = async (...wanted: string[]) => {
+    const terms = { ...ME, topics: wanted, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 1000 };
+    return beat(root, (await run(groups.join(root, terms))) as Membership);
+  };
+  const list = (caller: Caller, from: string | null = null) =>
+    run(groups.list(caller, { name: "", consistency: "local", from }));
+  return { service, host, run, commit, beat, join, list };
+}
+
+test("an offset must lie in a partition that exists", async () => {
+  const { commit, list } = await start();
+  expect(await commit(root, [byId(1)], 1)).toMatchObject(refusal("offset-out-of-range"));
+  expect(await commit(root, [byId(1), byId(99)])).toMatchObject(refusal("unknown-partition"));
+  expect(await commit(root, [{ id: 0, topic: "opne", partition: 0 }])).toMatchObject(
+    refusal("unknown-topic"),
+  );
+  expect(await list(root)).toMatchObject({ groups: [] });
+});
+
+test("a group gives no access to a topic, and does not reveal its name", async () => {
+  const { service, run, commit, beat, join, list } = await start();
+  expect(await commit(clerk, [byId(1)])).toEqual({ kind: "done" });
+  await commit(root, [byId(3)]);
+  const refused = [
+    await commit(clerk, [byId(3)], 5),
+    await commit(clerk, [byId(0)]),
+    await run(service.groups.delete(clerk, "g")),
+    await beat(clerk, await join("open", "wages")),
+  ];
+  expect(refused).toMatchObject(refused.map(() => refusal("permission-denied")));
+  const listed = await list(clerk);
+  expect(listed).toMatchObject({ groups: [{ topics: ["open"], offsets: [{ id: 1 }] }] });
+  expect(JSON.stringify([refused, listed])).not.toContain("wages");
+});
+
+test("lag counts a topic in which the last member has committed nothing", async () => {
+  const { service, host, run, join } = await start();
+  await join("default");
+  await run(service.groups.leave(root, ME));
+  await run(service.produce(root, Uint8Array.of(1)));
+  expect(host.topicMetrics().groups).toEqual([
+    { name: "g", members: 0, behind: new Map([["default", 1]]) },
+  ]);
+});
+
+test("a member stays when one of its topics is deleted", async () => {
+  const { service, run, join, beat } = await start();
+  let last = await join("open", "wages");
+  await run(service.topics.delete(root, "wages"));
+  for (let beats = 0; beats < 6; beats++) last = await beat(root, last);
+  expect(last).toMatchObject({ since: 1, partitions: [{ id: 1 }, { id: 2 }] });
+});
+
+test("a long list comes in pages", async () => {
+  const { service, run, commit, list } = await start();
+  await run(service.topics.create(root, { name: "wide", partitions: 1000, settings: {} }));
+  const places = Array.from({ length: 1000 }, (_, at) => byId(5 + at));
+  for (const name of "abcdefghijkl") await commit(root, places, 0, name);
+  const page = async (from: string | null) => {
+    const answer = await list(root, from);
+    return answer.kind === "fault"
+      ? []
+      : [answer.groups.map(({ name }) => name).join(""), answer.next];
+  };
+  const [first, next = ""] = await page("");
+  expect([first, await page(next), await page(null)]).toEqual([
+    "abcdefghij",
+    ["kl", ""],
+    ["abcdefghijkl", ""],
+  ]);
+});
+
+test("a member that is behind does not say that a cursor is missing", async () => {
+  const cluster = await startCluster({ nodes: 3, electionTimeoutMs: 500 });
+  onTestFinished(() => cluster.stop());
+  const leader = await cluster.leader();
+  const client = connect({ addresses: cluster.addresses, attemptTimeoutMs: 300 });
+  onTestFinished(() => client.close());
+  await client.checkTail();
+  cluster.isolate(cluster.names.find((name) => name !== leader) as string);
+  await client.commitCursor("c", 0);
+  // Local reads go to the followers in turn.
+  for (let reads = 0; reads < 4; reads++) {
+    expect(await client.fetchCursor("c", { consistency: "local" })).toMatchObject({ offset: 0 });
+  }
+}, 30_000);

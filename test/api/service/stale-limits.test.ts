@@ -1,0 +1,26 @@
+// A refusal for size is final, so a node that may have missed a raised limit does not give it.
+
+import { expect, test, vi } from "vitest";
+import { Caller } from "../../../src/api/service/caller.ts";
+import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
+import { loneService } from "./lone-service.ts";
+
+test("a deposed leader refuses no record for its size, even at an old feature level", async () => {
+  const { service, host, run } = loneService([], AGEING_LEVEL);
+  const append = () =>
+    run(
+      service.append(new Caller("root"), {
+        records: [{ value: Buffer.alloc(2000) }],
+        producerId: 0,
+        epoch: 0,
+        sequence: 0,
+        gzip: null,
+        expectedEndOffset: null,
+        fencingToken: null,
+      }),
+    );
+  expect(await append()).toMatchObject({ fault: { code: "record-too-large" } });
+  const deposed = { ...host.status(), role: "follower", featureLevel: 1 } as const;
+  vi.spyOn(host, "status").mockReturnValue(deposed);
+  expect(await append()).toMatchObject({ fault: { code: "not-leader" } });
+});

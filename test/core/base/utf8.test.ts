@@ -1,0 +1,34 @@
+// UTF-8, compared with TextEncoder and TextDecoder.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+
+import { decodeUtf8, encodeUtf8, utf8Length } from "../../../src/core/base/encoding/utf8.ts";
+import { cases } from "../../effort.ts";
+
+test("any string is encoded as by TextEncoder, and decoded again", () => {
+  fc.assert(
+    fc.property(fc.string({ unit: "binary" }), (text) => {
+      expect(encodeUtf8(text)).toEqual(new TextEncoder().encode(text));
+      expect(utf8Length(text)).toBe(new TextEncoder().encode(text).length);
+      expect(decodeUtf8(encodeUtf8(text))).toBe(text);
+    }),
+  );
+});
+
+test("bytes are decoded exactly if TextDecoder decodes them", () => {
+  const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+  const decodeStrictly = (bytes: Uint8Array): string | null => {
+    try {
+      return strict.decode(bytes);
+    } catch {
+      return null;
+    }
+  };
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 6 }), (bytes) => {
+      expect(decodeUtf8(bytes)).toBe(decodeStrictly(bytes));
+    }),
+    { numRuns: cases(3000) },
+  );
+});

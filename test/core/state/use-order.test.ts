@@ -1,0 +1,60 @@
+// The order of use follows changes and truncations, and leaps of log time count as little.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import type { LogIndex, WallMs } from "../../../src/core/base/ids.ts";
+import { History, VersionedMap } from "../../../src/core/state/history.ts";
+import { IdleClock, idleSince } from "../../../src/core/state/idle-clock.ts";
+import { SettingTable } from "../../../src/core/state/settings.ts";
+import { UseOrder } from "../../../src/core/state/use-order.ts";
+
+interface Row {
+  readonly index: LogIndex;
+  readonly lane: number;
+}
+
+test("after any changes and truncations, the values are in the order of their entries", () => {
+  const step = fc.record({ key: fc.nat(5), lane: fc.nat(3), cut: fc.nat(12), commits: fc.nat(5) });
+  fc.assert(
+    fc.property(fc.array(step, { size: "large" }), (steps) => {
+      const history = new History();
+      const orders = [0, 1].map(() => new UseOrder<Row>(({ index }) => index));
+      const map = new VersionedMap<number, Row>(history, ({ lane }) => orders[lane] ?? null);
+      for (const { key, lane, cut, commits } of steps) {
+        const index = (history.end + 1) as LogIndex;
+        history.begin(index);
+        map.set(key, lane === 3 ? undefined : { index, lane });
+        if (cut < 4) history.truncate(Math.max(index - cut, history.committed + 1) as LogIndex);
+        if (commits === 0) {
+          history.commit(history.end);
+          history.release(history.end);
+        }
+        const rows = map.values().sort((a, b) => a.index - b.index);
+        expect(orders.map((order) => order.values())).toEqual(
+          [0, 1].map((each) => rows.filter((row) => row.lane === each)),
+        );
+      }
+    }),
+  );
+});
+
+test("nothing looks more idle than it is, and hundreds of gaps still let it grow old", () => {
+  const history = new History();
+  const clock = new IdleClock(history, new SettingTable(history, { "offsets-expiry-ms": 80 }));
+  const entries = [{ time: 1 as WallMs, age: 0 }];
+  for (let nth = 1; nth < 600; nth++) {
+    const last = entries[nth - 1] as (typeof entries)[number];
+    const passedMs = (nth * 7919) % 31;
+    entries.push({
+      time: (last.time + passedMs) as WallMs,
+      age: last.age + Math.min(10, passedMs),
+    });
+    clock.advance(last.time, (last.time + passedMs) as WallMs);
+  }
+  const now = entries[599] as (typeof entries)[number];
+  const gaps = clock.gapsUntil(now.time, now.time);
+  expect(gaps).toHaveLength(64);
+  for (const { time, age } of entries)
+    expect(idleSince(gaps, now.time, now.age - age + 1)).toBeLessThan(time);
+  expect(idleSince(gaps, now.time, now.age)).toBe(1);
+});

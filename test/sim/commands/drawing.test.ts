@@ -1,0 +1,92 @@
+// The picture of a run: it shows the roles and faults of each node, and where and why a run failed.
+// The same plan always gives the same picture.
+
+import { readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { main } from "../../../sim/main.ts";
+import { drawingOf } from "../../../sim/observe/drawing.ts";
+import { DrawingRecorder } from "../../../sim/observe/drawing-recorder.ts";
+import type { Observer, Stage } from "../../../sim/observe/observer.ts";
+import { planOf } from "../../../sim/plan/plan.ts";
+import { runPlan } from "../../../sim/run.ts";
+
+const PLAN = planOf({
+  format: 1,
+  seed: "drawing",
+  nodes: 3,
+  operations: [{ kind: "append", client: 0, atMs: 1000, times: 9, everyMs: 200 }],
+  mishaps: [
+    { kind: "partition", side: [0], atMs: 1500, forMs: 300 },
+    { kind: "pause", node: 1, atMs: 2200, forMs: 100 },
+    { kind: "crash", node: 2, how: "power", atMs: 2500, downMs: 500 },
+  ],
+  healAtMs: 4000,
+});
+
+function draw(...observers: readonly Observer[]): string {
+  const sketch = new DrawingRecorder();
+  return drawingOf(sketch, runPlan(PLAN, [...sketch.observers, ...observers]), "a & b");
+}
+
+/** What a viewer says of each shape. */
+function reportedIn(svg: string): string[] {
+  return [...svg.matchAll(/<g><title>(.*?)<\/title>/g)].map(([, text = ""]) => text);
+}
+
+test("a picture shows the roles of each node and its faults", () => {
+  const reported = reportedIn(draw());
+  expect(reported.filter((text) => /^n\d leader, term \d+, /.test(text))).not.toEqual([]);
+  expect(reported).toContainEqual(expect.stringMatching(/^n1 paused, .* 2\.200 s to 2\.300 s$/));
+  expect(reported).toContainEqual(expect.stringMatching(/^2\.500 s: n2 loses its power/));
+  expect(reported).toContainEqual(expect.stringMatching(/^n2 is down, 2\.500 s to 3\.000 s$/));
+  expect(reported).toContainEqual("n0 and n1 n2 are cut off from each other, 1.500 s to 1.800 s");
+  expect(reported).toContainEqual(expect.stringMatching(/^\d+ acknowledged$/));
+  expect(reported).toContainEqual("4.000 s: faults over");
+});
+
+test("a picture is well-formed, and the same for the same plan", () => {
+  const svg = draw();
+  expect(draw()).toBe(svg);
+  expect(svg).toContain("PASS a &amp; b: 3 nodes");
+  const open: string[] = [];
+  for (const [, end, name, own] of svg.matchAll(/<(\/?)([a-z]+)[^<>]*?(\/?)>/g)) {
+    if (end === "/") expect(open.pop()).toBe(name);
+    else if (own !== "/" && name !== undefined) open.push(name);
+  }
+  expect(open).toEqual([]);
+  expect(svg).not.toMatch(/NaN|undefined|Infinity/);
+});
+
+test("a picture of a run that fails ends there, with the facts", () => {
+  let stage: Stage | null = null;
+  const picky: Observer = {
+    attach: (given) => {
+      stage = given;
+    },
+    nodePaused: ({ name: node }) => {
+      stage?.report({ property: "order", facts: ["1 < 2", "2 < 1"], at: stage.now, node });
+    },
+  };
+  const svg = draw(picky);
+  expect(svg).toContain("FAIL a &amp; b: order does not hold");
+  expect(svg).toContain("1. 1 &lt; 2");
+  expect(svg).toContain("2. 2 &lt; 1");
+});
+
+test("--draw writes the picture, of one whole run", async () => {
+  const file = path.join(tmpdir(), `cairn-drawing-${process.pid}`, "run.svg");
+  const lines: string[] = [];
+  const run = (...args: string[]) => main(args, (line) => void lines.push(line));
+  try {
+    expect(
+      await run("--plan", "scenarios/elections/star-elects-its-middle.json", "--draw", file),
+    ).toBe(0);
+    expect(readFileSync(file, "utf8")).toMatch(/^<svg .*<\/svg>\n$/s);
+    expect(await run("--seeds", "2", "--draw", file)).toBe(64);
+    expect(await run("--seed", "1", "--until", "1s", "--draw", file)).toBe(64);
+  } finally {
+    rmSync(path.dirname(file), { recursive: true, force: true });
+  }
+});

@@ -1,0 +1,53 @@
+// The generators draw the kinds of faults that a test asks for, and nothing else.
+
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { ROWS_BY_KIND } from "../../../sim/plan/fault-kinds.ts";
+import {
+  type AppFault,
+  appPlans,
+  drawPlan,
+  type FaultKind,
+  plans,
+  runPlan,
+} from "../../../sim/sim.ts";
+import { FAULTS } from "../../../sim/tools/app/app-plan.ts";
+import { cases } from "../../effort.ts";
+
+const KINDS = Object.keys(ROWS_BY_KIND) as FaultKind[];
+const kindsIn = (all: readonly { kind: string }[]) => new Set(all.map(({ kind }) => kind));
+
+test("a plan has each kind that was asked for, and only appends and reads beside them", () => {
+  const property = fc.property(
+    fc.nat(),
+    fc.subarray(KINDS),
+    fc.integer({ min: 3, max: 7 }),
+    (seed, kinds, nodes) => {
+      const plan = drawPlan(`${seed}`, { kinds, nodes });
+      expect(kindsIn(plan.mishaps)).toEqual(new Set(kinds));
+      expect(kindsIn(plan.operations)).toEqual(new Set(["append", "read", "check-tail"]));
+      expect(plan).toMatchObject({ nodes, outside: [], network: { dropPerMille: 0 } });
+    },
+  );
+  fc.assert(property);
+});
+
+test.each(KINDS)("the cluster survives %s", (kind) => {
+  const property = fc.property(plans(fc, { kinds: [kind] }), (plan) => {
+    expect(runPlan(plan).violation).toBeNull();
+  });
+  fc.assert(property, { numRuns: cases(1) });
+});
+
+test.each(Object.keys(FAULTS) as AppFault["kind"][])("an app's plans have only %s", (kind) => {
+  const drawn = fc.sample(appPlans(fc, { kinds: [kind], nodes: 5 }), 20);
+  expect(kindsIn(drawn.flatMap(({ faults }) => faults))).toEqual(new Set([kind]));
+  expect(drawn.every(({ nodes }) => nodes === 5)).toBe(true);
+});
+
+test("mistakes are refused", () => {
+  expect(() => drawPlan("1", { kinds: ["partitions" as never] })).toThrow(/crash, .*"partitions"/);
+  expect(() => drawPlan("1", { kinds: [], nodes: 2 })).toThrow("3 to 7");
+  expect(() => appPlans(fc, { kinds: "crash" as never })).toThrow("expected a list");
+  expect(() => appPlans(fc, { faults: ["crash"] } as never)).toThrow("the options are kinds");
+});
