@@ -1,95 +1,57 @@
 #!/usr/bin/env node
-// Builds dist/ incrementally with the native TypeScript compiler; `--tests` checks the tests too.
-//
-// Owns: calling `tsc -b`, one build at a time in a working tree, removing outputs whose source is
-// gone. Does not own: what is compiled and how (tsconfig*.json), the compiled .proto files
-// (descriptors.mjs), the bundles (bundle.mjs). Silent unless there is trouble.
-import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+// Brings a clone up to date: its dependencies, the compiled modules in dist/, the bundles, the
+// descriptors and the addon. Each step does nothing if its result is current.
+// `--tests` also checks the types of the tests, and `--commonjs` adds the bundle for Jest.
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import path from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
-import { writeBundles } from "./bundle.mjs";
+import { pathToFileURL } from "node:url";
+import { writeBundles, writeCommonJs } from "./bundle.mjs";
 import { writeDescriptors } from "./descriptors.mjs";
+import { install } from "./install.mjs";
+import { withLock } from "./lock.mjs";
+import { updateAddon } from "./mmap-io.mjs";
+import { isMain, say, step, succeeds } from "./steps.mjs";
 
-const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
+const root = path.dirname(import.meta.dirname);
 const dist = path.join(root, "dist");
 const outputSuffix = /(\.d\.ts|\.js)(\.map)?$/;
 
-/** Brings dist/ up to date; prints why and returns false when it could not. */
-export async function build({ withTests = false } = {}) {
-  const compiler = await findCompiler();
-  if (compiler === null) {
-    return false;
-  }
-  const release = takeLock();
-  try {
-    removeOrphans();
+/** Says why and returns false if it could not. */
+export async function build({ withTests = false, withCommonJs = false } = {}) {
+  if (!(await install())) return false;
+  return withLock(async () => {
     const project = withTests ? "tsconfig.json" : "tsconfig.main.json";
-    const run = spawnSync(compiler, ["-b", project], { cwd: root, stdio: ["ignore", 2, 2] });
-    if (run.error) {
-      console.error(`build: the compiler did not start: ${run.error.message}`);
-    }
-    if (run.status !== 0) return false;
-    await writeBundles();
-    return writeDescriptors(root);
-  } finally {
-    release();
-  }
+    if (!(await step("compiling the TypeScript sources", () => compile(project)))) return false;
+    await step("bundling the command and the library", writeBundles);
+    if (withCommonJs) await step("bundling the library as CommonJS", writeCommonJs);
+    if (!(await step("compiling the .proto files", () => writeDescriptors(root)))) return false;
+    await updateAddon();
+    return true;
+  });
+}
+
+async function compile(project) {
+  const compiler = await findCompiler();
+  if (compiler === null) return false;
+  removeOrphans();
+  return succeeds(root, compiler, ["-b", project]);
 }
 
 /** The native executable itself: going through its Node launcher would cost a second Node start. */
 async function findCompiler() {
   const locator = path.join(root, "node_modules/typescript/lib/getExePath.js");
-  if (!existsSync(locator)) {
-    console.error(
-      "build: TypeScript is not installed. Run `npm ci` (with dev dependencies) first.",
-    );
-    return null;
-  }
   try {
     return (await import(pathToFileURL(locator).href)).default();
   } catch (error) {
-    console.error(`build: no TypeScript compiler for this platform: ${error.message}`);
+    say(`TypeScript has no compiler for this platform; run \`npm ci\`: ${error.message}`);
     return null;
-  }
-}
-
-/** Two builds at once would write the same files; the second waits, then finds nothing to do. */
-function takeLock() {
-  const lock = path.join(dist, ".building");
-  mkdirSync(dist, { recursive: true });
-  for (let waitedMs = 0; waitedMs < 120_000; waitedMs += 20) {
-    try {
-      writeFileSync(lock, String(process.pid), { flag: "wx" });
-      return () => rmSync(lock, { force: true });
-    } catch (error) {
-      if (error.code !== "EEXIST") {
-        throw error;
-      }
-      if (!isHolderAlive(lock)) {
-        rmSync(lock, { force: true });
-      } else {
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
-      }
-    }
-  }
-  throw new Error(`build: another build has held ${lock} for two minutes`);
-}
-
-function isHolderAlive(lock) {
-  try {
-    const holder = Number(readFileSync(lock, "utf8"));
-    // An empty file is a holder between its open and its write.
-    return holder === 0 || process.kill(holder, 0);
-  } catch (error) {
-    return error.code === "EPERM";
   }
 }
 
 /** `tsc -b` leaves the outputs of deleted sources behind, and an import of one would still work. */
 function removeOrphans() {
   for (const entry of readdirSync(dist, { recursive: true })) {
-    if (entry.startsWith("bundle")) continue;
+    if (/^(bundle|types)\b/.test(entry)) continue;
     const stem = entry.replace(outputSuffix, "");
     const isSource = (ending) => existsSync(path.join(root, stem + ending));
     if (stem !== entry && !isSource(".ts") && !isSource(".tsx")) {
@@ -98,6 +60,8 @@ function removeOrphans() {
   }
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  process.exitCode = (await build({ withTests: process.argv.includes("--tests") })) ? 0 : 1;
+if (isMain(import.meta)) {
+  const has = (flag) => process.argv.includes(flag);
+  const isBuilt = await build({ withTests: has("--tests"), withCommonJs: has("--commonjs") });
+  process.exitCode = isBuilt ? 0 : 1;
 }

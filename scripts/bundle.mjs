@@ -3,72 +3,130 @@
 //
 // The command contains the dependencies that an agent loads at its start. The library contains
 // none, so that a program shares them with Cairn and can update them. All of its exports share
-// their chunks, so no class exists twice.
+// their chunks, so no class exists twice. Jest cannot require an ES module, so it gets a CommonJS
+// copy of the library. Node.js can, and the condition "module-sync" in package.json says so.
+//
+// The package has these bundles in place of the compiled modules.
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { writeDeclarations } from "./declarations.mjs";
 
 const root = path.dirname(import.meta.dirname);
 const dist = path.join(root, "dist");
 const bundles = path.join(dist, "bundle");
-/** It is written last, so its time is that of the last complete build. */
+/** These two are written last, so their times are those of the last complete builds. */
 const LICENSES = path.join(bundles, "command", "LICENSES.txt");
+const COMMONJS_STAMP = path.join(dist, "commonjs.stamp");
 const INPUTS = [
   "dist/core.tsbuildinfo",
   "dist/main.tsbuildinfo",
   "node_modules/.package-lock.json",
   "package.json",
   "scripts/bundle.mjs",
+  "scripts/declarations.mjs",
 ];
 /** These are optional or rarely loaded, or must be the same copy as a tracing SDK's. */
 const OUTSIDE_COMMAND =
   /^(@aws-sdk\/|@smithy\/|@opentelemetry\/|@peculiar\/|@grpc\/proto-loader|reflect-metadata)/;
-
-/** The compiled module of an export in package.json. */
-export function moduleOf({ types }) {
-  return path.join(root, types.replace(/\.d\.ts$/, ".js"));
-}
+const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/mutants\//;
+/**
+ * The modules that are started as threads or processes. Each becomes an entry of the library, and
+ * finds itself or is found by `new URL("NAME.js", import.meta.url)` in the same folder.
+ */
+const PROGRAMS = ["check-thread", "watchdog-thread", "seed-worker", "determinism-main"];
 
 /** Does nothing if the bundles are up to date. Needs the dev dependencies and a finished dist/. */
 export async function writeBundles() {
-  const timeOf = (file) => statSync(path.resolve(root, file), { throwIfNoEntry: false })?.mtimeMs;
-  if (INPUTS.every((file) => (timeOf(file) ?? 0) < timeOf(LICENSES))) return;
-  rmSync(bundles, { recursive: true, force: true });
-  const { exports, bin } = JSON.parse(readFileSync(path.join(root, "package.json"), "utf8"));
-  const entries = Object.values(exports)
-    .filter((entry) => typeof entry === "object")
-    .map((entry) => [path.basename(entry.default, ".js"), moduleOf(entry)]);
-  // sim/start.ts loads it.
-  entries.push(["sim-main", path.join(dist, "sim", "main.js")]);
+  if (isCurrent(LICENSES)) return;
+  rmSync(LICENSES, { force: true });
+  const exported = exportedModules();
+  // sim/start.ts loads sim-main.
+  const library = { ...exported, ...programModules(), "sim-main": "sim/main.js" };
   const [command] = await Promise.all([
-    bundle("command", { main: path.join(dist, "src", "main.js") }, OUTSIDE_COMMAND),
-    bundle("library", Object.fromEntries(entries), /^[@a-z][^:]|\.\.\/test\/mutants\//),
+    bundle("command", { main: "src/main.js" }, OUTSIDE_COMMAND),
+    bundle("library", library, OUTSIDE_LIBRARY),
   ]);
-  chmodSync(path.join(root, bin.cairn), 0o755);
+  writeDeclarations(Object.values(exported));
+  chmodSync(path.join(bundles, "command", "main.js"), 0o755);
   writeFileSync(LICENSES, licensesOf(command.output.flatMap((chunk) => chunk.moduleIds)));
 }
 
-async function bundle(name, input, external) {
+/** As `writeBundles`. */
+export async function writeCommonJs() {
+  if (isCurrent(COMMONJS_STAMP)) return;
+  rmSync(COMMONJS_STAMP, { force: true });
+  await bundle("commonjs", exportedModules(), OUTSIDE_LIBRARY, {
+    format: "cjs",
+    strict: true,
+    exports: "named",
+    entryFileNames: "[name].cjs",
+    chunkFileNames: "[name]-[hash].cjs",
+    dynamicImportInCjs: false,
+  });
+  writeFileSync(COMMONJS_STAMP, "");
+}
+
+function isCurrent(output) {
+  const timeOf = (file) => statSync(path.resolve(root, file), { throwIfNoEntry: false })?.mtimeMs;
+  return INPUTS.every((file) => (timeOf(file) ?? 0) < timeOf(output));
+}
+
+/** The compiled module of each export in package.json, relative to dist/, by its bundle's name. */
+function exportedModules() {
+  const { exports } = JSON.parse(readFileSync(path.join(root, "package.json"), "utf8"));
+  const entries = Object.values(exports)
+    .filter((entry) => typeof entry === "object")
+    .map((entry) => [
+      path.basename(entry.default, ".js"),
+      path.relative("dist/types", entry.types).replace(/\.d\.ts$/, ".js"),
+    ]);
+  return Object.fromEntries(entries);
+}
+
+function programModules() {
+  const files = ["src", "sim"].flatMap((folder) =>
+    readdirSync(path.join(dist, folder), { recursive: true }).map((file) =>
+      path.join(folder, file),
+    ),
+  );
+  const entries = PROGRAMS.map((name) => {
+    const found = files.filter((file) => path.basename(file) === `${name}.js`);
+    if (found.length !== 1) throw new Error(`${found.length} modules are named ${name}, not one`);
+    return [name, found[0]];
+  });
+  return Object.fromEntries(entries);
+}
+
+async function bundle(name, modules, external, format = {}) {
   const { build } = await import("rolldown");
+  const dir = path.join(bundles, name);
+  const input = Object.entries(modules).map(([entry, file]) => [entry, path.join(dist, file)]);
+  rmSync(dir, { recursive: true, force: true });
   return build({
-    input,
+    input: Object.fromEntries(input),
     external,
     cwd: root,
     platform: "node",
     plugins: [keepModuleUrls(name)],
-    output: { dir: path.join(bundles, name), comments: false, minify: false, keepNames: true },
+    output: { dir, comments: false, minify: false, keepNames: true, ...format },
   });
 }
 
 /**
- * Some modules find files by their own URL, so each keeps the URL of its file in dist/. If a program
- * bundles Cairn again, they see that bundle's URL, or none.
+ * Some modules find files by their own URL, so each keeps the URL of its file in dist/. Programs are
+ * found in the library. If a user bundles Cairn again, modules see that bundle's URL, or none.
  */
 function keepModuleUrls(name) {
+  const urlOf = (file) => `import.meta.url?.replace(/\\/bundle\\/${name}\\/[^/]+$/, "/${file}")`;
+  const URL_USE = /(new URL\("(?:\.\/)?([\w-]+)\.js", )?import\.meta\.url/g;
   const handler = (code, id) => {
     if (!id.startsWith(dist + path.sep)) return null;
     const file = path.relative(dist, id).replaceAll(path.sep, "/");
-    const url = `import.meta.url?.replace(/\\/bundle\\/${name}\\/[^/]+$/, "/${file}")`;
-    return code.replaceAll("import.meta.url", url);
+    return code.replace(URL_USE, (_, before = "", meant = path.basename(file, ".js")) => {
+      if (PROGRAMS.includes(meant)) return before + urlOf(`bundle/library/${meant}.js`);
+      if (before !== "") throw new Error(`${file} refers to ${meant}.js: add it to PROGRAMS`);
+      return urlOf(file);
+    });
   };
   return { name: "module-urls", transform: { filter: { code: "import.meta.url" }, handler } };
 }

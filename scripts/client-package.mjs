@@ -6,7 +6,6 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { build } from "./build.mjs";
-import { writeCommonJs } from "./commonjs.mjs";
 
 const root = path.dirname(import.meta.dirname);
 const IMPORT = /(?:^(?:import|export) [^;"]*from |^import |\b(?:import|require)\()"([^"]+)"/gm;
@@ -71,8 +70,7 @@ function importedBy(file, name) {
 
 const [, , folder] = process.argv;
 if (folder === undefined) console.error("usage: node scripts/client-package.mjs FOLDER|--pack");
-if (folder !== undefined && (await build())) {
-  await writeCommonJs();
+if (folder !== undefined && (await build({ withCommonJs: true }))) {
   if (folder === "--pack") writeTarball();
   else writePackage(folder);
 } else process.exitCode = 1;

@@ -1,8 +1,8 @@
 // Writes dist/src/descriptors.binpb: the .proto files as `buf` compiles them, which server reflection
 // sends to tools such as grpcurl.
-import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import path from "node:path";
+import { succeeds } from "./steps.mjs";
 
 /** Where each .proto file comes from, by the name that it has for clients. */
 const SOURCES = {
@@ -13,7 +13,7 @@ const SOURCES = {
 };
 
 /** Returns false, and says why, if the files do not compile. */
-export function writeDescriptors(root) {
+export async function writeDescriptors(root) {
   const written = path.join(root, "dist/src/descriptors.binpb");
   const sources = Object.entries(SOURCES).map(([name, from]) => [name, path.join(root, from)]);
   const changedMs = Math.max(...sources.map(([, from]) => newestMs(from)));
@@ -24,9 +24,9 @@ export function writeDescriptors(root) {
   mkdirSync(path.dirname(written), { recursive: true });
   const buf = path.join(root, "node_modules/@bufbuild/buf/bin/buf");
   const words = [buf, "build", folder, "--as-file-descriptor-set", "-o", written];
-  const run = spawnSync(process.execPath, words, { cwd: root, stdio: ["ignore", 2, 2] });
+  const isWritten = await succeeds(root, process.execPath, words);
   rmSync(folder, { recursive: true, force: true });
-  return run.status === 0;
+  return isWritten;
 }
 
 function newestMs(folder) {

@@ -5,16 +5,22 @@
 // each bug that the page offers. Only the text in which they differ is kept for each bug.
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { build } from "./build.mjs";
+import { isMain, step } from "./steps.mjs";
 
-const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
+const root = path.dirname(import.meta.dirname);
 const output = path.join(root, "dist/sim/tools/page/page.html");
 const SOURCES = ["src", "sim", "scenarios", "test/mutants", "scripts/page.mjs"];
 
 /** Makes the page if a source is newer. Needs the sources, the dev dependencies, and dist/. */
 export async function buildPage() {
-  if (existsSync(output) && newest(SOURCES) <= statSync(output).mtimeMs) return output;
+  if (!existsSync(output) || newest(SOURCES) > statSync(output).mtimeMs)
+    await step("bundling the simulator's page", writePage);
+  return output;
+}
+
+async function writePage() {
   const { rolldown } = await import("rolldown");
   const { applies, MUTANTS } = await load("dist/test/mutants/catalogue.js");
   const { mutate } = await load("dist/test/mutants/mutant.js");
@@ -44,7 +50,6 @@ export async function buildPage() {
   };
   mkdirSync(path.dirname(output), { recursive: true });
   writeFileSync(output, fill(read("sim/tools/page/page.html"), parts));
-  return output;
 }
 
 async function bundle(rolldown, entry, change) {
@@ -127,7 +132,7 @@ function newest(places) {
 }
 
 // `npm run play`
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (isMain(import.meta)) {
   if (await build()) console.log(`Open this in a browser: ${pathToFileURL(await buildPage())}`);
   else process.exitCode = 1;
 }

@@ -196,7 +196,7 @@ export class TestCluster {
       "offload-to": path.join(this.directory, "objects"),
       "cluster-id": this.#id,
       "bootstrap-wait-ms": 0,
-      // Loading mmap-io would take a tenth of the start.
+      // A test then behaves the same with and without the addon.
       index: "file",
       "election-timeout-ms": this.#options.electionTimeoutMs ?? 300,
       peers: Object.fromEntries(this.names.map((peer, nth) => [peer, this.addresses[nth]])),

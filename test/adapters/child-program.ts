@@ -2,7 +2,7 @@
 // folder of its own, so that no test depends on the state of dist/, and starts it.
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -34,6 +34,9 @@ export function compileProgram(source: string): ChildProgram {
   writeFileSync(join(directory, "tsconfig.json"), JSON.stringify(config));
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
   symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+  // The index finds its addon in the package.
+  mkdirSync(join(directory, "out", "node_modules"), { recursive: true });
+  symlinkSync(root, join(directory, "out", "node_modules", "cairnlog"));
   const compiler = join(root, "node_modules/typescript/bin/tsc");
   execFileSync(process.execPath, [compiler, "-p", join(directory, "tsconfig.json")], {
     stdio: ["ignore", 2, 2],

@@ -1,7 +1,8 @@
 // The packed tarball as users get it: every export can be imported from ESM and CommonJS, with its
-// types, and the client appends and reads.
+// types, the client appends and reads, and the command finds the files that it starts or serves.
 
 import { execFile, execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import {
   existsSync,
   mkdirSync,
@@ -18,11 +19,17 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
+import { CompressionTypes, Kafka, logLevel } from "kafkajs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { HAS_MMAP } from "../adapters/disk/index-kinds.ts";
 import { TestServer } from "../api/service/grpc-harness.ts";
 import { MemoryCluster } from "../api/service/memory-node.ts";
 import { withSeed } from "../effort.ts";
+import { tarballOf } from "../npm.ts";
+import { jsonLines, Running, useProgram } from "./program.ts";
 
+useProgram();
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
   exports: Record<string, string | { types: string; default: string }>;
@@ -37,10 +44,8 @@ let server: TestServer;
 beforeAll(async () => {
   home = mkdtempSync(join(tmpdir(), "cairn-package-"));
   const pack = ["pack", "--foreground-scripts=false", "--json", "--pack-destination", home];
-  const [report] = JSON.parse(execFileSync("npm", pack, { cwd: root, encoding: "utf8" })) as {
-    filename: string;
-  }[];
-  execFileSync("tar", ["xzf", join(home, report?.filename ?? ""), "-C", home]);
+  const tarball = tarballOf(execFileSync("npm", pack, { cwd: root, encoding: "utf8" }));
+  execFileSync("tar", ["xzf", join(home, tarball), "-C", home]);
   packed = join(home, "node_modules", "cairnlog");
   mkdirSync(join(home, "node_modules"));
   renameSync(join(home, "package"), packed);
@@ -134,6 +139,12 @@ describe("the packed package", () => {
   test("has no source maps, because it has no sources", () => {
     const files = readdirSync(packed, { recursive: true, encoding: "utf8" });
     expect(files.filter((name) => name.endsWith(".map"))).toEqual([]);
+  });
+
+  test("has the bundles in place of the separate modules", () => {
+    const files = readdirSync(join(packed, "dist"), { recursive: true, encoding: "utf8" });
+    const modules = files.filter((name) => /\.c?js$/.test(name) && !/^bundle|\/view\//.test(name));
+    expect(modules).toEqual(["sim/start.js"]);
   });
 
   test.each(doors)("exports %s to import, to require, and to the type checker", async (door) => {
@@ -250,5 +261,77 @@ describe("the packed package", () => {
     for (const file of ["proto/cairn/v1/log.proto", "proto/log/v1/log.proto", "LICENSE"]) {
       expect([file, existsSync(join(packed, file))]).toEqual([file, true]);
     }
+  });
+});
+
+describe("the packed command", () => {
+  const SCENARIO = "node_modules/cairnlog/scenarios/members/stopped-survivor.json";
+  const start = (line: string) => {
+    const main = join(packed, manifest.bin["cairn"] ?? "");
+    return new Running(process.execPath, [main, ...line.split(" ")], { cwd: home });
+  };
+
+  async function startAgent(more = ""): Promise<Running> {
+    const [port] = await findFreePorts(1);
+    const flags = `--bootstrap --allow-everyone --data-dir data-${port} --rpc-port ${port}`;
+    const agent = start(`agent ${flags} ${more}`.trim());
+    await agent.says(/"msg":"serving"/);
+    return agent;
+  }
+
+  async function logUntilStop(agent: Running) {
+    agent.child.kill("SIGTERM");
+    return jsonLines((await agent.ended).stdout);
+  }
+
+  const indexOfAgent = async () =>
+    (await logUntilStop(await startAgent())).find(({ msg }) => msg === "index");
+
+  test.runIf(HAS_MMAP)("maps the index, and says how to compile a missing addon", async () => {
+    expect(await indexOfAgent()).toMatchObject({ index: "mmap" });
+    rmSync(join(packed, "dist", "native"), { recursive: true });
+    const { index, fallback } = await indexOfAgent();
+    expect(index).toBe("file");
+    const [, script = ""] = /not compiled .* run: node (.*)/.exec(fallback) ?? [];
+    await promisify(execFile)(process.execPath, [script], { cwd: home });
+    expect(await indexOfAgent()).toMatchObject({ index: "mmap" });
+  });
+
+  test("starts the threads of the watchdog and of compressed batches", async () => {
+    const broker = `127.0.0.1:${await findFreePorts(1)}`;
+    const agent = await startAgent(`--kafka-addr ${broker} --kafka-plaintext`);
+    const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING });
+    const [admin, producer] = [kafka.admin(), kafka.producer()];
+    await admin.createTopics({ topics: [{ topic: "large" }] });
+    await producer.connect();
+    const messages = [{ value: randomBytes(100_000) }];
+    await producer.send({ topic: "large", messages, compression: CompressionTypes.GZIP });
+    await Promise.all([admin.disconnect(), producer.disconnect()]);
+    const events = (await logUntilStop(agent)).map(({ msg }) => msg);
+    expect(events).toContain("stopped");
+    expect(events).not.toContain("watchdog-failed");
+    expect(events).not.toContain("check-thread-failed");
+  });
+
+  test("serves the console", async () => {
+    const dev = start("dev --json");
+    const [ready] = await dev.says(/^\{.*\}\n/m);
+    const script = await fetch(new URL("/view/app.js", JSON.parse(ready).console));
+    expect(await script.text()).toContain("preact");
+    dev.child.kill("SIGTERM");
+    expect((await dev.ended).code).toBe(0);
+  });
+
+  test.each([
+    ["sim --seeds 2 --from 1 --jobs 2 --profile quick", /^PASS 2 seeds/m, 0],
+    [`sim --plan ${SCENARIO} --check`, /^SAME .* far east/m, 0],
+    [`sim --plan ${SCENARIO} --verbose --page run.html`, /^digest /m, 0],
+    ["sim --mutant any", /mutants need a clone of the repository/, 64],
+    ["docs backups", /^# /, 0],
+  ])("runs `%s`", async (line, printed, exit) => {
+    const command = start(line);
+    const { code } = await command.ended;
+    expect(command.output).toMatch(printed);
+    expect(code).toBe(exit);
   });
 });

@@ -70,7 +70,9 @@ test("the examples of the pages compile and run", { timeout: 120_000 }, async ()
     }
   }
   expect(names.length).toBeGreaterThan(8);
-  const compilerOptions = { noUnusedLocals: false, types: ["node"], rootDir: ".", outDir: "out" };
+  // Without `paths`, the examples get the declarations that the package has.
+  const places = { rootDir: ".", outDir: "out", paths: {} };
+  const compilerOptions = { noUnusedLocals: false, types: ["node"], ...places };
   const tsconfig = { extends: "../../tsconfig.base.json", compilerOptions, include: ["*.ts"] };
   writeFileSync(path.join(folder, "tsconfig.json"), JSON.stringify(tsconfig));
   const tsc = path.join(repository, "node_modules", ".bin", "tsc");

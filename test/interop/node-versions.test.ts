@@ -1,7 +1,7 @@
 // Each version of Node.js that README.md names runs real agents and the client library, in turns on
 // the same directories. scripts/ci-tools installs the versions.
 
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import path from "node:path";
 import type { ServiceError } from "@grpc/grpc-js";
@@ -12,23 +12,13 @@ import { writeProfile } from "../../src/cli/profile.ts";
 import { StockClient, until } from "../api/service/stock-client.ts";
 import { mainFile, repository, useFolder, useProgram } from "../e2e/program.ts";
 import { readClientPems } from "./client-pems.ts";
+import { nodeProgramOf } from "./node-programs.ts";
 
 useProgram();
 const folder = useFolder();
 const clusters: LocalCluster[] = [];
 const values: string[] = [];
 const IN_FLIGHT = "in flight";
-
-/** The program of a major version, or null if it cannot be installed and need not be. */
-function programOf(major: string): string | null {
-  if (process.versions.node.startsWith(`${major}.`)) return process.execPath;
-  const words = ["apart", `nodejs=${major}`, "node"];
-  const found = spawnSync(`${repository}scripts/ci-tools`, words, { encoding: "utf8" });
-  if (found.status === 0) return found.stdout.trim();
-  if (process.env["CAIRN_REQUIRE_ALL"] === "1") throw new Error(found.stderr);
-  process.stderr.write(`Node.js ${major} is not tried: ${found.stderr}\n`);
-  return null;
-}
 
 async function startedWith(nodeProgram: string): Promise<LocalCluster> {
   const cluster = await LocalCluster.create({
@@ -70,9 +60,10 @@ afterAll(() => {
 });
 
 describe("a cluster on Node.js", () => {
-  test.each(["20", "22", "24"])("%s keeps its log and lets calls finish", async (major) => {
-    const node = programOf(major);
+  test.each(["20", "22", "24", "26"])("%s keeps its log and lets calls finish", async (major) => {
+    const node = nodeProgramOf(major);
     if (node === null) return;
+    execFileSync(node, [`${repository}scripts/build.mjs`], { stdio: "inherit" });
     const cluster = await startedWith(node);
     values.push(`from ${major}`);
     cairn(node, "produce", `${values.at(-1)}\n`);
@@ -84,7 +75,7 @@ describe("a cluster on Node.js", () => {
     cairn(node, `admin transfer ${other?.name}`);
     const leader = statusesBy(node).find(({ role }) => role === "leader");
     expect(leader?.name).toBe(other?.name);
-    if (major === "24") expect(leader?.disk.index).toBe("file");
+    expect(leader?.disk.index).toBe("mmap");
 
     expect(await isAnsweredWhileStopping(cluster, leader as Status)).toBe(true);
     await cluster.stopAll();

@@ -15,6 +15,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { blocksOf } from "../deploy/page.ts";
 import { repository, useFolder } from "../e2e/program.ts";
+import { tarballOf } from "../npm.ts";
 
 const folder = useFolder();
 const inside = (...names: string[]) => path.join(folder, ...names);
@@ -45,7 +46,7 @@ const write = (name: string, text: string) => writeFileSync(path.join(project, n
 
 async function pack(source: string): Promise<string> {
   const flags = ["--foreground-scripts=false", "--json", "--pack-destination", folder];
-  return inside(JSON.parse(await run(source, "npm", "pack", ...flags))[0].filename);
+  return inside(tarballOf(await run(source, "npm", "pack", ...flags)));
 }
 
 beforeAll(async () => {

@@ -1,11 +1,14 @@
 // Runs the first stage of the Dockerfile outside the guest, because it needs npm's registry. buildah does
 // that without a daemon. It pulls no image: this system's own files stand in for the stage's base.
 
-import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import path from "node:path";
 import { run } from "../deploy/tools.ts";
 import { cleanEnvironment, repository } from "../e2e/program.ts";
+
+const DOCKERFILE = readFileSync(path.join(repository, "deploy/Dockerfile"), "utf8");
+const BASE = /^FROM (\S+) AS build/m.exec(DOCKERFILE)?.[1];
 
 /** Copies what the last stage needs to `into`. `folder` is an empty one to work in. */
 export function buildFirstStage(folder: string, into: string): void {
@@ -20,7 +23,7 @@ export function buildFirstStage(folder: string, into: string): void {
   try {
     const base = buildah("from", "scratch");
     buildah("copy", "--quiet", base, createBase(path.join(folder, "base")), "/");
-    buildah("commit", "--quiet", policy, base, "localhost/node:22-bookworm");
+    buildah("commit", "--quiet", policy, base, `localhost/${BASE}`);
     buildah(
       "build",
       policy,

@@ -17,10 +17,7 @@ export function chooseIndex(setting: IndexSetting, load: () => LoadedMmap = load
   const loaded = load();
   if (loaded.kind === "loaded") return { maps: new MappedIndex(loaded.mmap), fallback: null };
   if (setting === "mmap") {
-    throw new Error(
-      `CAIRN_INDEX=mmap: the optional package mmap-io cannot be used (${loaded.why}); ` +
-        "install it with a C++ compiler at hand, or choose CAIRN_INDEX=file",
-    );
+    throw new Error(`CAIRN_INDEX=mmap needs the addon, unlike auto and file: ${loaded.why}`);
   }
   return { maps: new FileIndex(), fallback: loaded.why };
 }

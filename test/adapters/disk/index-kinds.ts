@@ -1,9 +1,9 @@
-// The kinds of index to test: both, unless CAIRN_INDEX=file says that this machine has no mmap-io.
-// If the addon is only missing, the tests fail instead of testing less.
+// The kinds of index to test. The mapped one needs an addon, which a machine without a C++ compiler
+// lacks. In CI, the tests then fail instead of testing less.
 
 import type { IndexKind } from "../../../src/adapters/disk/file-index.ts";
+import { loadMmap } from "../../../src/adapters/disk/mapped-index.ts";
 
-export const INDEX_KINDS: readonly IndexKind[] =
-  process.env["CAIRN_INDEX"] === "file" ? ["file"] : ["mmap", "file"];
+export const HAS_MMAP = process.env["CI"] === "true" || loadMmap().kind === "loaded";
 
-export const HAS_MMAP = INDEX_KINDS.includes("mmap");
+export const INDEX_KINDS: readonly IndexKind[] = HAS_MMAP ? ["mmap", "file"] : ["file"];
