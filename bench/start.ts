@@ -42,7 +42,7 @@ export async function runStartBench(isQuick: boolean, against?: string): Promise
 
 async function loneAgentMs(build: string): Promise<number> {
   const { bin } = JSON.parse(readFileSync(path.join(build, "package.json"), "utf8"));
-  // COMPAT 0.5: its settings are on one page with the rest of the reference.
+  // Up to 0.5, the settings are on one page with the rest of the reference.
   const pages = ["reference/settings.md", "reference.md"].map((page) =>
     path.join(build, "docs", page),
   );

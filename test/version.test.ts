@@ -27,7 +27,7 @@ test("all files name the package's version", () => {
 });
 
 test("each compatibility marker names a build in the manual's table", () => {
-  const builds = found(/^\| (\d\S+) \| `[0-9a-f]{7,}` \|/gm, "docs/operate/upgrading.md");
+  const builds = found(/^\| (\d\S+) \| `[0-9a-f]{7,}` \|/gm, "docs/reference/versions.md");
   const marked = found(/\bCOMPAT (\S*\w)/g, ...filesIn("src", /\.(ts|md)$/));
   expect(marked).not.toEqual([]);
   expect(marked.filter((build) => !builds.includes(build))).toEqual([]);

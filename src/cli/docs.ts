@@ -15,7 +15,7 @@ const MANUAL = fileURLToPath(new URL("../../../docs", import.meta.url));
 const INDEX = "README";
 const SUGGESTIONS_MAX = 3;
 
-/** COMPAT 0.5: its pages that did not just move into a folder or lose their "-details". */
+/** The pages of 0.5 that did not just move into a folder or lose their "-details". */
 const RENAMED: ReadonlyMap<string, string> = new Map([
   ["upgrading-details", "versions"],
   ["performance-details", "benchmarks"],

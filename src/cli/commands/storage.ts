@@ -72,8 +72,8 @@ export function addBackup(root: Command, version: string): void {
     .command("backup")
     .summary("back up the log of a running node")
     .description(
-      "Copy the log of a running node, and verify the copy. It has every record acknowledged " +
-        "before the start. Needs the action `admin`. See docs/operate/backups.md.",
+      "Copy a running node's log, with every record acknowledged before the start, and " +
+        "verify it. Needs the action `admin`. See docs/operate/backups.md.",
     )
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")

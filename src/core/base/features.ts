@@ -1,6 +1,6 @@
 // Feature levels. A level names the formats that every member of a cluster can read. The leader
 // raises it by an entry once all members support it, and it never goes down. Level 0 is what the
-// builds 0.1a and 0.1b read; docs/operate/upgrading.md#earlier-builds names the builds and their formats.
+// builds 0.1a and 0.1b read; docs/reference/versions.md#earlier-builds names the builds and their formats.
 
 /** Kafka's batches, null values, classic groups and users. */
 export const KAFKA_LEVEL = 1;
