@@ -5,6 +5,10 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, test } from "vitest";
 
+const WRITTEN_PAGES_MAX = 40;
+/** As `wc -w` counts them, with code and the bars of tables. */
+const WRITTEN_WORDS_MAX = 53_000;
+
 const FOLDERS = [
   "bench",
   "deploy",
@@ -103,6 +107,16 @@ describe("the manual", () => {
     const readme = readFileSync("README.md", "utf8");
     const linked = [...readme.matchAll(/\]\(docs\/README\.md#(\w+)\)/g)].map(([, name]) => name);
     expect(linked.sort()).toEqual(folders.sort());
+  });
+
+  // Before you raise a limit, remove a corner from the product, or let its error explain it.
+  test("the pages written for users stay within their limits", () => {
+    const written = manual
+      .filter((page) => !page.startsWith("docs/internals/"))
+      .map((page) => readFileSync(page, "utf8"))
+      .filter((text) => !text.startsWith("<!-- Generated"));
+    expect(written.length).toBeLessThanOrEqual(WRITTEN_PAGES_MAX);
+    expect(written.join("\n").match(/\S+/g)?.length).toBeLessThanOrEqual(WRITTEN_WORDS_MAX);
   });
 
   test("no page has a twin for its details", () => {
