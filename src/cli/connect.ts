@@ -12,7 +12,7 @@ import {
 } from "../agent/security/certificate-files.ts";
 import { readAuthorityFile, readTlsFiles, type TlsPems } from "../agent/security/tls-files.ts";
 import { type CairnClient, CairnError, type CairnErrorCode, connect } from "../client/client.ts";
-import type { CredentialsSource } from "../client/connection/channel.ts";
+import type { CredentialsSource } from "../client/connection/credentials.ts";
 import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { readText } from "../terminal/text-file.ts";

@@ -14,7 +14,7 @@ import {
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
 import { TIMER_MS_MAX } from "./client-time.ts";
-import type { Credentials, CredentialsSource } from "./connection/channel.ts";
+import type { Credentials, CredentialsSource } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
 import type { GossipQuery } from "./gossip-events.ts";
 import { warnOfIgnored, warnOfUnknown } from "./options.ts";

@@ -3,7 +3,7 @@
 import { APPEND_RECORDS_MAX } from "../api/proto/cairn-append.ts";
 import { JOINED_BYTES_MAX } from "./appends/producer.ts";
 import { oneOf, optionsOf } from "./arguments.ts";
-import type { CredentialsSource } from "./connection/channel.ts";
+import type { CredentialsSource } from "./connection/credentials.ts";
 import { limited, warnOfIgnored } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 

@@ -6,7 +6,7 @@ import path from "node:path";
 import { parse, YAMLError } from "yaml";
 
 import { splitHostPort } from "../core/base/address.ts";
-import type { ClientCredentials } from "./connection/channel.ts";
+import type { ClientCredentials } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
 
 export const PROFILE_PATH: string = path.join(".cairn", "profile.yaml");

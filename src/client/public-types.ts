@@ -41,7 +41,7 @@ export type {
   ClientCredentials,
   CredentialsSource,
   PasswordCredentials,
-} from "./connection/channel.ts";
+} from "./connection/credentials.ts";
 export type { LetterOptions, ReplayOptions, ReplayResult } from "./dead-letters/replay.ts";
 export type { CairnErrorCode, LogBounds } from "./errors.ts";
 export type { GossipEvent, GossipQuery } from "./gossip-events.ts";

@@ -20,7 +20,8 @@ import {
 } from "@grpc/grpc-js";
 import type { Server } from "../api/proto/generated/messages.ts";
 import { RPC } from "../api/proto/rpcs.ts";
-import { Channel, type CredentialsSource } from "./connection/channel.ts";
+import { Channel } from "./connection/channel.ts";
+import { type CredentialsSource } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
 
 type Resolver = experimental.Resolver;

@@ -6,7 +6,8 @@ import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
-import { consumeBodyOf, produceBodyOf, routeOf } from "../../src/adapters/rest/rest-requests.ts";
+import { consumeBodyOf, produceBodyOf } from "../../src/adapters/rest/rest-json.ts";
+import { routeOf } from "../../src/adapters/rest/rest-requests.ts";
 import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Term, WallMs } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";

@@ -1,10 +1,6 @@
-// Parses the requests of the REST endpoints, and encodes records as JSON.
+// Finds the route of a REST request, and parses its query. rest-json.ts has the bodies.
 
-import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
-import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import type { Fault } from "../../core/base/faults.ts";
-import { isCount } from "../../core/base/ids.ts";
-import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
 
 /** A request without its body. */
 export type RestRequest =
@@ -121,104 +117,6 @@ export function recordsQueryOf(
   return typeof limit === "number" ? { from, limit } : limit;
 }
 
-/**
- * Fields of a record in a request. The log assigns the offset and the time, so these are ignored.
- */
-const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs", "offset", "timestampMs"];
-
-/** `{"record":{"value":"<base64>"}}`, optionally with a key and headers. */
-export function produceBodyOf(body: Buffer): NewRecord | Fault {
-  const object = objectOf(body);
-  if ("code" in object) return object;
-  const { record } = object.fields;
-  if (!isObject(record)) return malformed('expected {"record":{"value":"<base64>"}}');
-  const unknown = Object.keys(record).find((name) => !RECORD_FIELDS.includes(name));
-  if (unknown !== undefined) return malformed(`record.${unknown}: no such field`);
-  const value = bytesOf("record.value", record["value"] ?? "");
-  if (isFault(value)) return value;
-  // Go writes an absent key as null.
-  const key = isAbsent(record["key"]) ? null : bytesOf("record.key", record["key"]);
-  if (key !== null && isFault(key)) return key;
-  const headers = headersOf(record["headers"] ?? []);
-  if (isFault(headers)) return headers;
-  const [isNull, createdMs] = [record["isNull"] ?? undefined, record["createdMs"] ?? undefined];
-  if (isNull !== undefined && typeof isNull !== "boolean")
-    return malformed("record.isNull: expected true or false");
-  if (createdMs !== undefined && !isCount(createdMs))
-    return malformed("record.createdMs: expected milliseconds since 1970");
-  return withExtras({ value, ...(key === null ? {} : { key }), headers }, isNull, createdMs);
-}
-
-function headersOf(list: unknown): readonly RecordHeader[] | Fault {
-  const what = 'record.headers: expected [{"name":"...","value":"<base64>"}]';
-  if (!Array.isArray(list) || list.length > APPEND_RECORDS_MAX) return malformed(what);
-  const headers: RecordHeader[] = [];
-  for (const header of list as unknown[]) {
-    if (!isObject(header) || typeof header["name"] !== "string") return malformed(what);
-    const value = bytesOf("record.headers.value", header["value"] ?? "");
-    if (isFault(value)) return value;
-    headers.push({
-      name: header["name"],
-      value,
-      ...(header["isNull"] === true && { isNull: true }),
-    });
-  }
-  return headers;
-}
-
-function bytesOf(name: string, text: unknown): Uint8Array | Fault {
-  if (typeof text === "string" && isBase64(text)) return Buffer.from(text, "base64");
-  return malformed(`${name}: expected base64 text`);
-}
-
 export function isFault(value: unknown): value is Fault {
   return typeof value === "object" && value !== null && "code" in value;
-}
-
-/** `{"offset":N}`. Without an offset it is 0. */
-export function consumeBodyOf(body: Buffer): number | Fault {
-  const object = objectOf(body);
-  if ("code" in object) return object;
-  const offset = object.fields["offset"] ?? 0;
-  return typeof offset === "number" && Number.isSafeInteger(offset) && offset >= 0
-    ? offset
-    : malformed("offset: expected a whole number");
-}
-
-type Fields = Readonly<Record<string, unknown>>;
-
-function objectOf(body: Buffer): { readonly fields: Fields } | Fault {
-  try {
-    const parsed: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
-    if (isObject(parsed)) return { fields: parsed };
-  } catch {
-    // Reported below.
-  }
-  return malformed("the body is not a JSON object");
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-function isAbsent(value: unknown): value is undefined | null {
-  return value === undefined || value === null;
-}
-
-/** Node's decoder ignores invalid characters, which would change the bytes. */
-function isBase64(text: string): boolean {
-  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
-}
-
-export function jsonOfRecord(record: ConsumedRecord): string {
-  const { offset, timestampMs, value, key, headers, isNull, createdMs } = record;
-  const base64 = (bytes: Uint8Array) =>
-    Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
-  const more = {
-    ...(key === undefined ? {} : { key: base64(key) }),
-    ...(headers === undefined || headers.length === 0
-      ? {}
-      : { headers: headers.map((header) => ({ ...header, value: base64(header.value) })) }),
-  };
-  return JSON.stringify({ value: base64(value), offset, timestampMs, ...more, isNull, createdMs });
 }

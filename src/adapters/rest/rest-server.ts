@@ -36,13 +36,11 @@ import {
   UNIMPLEMENTED,
 } from "./rest-answers.ts";
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
+import { consumeBodyOf, jsonOfRecord, produceBodyOf } from "./rest-json.ts";
 import {
-  consumeBodyOf,
   isFault,
-  jsonOfRecord,
   methodsOf,
   numberOf,
-  produceBodyOf,
   type RestRequest,
   recordsQueryOf,
   routeOf,

@@ -1,12 +1,9 @@
 // A gRPC channel to one server. It knows whether a failed call was sent at all, which decides
 // whether the call may be repeated; routes.ts decides where.
 
-import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
 import {
   type CallOptions,
-  ChannelCredentials,
-  Client,
+  type Client,
   type ClientReadableStream,
   connectivityState,
   type Metadata,
@@ -20,7 +17,6 @@ import { EMPTY_MESSAGE } from "../../api/proto/log-v1.ts";
 import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { RPC } from "../../api/proto/rpcs.ts";
 import { assert } from "../../core/base/assert.ts";
-import { certificatePem } from "../../core/base/encoding/pem.ts";
 import { aborted, isAborted, onAbort, unlessAborted } from "../abort-signals.ts";
 import { type AppendAttempt, AppendCalls } from "../appends/append-calls.ts";
 import { type AppendCall, AppendStreams } from "../appends/append-stream.ts";
@@ -34,43 +30,15 @@ import {
   OTHER_AUTHORITY,
   reasonOf,
 } from "./connection-errors.ts";
-import { Connections, dialerTarget } from "./dialer.ts";
-import { watchForResets } from "./missed-resets.ts";
+import {
+  authorizationOf,
+  type Credentials,
+  type CredentialsSource,
+  isSame,
+} from "./credentials.ts";
+import { Connections } from "./dialer.ts";
+import { clientOf } from "./grpc-client.ts";
 import { alarmOnSilence, LARGE_REQUEST_BYTES } from "./silence.ts";
-
-/** Contents of PEM files. */
-export interface ClientCredentials {
-  /** The client's certificate. */
-  readonly cert: Buffer | string;
-  /** The private key of that certificate. */
-  readonly key: Buffer | string;
-  /** The authority that signs the servers' certificates. */
-  readonly ca: Buffer | string;
-}
-
-/** For servers with the setting `password-login`. The password is sent only over TLS. */
-export interface PasswordCredentials {
-  /** The user's name. */
-  readonly user: string;
-  /** The user's password. With a wrong one, calls reject with "unauthenticated". */
-  readonly password: string;
-  /** The authority that signs the servers' certificates, as PEM. */
-  readonly ca: Buffer | string;
-}
-
-export type Credentials = ClientCredentials | PasswordCredentials;
-
-/** A certificate wins, as it does at the server. */
-export function hasCertificate(credentials: Credentials): credentials is ClientCredentials {
-  return (credentials as Partial<ClientCredentials>).cert !== undefined;
-}
-
-/**
- * Credentials, or a function that returns them. The function is called for each new connection and
- * after a refused password, so that renewed ones are used. If it throws, or returns credentials that
- * cannot be used, the client keeps the ones it has.
- */
-export type CredentialsSource = Credentials | (() => Credentials);
 
 /** Keeps the channels of one client to one cluster. */
 export interface ClusterCheck {
@@ -90,30 +58,6 @@ export interface ClusterCheck {
 const GET_SERVERS_PATH = RPC.GetServers.path;
 const APPEND_PATH = RPC.Append.path;
 const APPEND_STREAM_PATH = RPC.AppendStream.path;
-
-const CHANNEL_OPTIONS = {
-  // What a server may send before the program has read it. HTTP/2 begins with 64 KiB, which a
-  // connection has sent long before the answer to it arrives.
-  "grpc-node.flow_control_window": 4 * 1024 * 1024,
-  // Detects a dead server while a reader waits at the end of the log.
-  "grpc.keepalive_time_ms": 10_000,
-  "grpc.keepalive_timeout_ms": 5_000,
-  "grpc.initial_reconnect_backoff_ms": 100,
-  "grpc.max_reconnect_backoff_ms": 1_000,
-  "grpc.max_receive_message_length": 128 * 1024 * 1024,
-  "grpc.enable_http_proxy": 0,
-  "grpc.enable_channelz": 0,
-  // The client retries by itself: it knows which calls are idempotent.
-  "grpc.enable_retries": 0,
-  "grpc.use_local_subchannel_pool": 1,
-} as const;
-
-const NAME_FOR_ADDRESSES = "node.cairn";
-
-/** Without the port, and without the brackets of an IPv6 address. */
-function hostOf(address: string): string {
-  return address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-}
 
 /** A harmless call, made only to learn why there is no connection. */
 const HEALTH_PATH = "/grpc.health.v1.Health/Check";
@@ -550,47 +494,6 @@ function reasonFrom(client: Client): Promise<string | null> {
 
 function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
-}
-
-function clientOf(
-  address: string,
-  credentials: Credentials | null,
-  connections: Connections,
-): Client {
-  const host = hostOf(address);
-  const channelCredentials =
-    credentials === null
-      ? ChannelCredentials.createInsecure()
-      : ChannelCredentials.createSsl(
-          pemOf(credentials.ca),
-          hasCertificate(credentials) ? Buffer.from(credentials.key) : null,
-          hasCertificate(credentials) ? pemOf(credentials.cert) : null,
-          { checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate) },
-        );
-  if (credentials !== null) watchForResets(channelCredentials);
-  // By RFC 6066 an IP address is no server name, and Node warns about one. Another name is sent
-  // instead; the certificate is still checked for the address.
-  const name = isIP(host) === 0 ? {} : { "grpc.ssl_target_name_override": NAME_FOR_ADDRESSES };
-  const { target, options } = dialerTarget(address, connections);
-  return new Client(target, channelCredentials, { ...CHANNEL_OPTIONS, ...name, ...options });
-}
-
-const pemOf = (pem: string | Uint8Array): Buffer =>
-  Buffer.from(certificatePem(Buffer.from(pem).toString("latin1")));
-
-/** HTTP's Basic scheme, which allows no colon in the name. */
-function authorizationOf(credentials: Credentials | null): string | null {
-  if (credentials === null || hasCertificate(credentials)) return null;
-  const { user, password } = credentials;
-  return `Basic ${Buffer.from(`${user.replaceAll(":", "%3A")}:${password}`).toString("base64")}`;
-}
-
-function isSame(a: Credentials, b: Credentials): boolean {
-  const joined = (each: Credentials): string =>
-    [each.ca, ...(hasCertificate(each) ? [each.cert, each.key] : [each.user, each.password])]
-      .map((part) => Buffer.from(part).toString("base64"))
-      .join();
-  return joined(a) === joined(b);
 }
 
 function closed(facts: CairnError["facts"] = {}): CairnError {

@@ -5,8 +5,9 @@ import type { Server } from "../../api/proto/generated/messages.ts";
 import { unlessAborted } from "../abort-signals.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError, isUnimplemented, unsent } from "../errors.ts";
-import { Channel, type ClusterCheck, type CredentialsSource, UNSENT } from "./channel.ts";
+import { Channel, type ClusterCheck, UNSENT } from "./channel.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
+import type { CredentialsSource } from "./credentials.ts";
 
 /** The servers that one call is sent to, attempt by attempt. */
 export interface Route {

@@ -429,8 +429,8 @@ const HANDLERS: {
     maintenance.wake();
   },
 
-  "read-base": ({ maintenance }, { readId }) => maintenance.readBase(readId),
-  "read-base-part": ({ maintenance }, request) => maintenance.readBasePart(request),
+  "read-base": ({ maintenance }, { readId }) => maintenance.bases.readBase(readId),
+  "read-base-part": ({ maintenance }, request) => maintenance.bases.readBasePart(request),
   "receive-base": ({ incoming }, request) => incoming.step(request),
   "forget-received": ({ incoming, reception }, request) => {
     reception.tidy(incoming.index);

@@ -13,7 +13,7 @@ import { Mutex } from "./flow.ts";
 import { Catalogue } from "./format/catalogue.ts";
 import { Headroom } from "./headroom.ts";
 import { IncomingCheckpoint } from "./incoming-checkpoint.ts";
-import { Maintenance } from "./maintenance.ts";
+import { Maintenance } from "./maintenance/maintenance.ts";
 import { LogReader } from "./reads/reader.ts";
 import { ResidentTail } from "./reads/resident-tail.ts";
 import type { OpenDirectory } from "./recovery/opening.ts";

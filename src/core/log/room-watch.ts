@@ -3,7 +3,7 @@
 
 import { after, type Instant, type Micros, millis, NEVER } from "../base/ids.ts";
 import type { Sees } from "./context.ts";
-import type { Maintenance } from "./maintenance.ts";
+import type { Maintenance } from "./maintenance/maintenance.ts";
 import type { LogRoom } from "./protocol.ts";
 import type { LogWriter } from "./writer.ts";
 

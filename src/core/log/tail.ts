@@ -13,7 +13,7 @@ import {
 } from "../entries/entry.ts";
 import type { Sees } from "./context.ts";
 import { FRAME_BODY_BYTES_MAX } from "./format/frame.ts";
-import type { Maintenance } from "./maintenance.ts";
+import type { Maintenance } from "./maintenance/maintenance.ts";
 import type { LogEvent } from "./protocol.ts";
 import type { LogReader } from "./reads/reader.ts";
 import { NO_TOPICS } from "./retention/trimmed.ts";

@@ -37,7 +37,7 @@ import { RELATIVE_OFFSET_MAX } from "./format/index-file.ts";
 import { markerSalt, sealMarker } from "./format/marker.ts";
 import { isSealable, writeSeal } from "./format/seal.ts";
 import type { Headroom } from "./headroom.ts";
-import type { Maintenance } from "./maintenance.ts";
+import type { Maintenance } from "./maintenance/maintenance.ts";
 import { Segment } from "./segment.ts";
 import {
   breakSeal,

@@ -14,7 +14,7 @@ import type { Sees } from "../context.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { digestAfter, NO_DIGEST } from "../format/digest.ts";
 import { archiveFile } from "../format/file-names.ts";
-import type { Maintenance } from "../maintenance.ts";
+import type { Maintenance } from "../maintenance/maintenance.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
 import type { DamageHandler } from "../repair/damage.ts";
 import { LEAP_MS } from "../retention/retention.ts";

@@ -54,7 +54,7 @@ import {
 import { SECTOR_BYTES } from "../format/sector.ts";
 import { SEGMENT_HEADER_BYTES } from "../format/segment-header.ts";
 import { findIncoming, type Resumable } from "../incoming-checkpoint.ts";
-import { finishInstall } from "../maintenance.ts";
+import { finishInstall } from "../maintenance/maintenance.ts";
 import type { Identity, LogOpened, LogOptions } from "../protocol.ts";
 import type { CorruptEntry } from "../repair/corrupt-entries.ts";
 import { removeSegments } from "../repair/refill.ts";

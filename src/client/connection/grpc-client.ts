@@ -1,0 +1,59 @@
+// Creates the client of grpc-js behind a channel, with Cairn's options and its TLS credentials.
+
+import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
+import { ChannelCredentials, Client } from "@grpc/grpc-js";
+import { certificatePem } from "../../core/base/encoding/pem.ts";
+import { type Credentials, hasCertificate } from "./credentials.ts";
+import { type Connections, dialerTarget } from "./dialer.ts";
+import { watchForResets } from "./missed-resets.ts";
+
+const CHANNEL_OPTIONS = {
+  // What a server may send before the program has read it. HTTP/2 begins with 64 KiB, which a
+  // connection has sent long before the answer to it arrives.
+  "grpc-node.flow_control_window": 4 * 1024 * 1024,
+  // Detects a dead server while a reader waits at the end of the log.
+  "grpc.keepalive_time_ms": 10_000,
+  "grpc.keepalive_timeout_ms": 5_000,
+  "grpc.initial_reconnect_backoff_ms": 100,
+  "grpc.max_reconnect_backoff_ms": 1_000,
+  "grpc.max_receive_message_length": 128 * 1024 * 1024,
+  "grpc.enable_http_proxy": 0,
+  "grpc.enable_channelz": 0,
+  // The client retries by itself: it knows which calls are idempotent.
+  "grpc.enable_retries": 0,
+  "grpc.use_local_subchannel_pool": 1,
+} as const;
+
+const NAME_FOR_ADDRESSES = "node.cairn";
+
+/** Without the port, and without the brackets of an IPv6 address. */
+function hostOf(address: string): string {
+  return address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+}
+
+export function clientOf(
+  address: string,
+  credentials: Credentials | null,
+  connections: Connections,
+): Client {
+  const host = hostOf(address);
+  const channelCredentials =
+    credentials === null
+      ? ChannelCredentials.createInsecure()
+      : ChannelCredentials.createSsl(
+          pemOf(credentials.ca),
+          hasCertificate(credentials) ? Buffer.from(credentials.key) : null,
+          hasCertificate(credentials) ? pemOf(credentials.cert) : null,
+          { checkServerIdentity: (_name, certificate) => checkServerIdentity(host, certificate) },
+        );
+  if (credentials !== null) watchForResets(channelCredentials);
+  // By RFC 6066 an IP address is no server name, and Node warns about one. Another name is sent
+  // instead; the certificate is still checked for the address.
+  const name = isIP(host) === 0 ? {} : { "grpc.ssl_target_name_override": NAME_FOR_ADDRESSES };
+  const { target, options } = dialerTarget(address, connections);
+  return new Client(target, channelCredentials, { ...CHANNEL_OPTIONS, ...name, ...options });
+}
+
+const pemOf = (pem: string | Uint8Array): Buffer =>
+  Buffer.from(certificatePem(Buffer.from(pem).toString("latin1")));
