@@ -1,7 +1,17 @@
-// The disk of one computer, as src/core/base/disk.ts and src/core/ports/disk.ts describe it. It keeps its
-// data when the node restarts. Operations take a random time and complete in order on each file; a
-// crash leaves what a real disk could leave. sim/world/sim-file.ts holds the bytes of each file.
-// Where the disk lied, it keeps both what can be read and what was written.
+// The disk of one computer, which keeps its data when the node restarts. Its fault model:
+//
+// - Operations take a random time. They complete in order on each file, and in any order across files.
+// - When the process dies, the disk completes what was submitted.
+// - When the power fails, only what was synced is sure to stay. Any sectors of the other writes may
+//   survive (sim-file.ts). Names that changed since the directory's last sync may revert (sim-names.ts).
+// - Operations can be slow, stall for a while, or hang until the node dies.
+// - Reads, writes and syncs can fail, the disk can be full, and a read can return a wrong byte although
+//   the medium is intact (disk-errors.ts).
+// - The disk can acknowledge a write that it drops or puts elsewhere (lost-writes.ts).
+// - Stored bits can flip, and an operator can delete or shorten a file.
+//
+// Where the disk has lied, it keeps both what can be read and what was written, for the checkers.
+// src/core/base/disk.ts has the contract that it shares with real disks.
 
 import { assert } from "../../src/core/base/assert.ts";
 import {

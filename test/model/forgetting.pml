@@ -296,7 +296,7 @@ proctype server(byte me) provided (!isOver) {
        state[me] = WHOLE; forgetAnswers(); offered[me] = (NO_NEW_NUMBER -> offered[me] : 0)
      }
 
-  /* ---- recovery of a copy without a leader (src/core/raft/copy.ts) ---- */
+  /* ---- recovery of a copy without a leader (src/core/raft/copied-disk.ts) ---- */
 
   /* The set n names its terms. That changes nothing there, and an early answer is the worst case. So
      they answer in one step, and the answers arrive later. */

@@ -1,5 +1,5 @@
 // Checks how a node that starts from a copy of its directory begins to count again without a leader
-// (src/core/raft/copy.ts). Breaking this rule loses an entry only after several further coincidences, which
+// (src/core/raft/copied-disk.ts). Breaking this rule loses an entry only after several further coincidences, which
 // no seed draws. So the rule itself is checked, by the messages that have reached the node.
 
 import type { MemberId, NodeId, Term } from "../../../src/core/base/ids.ts";

@@ -104,7 +104,7 @@ class Member {
   }
 
   consult(_now: Instant, event: RaftEvent): void {
-    if (event.kind === "log-holed") this.isHoled = event.isHoled;
+    if (event.kind === "corrupt-entries") this.isHoled = event.hasSome;
   }
 
   read(...[now, { from, lastIndex }, then]: Parameters<Replica["read"]>): void {

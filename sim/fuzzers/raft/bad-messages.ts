@@ -108,7 +108,7 @@ export function badMessage(
     if (bad !== null) made.push({ from, message: bad, what, isCounted });
   }
   made.push({ from: to, message, what: "its own name", isCounted: true });
-  // A copy must take answers from voters that its outdated log does not list (src/core/raft/copy.ts).
+  // A copy must take answers from voters that its outdated log does not list (src/core/raft/copied-disk.ts).
   if (message.kind.endsWith("-reply") && message.kind !== "copy-reply") {
     made.push({ from: "stranger" as MemberId, message, what: "a stranger", isCounted: true });
   }

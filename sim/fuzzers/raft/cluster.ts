@@ -167,11 +167,11 @@ export class Cluster {
     const inForce = node.cached.membershipAt(node.cached.lastIndex);
     this.#messageOracle.beforeStep(node.name, event);
     node.raft.step(this.now, event);
-    if (node.disk.isCopy === true && !node.raft.isCopy) {
+    if (node.disk.isCopy === true && !node.raft.isDiskCopied) {
       this.seen.recoveries += 1;
       node.wasCopy = true;
     }
-    node.disk.isCopy = node.raft.isCopy;
+    node.disk.isCopy = node.raft.isDiskCopied;
     this.oracle.checkRole(node);
     this.#messageOracle.afterStep(node.name, node.raft, term, event);
     if (role !== "leader") return;

@@ -53,8 +53,8 @@ export function describeEvent(event: RaftEvent): string {
       return `refilled from ${pointOf(event.base)}`;
     case "disk-hung":
       return event.isHung ? "disk-hung" : "disk-hung no more";
-    case "log-holed":
-      return event.isHoled ? "log-holed" : "log-holed no more";
+    case "corrupt-entries":
+      return event.hasSome ? "corrupt entries" : "no corrupt entries";
     case "snapshot-advanced":
       return `snapshot-advanced ${event.peer}`;
     case "peer-log":
@@ -63,8 +63,8 @@ export function describeEvent(event: RaftEvent): string {
       return `vote-floor ${JSON.stringify(event.floor)}`;
     case "records-withheld":
       return event.isWithheld ? "records-withheld" : "records-withheld no more";
-    case "log-unread":
-      return event.isUnread ? "log-unread" : "log-unread no more";
+    case "readers":
+      return event.hasSome ? "readers" : "no readers";
     case "disk-full":
       return event.isFull ? "disk-full" : "disk-full no more";
     case "peer-unreachable":

@@ -17,9 +17,9 @@ export function hostMove(cluster: Cluster, choice: number): void {
   const detail = Math.floor(pick / nodes.length);
   const leader = cluster.leader() ?? node;
   if (kind === 0) cluster.fill(node, true);
-  else if (kind === 1) cluster.step(node, { kind: "log-holed", isHoled: true });
+  else if (kind === 1) cluster.step(node, { kind: "corrupt-entries", hasSome: true });
   else if (kind <= 4) endHostFaults(cluster);
-  else if (kind === 5) cluster.step(node, { kind: "log-unread", isUnread: detail % 2 === 0 });
+  else if (kind === 5) cluster.step(node, { kind: "readers", hasSome: detail % 2 !== 0 });
   else if (kind === 6) storeHardState(cluster, node);
   else if (kind === 7) for (let left = detail % 8; left > 0; left--) cluster.propose(leader, 200);
   else if (kind === 8) for (let left = detail % 5; left > 0; left--) cluster.read(node, true);
@@ -38,7 +38,7 @@ export function endHostFaults(cluster: Cluster): void {
   for (const node of cluster.nodes) {
     cluster.thaw(node);
     cluster.fill(node, false);
-    if (node.raft.status().isHoled) cluster.step(node, { kind: "log-holed", isHoled: false });
+    if (node.raft.status().isHoled) cluster.step(node, { kind: "corrupt-entries", hasSome: false });
   }
 }
 

@@ -239,7 +239,8 @@ export class LeaderWatch {
       demand(isHeard, "a transfer goes to a voter that answers");
     }
     const isUnfit =
-      (event.kind === "disk-hung" && event.isHung) || (event.kind === "log-holed" && event.isHoled);
+      (event.kind === "disk-hung" && event.isHung) ||
+      (event.kind === "corrupt-entries" && event.hasSome);
     if (isUnfit && this.#hasSuccessor(after)) {
       demand(transferTo !== null, "a leader that is not fit hands over");
     }

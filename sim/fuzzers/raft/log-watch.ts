@@ -49,7 +49,7 @@ export class LogWatch {
       demand(hasAll, "a follower takes the entries that fit to its log");
       this.#verified = Math.max(this.#verified, prevIndex + entries.length);
     }
-    if (!before.isMending || raft.isMending) return;
+    if (!before.isMending || raft.hasLostEntries) return;
     const held = Math.min(this.#verified, raft.status().durableIndex);
     const isRecovered =
       mend !== undefined && mend.loss === (this.#loss ?? mend.loss) && mend.index <= held;

@@ -185,7 +185,7 @@ function strike(cluster: Cluster, pick: number): void {
   // After half of a transfer's time the leader stops waiting for commits. That moment has no
   // deadline: the next step tells the successor. So an event that changes nothing comes first.
   if (node.raft.role === "leader" && node.raft.status().transferTo !== null) {
-    cluster.turn(node, { kind: "log-unread", isUnread: node.raft.isUnread });
+    cluster.turn(node, { kind: "readers", hasSome: !node.raft.hasNoReaders });
   }
   const { dropped: before, lastDropped: _, ...state } = node.raft.status();
   const { deadline } = node.raft;

@@ -60,7 +60,7 @@ export class ServerWatch {
     }
     if (event.kind === "deadline" && before.role === "follower") this.#timePassed(now, after);
     if (after.role !== "follower" || after.leader === null) this.#contactAt = null;
-    if (event.kind === "log-unread" && !event.isUnread && this.#saidUnread) {
+    if (event.kind === "readers" && event.hasSome && this.#saidUnread) {
       if (after.lastIndex > after.commitIndex) this.#owesReplyIn = after.term;
     }
     if (this.#contactAt !== null && after.term === before.term) return;
@@ -90,7 +90,7 @@ export class ServerWatch {
 
   #note(now: Instant, event: RaftEvent): void {
     if (event.kind === "disk-hung") this.#isHung = event.isHung;
-    else if (event.kind === "log-holed") this.#isHoled = event.isHoled;
+    else if (event.kind === "corrupt-entries") this.#isHoled = event.hasSome;
     else if (event.kind === "disk-full") {
       if (this.#isFull) this.#fullUntil = now;
       this.#isFull = event.isFull;
@@ -120,7 +120,7 @@ export class ServerWatch {
       // Refusals report neither.
       if (isUnread === undefined) continue;
       this.#saidUnread = isUnread;
-      demand(isUnread === this.#raft.isUnread, "an acknowledgement reports readers");
+      demand(isUnread === this.#raft.hasNoReaders, "an acknowledgement reports readers");
       const isReported = waitingIndex !== undefined;
       demand(isReported === this.#isFull, "an acknowledgement reports a full disk");
     }
@@ -150,7 +150,8 @@ export class ServerWatch {
       const isSame = after.term === before.term && after.votedFor === before.votedFor;
       const isLed = before.role === "leader" || this.#hearsLeader(now);
       // A server that may not stand gives a stale candidate one more timeout (follower.ts).
-      const mayStand = after.isVoter && !after.isHoled && !after.isMending && !this.#raft.isCopy;
+      const mayStand =
+        after.isVoter && !after.isHoled && !after.isMending && !this.#raft.isDiskCopied;
       if (!mayStand && (!isLed || message.transfer)) this.#contactAt = null;
       const hasCaughtUp = !isLed && after.term === message.term - 1 && after.votedFor === null;
       if (message.preVote) demand(isSame || hasCaughtUp, "a pre-vote begins no new term");

@@ -1,4 +1,4 @@
-// Scenes in which members start from copies of their directories (src/core/raft/copy.ts).
+// Scenes in which members start from copies of their directories (src/core/raft/copied-disk.ts).
 
 import type { Rows } from "../script.ts";
 import { crash, cut, drop, failing, LARGE, RETURN_MS } from "./parts.ts";

@@ -159,7 +159,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
         return;
       case "deadline":
         if (serving === null) return;
-        for (const duty of this.#duties.wake()) duty.alarm?.(now);
+        this.#duties.notify((duty) => duty.alarm?.(now));
         this.#replica.alarm(now);
         this.#machine?.applier.alarm(now);
         return;
@@ -196,7 +196,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const { isAwake } = this.#duties;
     this.#hasPerformedRaft = false;
     if (this.#lifecycle.isServing && this.#lifecycle.ending === null) {
-      if (isAwake) for (const duty of this.#duties.wake()) duty.advance?.(now);
+      if (isAwake) this.#duties.notify((duty) => duty.advance?.(now));
       this.#machine?.advance(now, this.#parts?.entryRepair);
     }
     if (this.#lifecycle.ending !== null) this.#stop();
@@ -218,7 +218,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     if (output.rolled !== null) this.#crashPoints?.reached("segment-roll");
     this.#replica.logChanged(now, output);
     if (this.#duties.isAwake || !output.isRoutine) {
-      for (const duty of this.#duties.wake()) duty.onLogOutput?.(now, output);
+      this.#duties.notify((duty) => duty.onLogOutput?.(now, output));
     }
     this.#replica.settleReads(now, output);
     if (output.poisoned !== null) this.#becomePoisoned(output.poisoned);
@@ -239,7 +239,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   controlEntryCommitted(head: EntryHead, before: LogPoint): void {
     if (head.kind === "topic") this.#machine?.onTopicsChanged();
-    for (const duty of this.#duties.wake()) duty.onControlEntry?.(head, before);
+    this.#duties.notify((duty) => duty.onControlEntry?.(head, before));
   }
 
   diverged(raft: Raft, contradiction: string): void {
@@ -250,23 +250,23 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const now = this.#now;
     if (hasCommitted) {
       this.#parts?.requests.committed(now);
-      if (this.#duties.isAwake) for (const duty of this.#duties.wake()) duty.onCommit?.(now);
+      if (this.#duties.isAwake) this.#duties.notify((duty) => duty.onCommit?.(now));
     }
     this.#replica.settleVerdicts(now, output);
     if (output.membership !== null) {
       this.#context.clocks.votersChanged(now);
-      for (const duty of this.#duties.wake()) duty.onMembership?.(now);
+      this.#duties.notify((duty) => duty.onMembership?.(now));
     }
     for (const send of output.sends) this.#parts?.peers.send(now, send);
   }
 
   checkpointTaken(): void {
-    for (const duty of this.#duties.wake()) duty.onCheckpoint?.(this.#now);
+    this.#duties.notify((duty) => duty.onCheckpoint?.(this.#now));
     this.#crashPoints?.reached("checkpoint");
   }
 
   snapshotInstalled(): void {
-    for (const duty of this.#duties.wake()) duty.onSnapshot?.();
+    this.#duties.notify((duty) => duty.onSnapshot?.());
     this.#machine?.onSnapshot();
   }
 
@@ -277,8 +277,8 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   #followLeadership({ role, term, leader }: Raft): void {
     const ledTerm = role === "leader" ? term : null;
     if (this.#ledTerm !== ledTerm) {
-      const duties = this.#duties.wake();
-      if (this.#ledTerm !== null) for (const duty of duties) duty.onLeadershipLost?.();
+      if (this.#ledTerm === null) this.#duties.wake();
+      else this.#duties.notify((duty) => duty.onLeadershipLost?.());
       this.#ledTerm = ledTerm;
       this.#context.clocks.leadershipChanged(this.#now, ledTerm !== null);
       if (ledTerm !== null) this.#output.notice("info", "became-leader", { term });

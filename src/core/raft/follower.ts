@@ -66,7 +66,8 @@ export class Follower {
 
   /** When to stand for election, to consider its leader gone, or for a copy to ask the voters. */
   get deadline(): Instant {
-    const isTimed = this.#leader !== null || this.mayStand || this.#server.askingCopy !== null;
+    const isTimed =
+      this.#leader !== null || this.mayStand || this.#server.copiedDiskThatMayAsk !== null;
     return isTimed ? this.#deadline : NEVER;
   }
 
@@ -209,7 +210,7 @@ export class Follower {
     if (!this.#ackIsDue) return;
     this.#ackIsDue = false;
     this.#ackedIndex = this.#matchIndex();
-    this.#isUnreadToLeader = this.#server.isUnread;
+    this.#isUnreadToLeader = this.#server.hasNoReaders;
     const answer = this.#server.answer({
       kind: "append-reply",
       term,

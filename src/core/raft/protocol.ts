@@ -130,7 +130,7 @@ export type RaftMessage =
       readonly sequence: number;
       readonly readIndex: LogIndex | null;
     }
-  /** The sender's disk is a copy, and it has no leader (copy.ts). The reply repeats `loss`. */
+  /** The sender's disk is a copy, and it has no leader (copied-disk.ts). The reply repeats `loss`. */
   | {
       readonly kind: "copy-request";
       readonly term: Term;
@@ -238,17 +238,17 @@ export type RaftEvent =
    * The bodies of some entries are corrupt, or all are restored. With corrupt entries a server
    * votes and acknowledges, but does not lead: it could not send them to its followers.
    */
-  | { readonly kind: "log-holed"; readonly isHoled: boolean }
+  | { readonly kind: "corrupt-entries"; readonly hasSome: boolean }
   /**
    * The host cannot serve some records to its clients, or can again. Such a server declines a
    * transfer of leadership, and stands for election only after the others have had their chance.
    */
   | { readonly kind: "records-withheld"; readonly isWithheld: boolean }
   /**
-   * No client reads committed entries here, or one does again. Until the host says so, Raft assumes
+   * Whether any client reads committed entries here. Until the host says so, Raft assumes
    * that clients read and learns of commits promptly: see `commitNoticeDelay`.
    */
-  | { readonly kind: "log-unread"; readonly isUnread: boolean }
+  | { readonly kind: "readers"; readonly hasSome: boolean }
   /**
    * The server votes only for logs that reach `floor`, its own included, and for none while the
    * floor is unknown. LOG_START lifts the restriction.
@@ -458,8 +458,8 @@ export interface RaftOptions {
 export interface RaftRestored {
   readonly hardState: HardState;
   /**
-   * The disk may be an older copy (copy.ts). The host sets this at each start until it has seen
-   * Raft.isCopy become false. Each start needs a `prng` with another seed.
+   * The disk may be an older copy (copied-disk.ts). The host sets this at each start until it has seen
+   * Raft.isDiskCopied become false. Each start needs a `prng` with another seed.
    */
   readonly isCopy?: boolean;
   /** The committed membership at `base`, or NO_MEMBERS. */

@@ -34,7 +34,7 @@ import {
 } from "../base/ids.ts";
 import type { Machine } from "../base/machine.ts";
 import { Candidate, PreCandidate, type Tally, type VoteReply } from "./candidate.ts";
-import type { Copy, CopyReply, CopyRequest } from "./copy.ts";
+import type { CopiedDisk, CopyReply, CopyRequest } from "./copied-disk.ts";
 import { type AppendRequest, Follower } from "./follower.ts";
 import { type AppendReply, Leader } from "./leader/leader.ts";
 import { malformedMessage, malformedSnapshot } from "./message-check.ts";
@@ -133,19 +133,19 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   }
 
   /** Whether the log lost durable entries and has not recovered: see lost-entries.ts. */
-  get isMending(): boolean {
+  get hasLostEntries(): boolean {
     return this.#server.loss !== 0;
   }
 
-  /** Whether the disk is a copy that has not caught up: see copy.ts. */
-  get isCopy(): boolean {
-    return this.#server.copy !== null;
+  /** Whether the server started from a copied disk, and has not caught up: see copied-disk.ts. */
+  get isDiskCopied(): boolean {
+    return this.#server.copiedDisk !== null;
   }
 
-  /** The voters whose answers a copy without a leader waits for. */
+  /** The voters whose answers a server with a copied disk and no leader waits for. */
   get awaitedVoters(): MemberId[] {
-    const { askingCopy, logEnd } = this.#server;
-    return askingCopy?.floor === null && this.leader === null ? askingCopy.awaited(logEnd) : [];
+    const { copiedDiskThatMayAsk: copiedDisk, logEnd } = this.#server;
+    return copiedDisk?.floor === null && this.leader === null ? copiedDisk.awaited(logEnd) : [];
   }
 
   /** The peer for whose entries this server holds up an election: see peer-logs.ts. */
@@ -175,8 +175,8 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   }
 
   /** Whether the host reported that no client reads here. */
-  get isUnread(): boolean {
-    return this.#server.isUnread;
+  get hasNoReaders(): boolean {
+    return this.#server.hasNoReaders;
   }
 
   /** The log begins after this index. */
@@ -318,15 +318,15 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
       case "disk-hung":
         this.#diskHung(event.isHung);
         break;
-      case "log-holed":
-        this.#corruptEntriesChanged(event.isHoled);
+      case "corrupt-entries":
+        this.#corruptEntriesChanged(event.hasSome);
         break;
       case "records-withheld":
         this.#withholdsRecords = event.isWithheld;
         break;
-      case "log-unread":
-        this.#server.isUnread = event.isUnread;
-        if (role.kind === "follower" && !event.isUnread) role.readersReturned();
+      case "readers":
+        this.#server.hasNoReaders = !event.hasSome;
+        if (role.kind === "follower" && event.hasSome) role.readersReturned();
         break;
       case "vote-floor":
         this.#server.voteFloor = event.floor;
@@ -375,12 +375,13 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * clients are not sent to a server that is gone or has removed this one.
    */
   #electionTimedOut(): void {
-    const { disk, configuration, askingCopy, stalls } = this.#server;
+    const { disk, configuration, copiedDiskThatMayAsk, stalls } = this.#server;
     const mayDefer = (this.#withholdsRecords || stalls.hasResigned) && !configuration.isOnlyVoter;
     const defers = mayDefer && this.#deferredCount++ < DEFERRED_TIMEOUTS;
     if (this.#mayStand && !defers && !disk.isStuck(this.#now)) this.#becomePreCandidate();
     else this.#becomeFollower(this.term, null);
-    if (askingCopy !== null && !this.#server.mayStand) this.#askVoters(askingCopy);
+    if (copiedDiskThatMayAsk !== null && !this.#server.mayStand)
+      this.#askVoters(copiedDiskThatMayAsk);
   }
 
   get #mayStand(): boolean {
@@ -394,7 +395,7 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     if (kind === "persisted") journal.persisted(writeId);
     else journal.hardStatePersisted(writeId);
     outbox.release(journal.confirmedHardState);
-    this.#server.maybeEndCopy();
+    this.#server.maybeTrustCopiedDisk();
     this.#role.persisted(this.#now);
     this.#countVotes();
   }
@@ -435,8 +436,8 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * Requests are served even if the sender is not a member: our log may not have the entry yet that
    * adds it (thesis, 4.1). Replies count only from members, with two exceptions: a removed peer
    * that we, as leader, still notify of its removal; and the leader we follow, which leads until
-   * its own removal is committed. These two cannot raise our term. A copy takes any answer to its
-   * question, because its list of members may be outdated.
+   * its own removal is committed. These two cannot raise our term. A server with a copied disk takes
+   * any answer to its question, because its list of members may be outdated.
    */
   #reasonToDrop(from: MemberId, message: RaftMessage): string | null {
     if (from === this.#server.self) return "from this server itself";
@@ -486,7 +487,8 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
    * - A vote request while we hear from a leader: a server that was cut off or removed could
    *   otherwise depose a healthy leader (paper, section 6). A candidate that has really entered the
    *   term tells the leader so when it answers the next heartbeat.
-   * - A copy's question or its answer while we hear from a leader, which can recover the copy.
+   * - The question of a server with a copied disk, or its answer, while we hear from a leader.
+   *   That leader can recover the server.
    * - timeout-now and read-request: they only have a meaning within our own term.
    */
   #raisesTerm(message: RaftMessage): boolean {
@@ -532,10 +534,10 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
       !isDisruptive && this.#server.wouldVoteFor(from, request) && this.#isElectable(request);
     if (granted && !preVote) this.#voteFor(from);
     // A pre-vote is granted from the candidate's present term. So no candidate is more than one
-    // term ahead of a majority, which copy.ts relies on.
+    // term ahead of a majority, which copied-disk.ts relies on.
     if (granted && request.term - 1 > this.term)
       this.#becomeFollower((request.term - 1) as Term, null);
-    this.#server.copy?.heardOf(from);
+    this.#server.copiedDisk?.heardOf(from);
     const isAhead = !isDisruptive && this.#server.isAheadOf(request);
     if (isAhead && this.#role.kind === "follower") this.#role.refusedStaleCandidate(this.#now);
     const term = granted ? request.term : this.term;
@@ -593,27 +595,27 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     return null;
   }
 
-  // Copied disks (copy.ts) -------------------------------------------------------------------------
+  // Copied disks (copied-disk.ts) ------------------------------------------------------------------
 
-  #askVoters(copy: Copy): void {
+  #askVoters(copiedDisk: CopiedDisk): void {
     const { logEnd, term } = this.#server;
     const { lastIndex, lastTerm } = logEnd;
     const request = {
       kind: "copy-request",
       term,
-      loss: copy.recoveryNonce,
+      loss: copiedDisk.recoveryNonce,
       lastIndex,
       lastTerm,
     } as const;
-    for (const voter of copy.addressees(logEnd)) this.#server.sendWhenDurable(voter, request);
-    this.#countAnswers(copy);
+    for (const voter of copiedDisk.addressees(logEnd)) this.#server.sendWhenDurable(voter, request);
+    this.#countAnswers(copiedDisk);
   }
 
-  /** If our log is ahead, the copy may vote for no other. So we stand, even if we are no voter. */
+  /** If our log is ahead, the asker may vote for no other. So we stand, even if we are no voter. */
   #copyRequested(from: MemberId, request: CopyRequest): null {
     if (this.#role.hasLiveLeader(this.#now)) return null;
-    const { logEnd, term, copy } = this.#server;
-    copy?.heardOf(from);
+    const { logEnd, term, copiedDisk } = this.#server;
+    copiedDisk?.heardOf(from);
     const isAhead = this.#server.isWhole && this.#server.isAheadOf(request);
     if (isAhead && this.#role.kind === "follower") this.#role.refusedStaleCandidate(this.#now);
     this.#server.sendWhenDurable(from, { kind: "copy-reply", term, loss: request.loss, ...logEnd });
@@ -621,28 +623,28 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
   }
 
   #copyReplied(from: MemberId, reply: CopyReply): null {
-    const copy = this.#server.askingCopy;
-    if (copy === null || this.#role.hasLiveLeader(this.#now)) return null;
-    assert(reply.term <= this.term, "a copy has entered the term of each answer");
-    copy.replied(from, reply);
-    this.#countAnswers(copy);
+    const copiedDisk = this.#server.copiedDiskThatMayAsk;
+    if (copiedDisk === null || this.#role.hasLiveLeader(this.#now)) return null;
+    assert(reply.term <= this.term, "the asker has entered the term of each answer");
+    copiedDisk.replied(from, reply);
+    this.#countAnswers(copiedDisk);
     return null;
   }
 
-  #countAnswers(copy: Copy): void {
+  #countAnswers(copiedDisk: CopiedDisk): void {
     const { logEnd, self, configuration } = this.#server;
-    if (!copy.hasAllAnswers(logEnd)) return;
-    if (copy.isFenced) {
-      copy.setFloor(logEnd);
-      this.#server.maybeEndCopy();
+    if (!copiedDisk.hasAllAnswers(logEnd)) return;
+    if (copiedDisk.isFenced) {
+      copiedDisk.setFloor(logEnd);
+      this.#server.maybeTrustCopiedDisk();
       const isAlone = configuration.isOnlyVoter && this.#server.mayStand;
       if (isAlone && this.#role.kind === "follower") this.#role.expectNoLeader(this.#now);
       return;
     }
     this.#server.enterTerm((this.term + 1) as Term, self);
     this.#becomeFollower(this.term, null);
-    copy.fence(logEnd, this.term);
-    this.#askVoters(copy);
+    copiedDisk.fence(logEnd, this.term);
+    this.#askVoters(copiedDisk);
   }
 
   // Replication -----------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import {
   type Snapshot,
 } from "../entries/entry.ts";
 import { Configuration } from "./configuration.ts";
-import { Copy, type LogEnd } from "./copy.ts";
+import { CopiedDisk, type LogEnd } from "./copied-disk.ts";
 import { DISK_TIMEOUT_FACTOR, DiskHealth } from "./disk-health.ts";
 import { ForwardedReads } from "./forwarded-reads.ts";
 import { Journal } from "./journal.ts";
@@ -52,11 +52,11 @@ export class Server {
   /** The bodies of some entries are corrupt, so this server could not send them to a peer. */
   hasCorruptEntries = false;
   /** No client reads committed entries here. */
-  isUnread = false;
+  hasNoReaders = false;
   /** See the event "vote-floor". */
   voteFloor: EntryId | "unknown" = LOG_START;
   /** Null unless the disk is a copy that has not caught up. */
-  copy: Copy | null = null;
+  copiedDisk: CopiedDisk | null = null;
   /** The last entry of the log that was known as committed before the restart. */
   readonly #committedBefore: LogIndex;
   /** Invariant: never falls, and is at most log.lastIndex. */
@@ -87,7 +87,10 @@ export class Server {
     this.#committedBefore = this.log.termAt(index) === term ? index : restored.base.index;
     this.#electionTimeouts = options.prng.fork("raft.election");
     if (restored.isCopy === true) {
-      this.copy = new Copy(self, COPY_LOSS_MIN + prng.fork("raft.copy").below(COPY_LOSS_MIN));
+      this.copiedDisk = new CopiedDisk(
+        self,
+        COPY_LOSS_MIN + prng.fork("raft.copy").below(COPY_LOSS_MIN),
+      );
     }
     assert(
       restored.hardState.term >= this.log.lastTerm,
@@ -105,28 +108,30 @@ export class Server {
 
   /** The number of the loss of entries that the log has not recovered from; 0 if there is none. */
   get loss(): number {
-    return this.copy?.floor === null ? this.copy.recoveryNonce : (this.journal.hardState.loss ?? 0);
+    return this.copiedDisk?.floor === null
+      ? this.copiedDisk.recoveryNonce
+      : (this.journal.hardState.loss ?? 0);
   }
 
   /** The durable log has the entry that a leader appended because of the loss. */
   recovered(): void {
     assert(this.loss !== 0, "only a loss is recovered from");
-    this.copy = null;
+    this.copiedDisk = null;
     if (this.loss !== 0) this.journal.recovered();
   }
 
   /** The copy, if it may ask the voters. A log that is known to have lost its end needs a leader. */
-  get askingCopy(): Copy | null {
-    return this.journal.hardState.loss === undefined ? this.copy : null;
+  get copiedDiskThatMayAsk(): CopiedDisk | null {
+    return this.journal.hardState.loss === undefined ? this.copiedDisk : null;
   }
 
   /** A copy has caught up once its new term and a log that reaches its floor are durable. */
-  maybeEndCopy(): void {
-    const floor = this.copy?.floor ?? null;
+  maybeTrustCopiedDisk(): void {
+    const floor = this.copiedDisk?.floor ?? null;
     const { durableIndex: index, isHardStateDurable } = this.journal;
     if (floor === null || !isHardStateDurable) return;
     const term = this.log.termAt(index) ?? LOG_START.term;
-    if (!isBehind({ index, term }, floor)) this.copy = null;
+    if (!isBehind({ index, term }, floor)) this.copiedDisk = null;
   }
 
   get logEnd(): LogEnd {
@@ -141,7 +146,7 @@ export class Server {
   }
 
   #reachesFloor({ lastIndex, lastTerm }: LastEntry): boolean {
-    const floor = this.copy?.floor ?? this.voteFloor;
+    const floor = this.copiedDisk?.floor ?? this.voteFloor;
     if (floor === LOG_START) return true;
     return floor !== "unknown" && !isBehind({ index: lastIndex, term: lastTerm }, floor);
   }

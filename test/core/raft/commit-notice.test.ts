@@ -110,7 +110,7 @@ describe("a follower", () => {
   const following = () => new Subject("a").receive("b", appendRequest(1, logOf([1]), 0));
   const said = (server: Subject) => server.sent("append-reply").map(({ isUnread }) => isUnread);
   const becomes = (server: Subject, isUnread: boolean) =>
-    server.forget().step({ kind: "log-unread", isUnread });
+    server.forget().step({ kind: "readers", hasSome: !isUnread });
   const heartbeat = (commitIndex: number) =>
     appendRequest(1, logOf([1]), 1, { commitIndex: at(commitIndex) });
 

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { appendRequest, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";
 
-const incomplete = (isHoled: boolean) => ({ kind: "log-holed", isHoled }) as const;
+const incomplete = (isHoled: boolean) => ({ kind: "corrupt-entries", hasSome: isHoled }) as const;
 
 function beats(server: Subject, span: number, answers: Readonly<Record<string, number>>): void {
   for (let passed = 0; passed < span; passed += 50) {

@@ -131,7 +131,7 @@ describe("moved disks", () => {
   test.each(cases)("need no operator: %i voters and a learner, %i moved", (voters, count) => {
     const cluster = moved(voters, count);
     expect(cluster.settle(() => cluster.hasConverged())).toBe(true);
-    expect(cluster.nodes.filter(({ raft }) => raft.isCopy)).toEqual([]);
+    expect(cluster.nodes.filter(({ raft }) => raft.isDiskCopied)).toEqual([]);
   });
 
   test("wait for a voter that is down, and name it", () => {

@@ -88,7 +88,7 @@ export class LoneFollower {
       commitIndex: at(commitIndex),
       round: 1,
       entries,
-      ...(entries.length === 0 && this.#raft.isMending && { mend }),
+      ...(entries.length === 0 && this.#raft.hasLostEntries && { mend }),
     } as const;
     this.#tell({ kind: "received", from: id("b"), message });
   }

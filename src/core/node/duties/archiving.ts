@@ -183,7 +183,7 @@ export class Archiving implements Duty {
     this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
     this.#followGeneration();
     if (this.#context.replica.isPinned) this.#roundTrimIndex = null;
-    if (this.#isHeldUp) for (const duty of this.#context.duties.wake()) duty.onPinsInTheWay?.(now);
+    if (this.#isHeldUp) this.#context.duties.notify((duty) => duty.onPinsInTheWay?.(now));
     if (log.merges.isRunning) return;
     // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
     if (this.#phase === "resting" && this.#isHeldUp) return;

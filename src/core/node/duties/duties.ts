@@ -103,16 +103,18 @@ export class Duties {
 
   start(now: Instant, duties: readonly Duty[]): void {
     this.#duties = duties;
-    for (const duty of this.wake()) duty.start?.(now);
+    this.notify((duty) => duty.start?.(now));
   }
 
-  /**
-   * Wakes the duties for the rest of the turn. Returns them, so that the caller can pass them the
-   * reason.
-   */
-  wake(): readonly Duty[] {
+  /** Wakes the duties for the rest of the turn. */
+  wake(): void {
     this.#isAwake = true;
-    return this.#duties;
+  }
+
+  /** Passes an event to each duty. That may give them work, so they stay awake for this turn. */
+  notify(tell: (duty: Duty) => void): void {
+    this.wake();
+    for (const duty of this.#duties) tell(duty);
   }
 
   /** The turn has ended: the duties sleep, unless one of them waits for entries. */
@@ -123,7 +125,7 @@ export class Duties {
   }
 
   stop(fault: Fault): void {
-    for (const duty of this.wake()) duty.stop?.(fault);
+    this.notify((duty) => duty.stop?.(fault));
     this.#duties = [];
   }
 }

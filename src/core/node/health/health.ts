@@ -84,7 +84,8 @@ export class Health implements Duty {
     this.#waitingAt = waitingAt;
     this.#polled = {
       "disk-hung": isDiskHung || raft?.isDiskStuck === true,
-      "log-incomplete": raft !== null && (raft.isMending || raft.isCopy || raft.status().isHoled),
+      "log-incomplete":
+        raft !== null && (raft.hasLostEntries || raft.isDiskCopied || raft.status().isHoled),
       "commit-stalled": this.#stalledPeriods >= STALL_PERIODS,
     };
     for (const [peer, { until }] of this.#reports) if (until <= now) this.#reports.delete(peer);

@@ -1,5 +1,5 @@
 // Tells the operator that the data directory is a copy, which members it waits for, and when it has
-// caught up. The rules for a copy are in src/core/raft/copy.ts.
+// caught up. The rules for a copy are in src/core/raft/copied-disk.ts.
 
 import { after, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
@@ -35,7 +35,7 @@ export class CopiedLog implements Duty {
   advance(now: Instant): void {
     const { replica, output } = this.#context;
     if (this.trouble === null || replica.raft === null) return;
-    if (!replica.raft.isCopy) {
+    if (!replica.raft.isDiskCopied) {
       [this.trouble, this.deadline] = [null, NEVER];
       output.notice("info", "copy-caught-up", { index: replica.log.durableIndex });
     } else if (now >= this.deadline) {

@@ -124,7 +124,7 @@ export class EntryRepair implements Duty {
     const lacksAny = lacksEntries || lacksStart;
     if (lacksAny !== this.#lacksAny) {
       this.#lacksAny = lacksAny;
-      this.#replica.consult(now, { kind: "log-holed", isHoled: lacksAny });
+      this.#replica.consult(now, { kind: "corrupt-entries", hasSome: lacksAny });
     }
     if (!lacksEntries) {
       this.#asked = null;

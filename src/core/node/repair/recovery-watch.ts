@@ -31,7 +31,7 @@ export class RecoveryWatch implements Duty {
 
   advance(): void {
     const { raft, log } = this.#replica;
-    if (this.#isRecovering && raft?.isMending === false) {
+    if (this.#isRecovering && raft?.hasLostEntries === false) {
       this.#isRecovering = false;
       this.#output.notice("info", "log-mended", { lastIndex: raft.lastIndex });
     }

@@ -193,9 +193,8 @@ export class Requests implements Duty {
   followReaders(now: Instant): void {
     const { fetches, replica } = this.#parts;
     if (fetches.size > 0) this.#noteReader(now);
-    const isUnread = now >= this.#readUntil && !replica.hasMachine;
-    if (replica.raft?.isUnread !== !isUnread) return;
-    replica.consult(now, { kind: "log-unread", isUnread });
+    const hasSome = now < this.#readUntil || replica.hasMachine;
+    if (replica.raft?.hasNoReaders === hasSome) replica.consult(now, { kind: "readers", hasSome });
   }
 
   #noteReader(now: Instant): void {

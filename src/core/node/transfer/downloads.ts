@@ -121,7 +121,7 @@ export class Downloads implements Duty {
   advance(now: Instant): void {
     // A backup may begin during the download, so this is checked until its end.
     if (this.#running !== null && this.#isRepairing && this.#context.replica.isPinned)
-      for (const duty of this.#context.duties.wake()) duty.onRepairBlocked?.();
+      this.#context.duties.notify((duty) => duty.onRepairBlocked?.());
     if (this.#running?.download.outcome != null) {
       const { download, ended } = this.#running;
       this.#running = null;

@@ -63,7 +63,7 @@ function enterJoint(current: Membership, final: Membership): Membership {
 /**
  * If the voters differ by one, any majorities of the old and the new ones overlap (thesis, 4.1). But
  * between two and three voters, or four and five, a majority of the larger set may have only half of
- * the smaller. A copy that asks the smaller set could then miss a commit (copy.ts).
+ * the smaller. A copy that asks the smaller set could then miss a commit (copied-disk.ts).
  */
 function isSingleStep(before: readonly MemberId[], after: readonly MemberId[]): boolean {
   const kept = before.filter((id) => after.includes(id)).length;

@@ -136,11 +136,11 @@ test("a member whose log lacks its start does not lead, and does not treat the s
   const member = new Member();
   member.lacksStart = true;
   member.startsAfter = 4;
-  expect(member.advance().reported).toEqual([{ kind: "log-holed", isHoled: true }]);
+  expect(member.advance().reported).toEqual([{ kind: "corrupt-entries", hasSome: true }]);
   member.hear(C, request(3));
   expect(member.sent).toEqual([[C, reply(3, "later")]]);
   member.lacksStart = false;
-  expect(member.advance().reported.at(-1)).toEqual({ kind: "log-holed", isHoled: false });
+  expect(member.advance().reported.at(-1)).toEqual({ kind: "corrupt-entries", hasSome: false });
   member.hear(C, request(3));
   expect(member.sent.at(-1)).toEqual([C, reply(3, "trimmed")]);
   expect(member.notices).toEqual([]);
@@ -149,7 +149,7 @@ test("a member whose log lacks its start does not lead, and does not treat the s
 describe("a member with corrupt entries", () => {
   test("reports them, and asks its leader for the first of them, one at a time", () => {
     const member = new Member(5, 6);
-    expect(member.reported).toEqual([{ kind: "log-holed", isHoled: true }]);
+    expect(member.reported).toEqual([{ kind: "corrupt-entries", hasSome: true }]);
     expect(member.notices).toEqual(["log-has-holes"]);
     expect(member.advance(50).requests).toEqual(["b 5"]);
     expect(member.hear(B, reply(5, entryAt(5).frame))).toBeNull();
@@ -158,7 +158,7 @@ describe("a member with corrupt entries", () => {
     expect(member.advance().requests.at(-1)).toBe("b 6");
     member.corruptEntries = [];
     member.advance();
-    expect(member.reported.at(-1)).toEqual({ kind: "log-holed", isHoled: false });
+    expect(member.reported.at(-1)).toEqual({ kind: "corrupt-entries", hasSome: false });
     expect(member.notices).toEqual(["log-has-holes", "holes-filled"]);
     expect(member.frames.deadline).toBeGreaterThan(Number.MAX_SAFE_INTEGER / 2);
   });
@@ -191,7 +191,7 @@ describe("a member with corrupt entries", () => {
     member.advance(100);
     member.hear(C, reply(5, "trimmed"));
     member.advance();
-    expect(member.reported.at(-1)).toEqual({ kind: "log-holed", isHoled: false });
+    expect(member.reported.at(-1)).toEqual({ kind: "corrupt-entries", hasSome: false });
   });
 });
 

@@ -27,6 +27,6 @@ test("a successor that was added in this round is told once in it", () => {
   expect(sent()).toEqual(["timeout-now"]);
 
   cluster.now = after(cluster.now, millis(200));
-  cluster.step(leader, { kind: "log-unread", isUnread: false });
+  cluster.step(leader, { kind: "readers", hasSome: true });
   expect(sent()).toEqual(["append-request"]);
 });

@@ -1,4 +1,4 @@
-// The question of a copied directory and its answer (src/core/raft/copy.ts) as bytes. The voters of an
+// The question of a copied directory and its answer (src/core/raft/copied-disk.ts) as bytes. The voters of an
 // answer follow the head, which has their checksum (docs/internals/formats.md).
 
 import { concat, readU32, readU64, writeU32, writeU64 } from "../../../base/encoding/bytes.ts";
@@ -6,7 +6,7 @@ import { crc32c } from "../../../base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../../base/encoding/utf8.ts";
 import { isCount, type LogIndex, type MemberId, type Term } from "../../../base/ids.ts";
 import { MEMBERS_MAX } from "../../../entries/cluster-members.ts";
-import type { CopyReply, CopyRequest } from "../../../raft/copy.ts";
+import type { CopyReply, CopyRequest } from "../../../raft/copied-disk.ts";
 import { beginHead, type RouteBytes, sealHead } from "./head.ts";
 
 const COPY_REQUEST = 22;

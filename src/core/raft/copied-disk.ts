@@ -25,7 +25,7 @@ export type CopyReply = Extract<RaftMessage, { kind: "copy-reply" }>;
 /** Where a log ends, and its voters there. */
 export type LogEnd = Pick<CopyReply, "lastIndex" | "lastTerm" | "voters">;
 
-export class Copy {
+export class CopiedDisk {
   /** Matches replies to this start's requests. Not persisted, because the same image can return twice. */
   readonly recoveryNonce: number;
   readonly #self: MemberId;
