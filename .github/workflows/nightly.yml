@@ -1,5 +1,6 @@
 # What takes too long for each change: new seeds, the canaries, the deep tests with upgrades from
-# the released commits, connections that break at every step, and the tests with outside programs.
+# the released commits, connections that break at every step, and the tests with outside programs,
+# which include fresh clones on each Node.js and npm.
 name: Nightly
 
 on:
@@ -72,7 +73,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24]
+        node: [20, 22, 24, 26]
     container: node:${{ matrix.node }}-bookworm
     steps:
       - uses: actions/checkout@v5
@@ -85,7 +86,7 @@ jobs:
 
   interop:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 210
     # The tests of deploy/ create containers and network namespaces.
     container:
       image: node:20-bookworm
@@ -105,6 +106,8 @@ jobs:
           init-shell: none
       - run: npm ci
       - run: scripts/ci-tools fetch && scripts/ci-tools conda
+      - name: Allow fresh clones of the checkout, which belongs to another user
+        run: git config --global --add safe.directory '*'
       - run: npm run test:interop
         env:
           CAIRN_REQUIRE_ALL: "1"

@@ -18,8 +18,32 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
-  package:
+  # The package carries mmap-io for each of these, so that it needs no install script.
+  addons:
     needs: test
+    strategy:
+      matrix:
+        node: [20, 22, 24, 26]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 10
+    # An addon may not load with C libraries that are older than those of its build.
+    container: node:${{ matrix.node }}-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm run build:mmap-io
+      - name: Load it
+        run: node -e 'require(process.argv[1])' ./dist/native/*.node
+      - uses: actions/upload-artifact@v4
+        with:
+          name: addon-${{ matrix.node }}-${{ matrix.runner }}
+          path: dist/native/*.node
+          if-no-files-found: error
+
+  package:
+    needs: addons
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
@@ -34,6 +58,11 @@ jobs:
           node-version: 24
       - name: Compare the tag with the package's version
         run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: addon-*
+          path: dist/native
+          merge-multiple: true
       - run: npm ci
       # npm refuses a package whose repository differs from the one in its provenance.
       - name: Name the repository

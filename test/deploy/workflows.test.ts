@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import { parse } from "yaml";
 
 import { repository, useFolder } from "../e2e/program.ts";
+import { NODE_MAJORS } from "../interop/node-programs.ts";
 import { fetchTool, run } from "./tools.ts";
 
 const programs = fetchTool("conda");
@@ -20,6 +21,12 @@ test("a release publishes nothing before the tests have passed", () => {
   const isTested = (job = ""): boolean =>
     job in jobs && (jobs[job].uses === "./.github/workflows/ci.yml" || isTested(jobs[job].needs));
   expect(Object.keys(jobs).filter((job) => !isTested(job))).toEqual([]);
+});
+
+test("a release compiles the addon for each Node.js before it packs", () => {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
+  expect(jobs.addons.strategy.matrix.node.map(String)).toEqual(NODE_MAJORS);
+  expect(jobs.package.needs).toBe("addons");
 });
 
 test.skipIf(programs === null)("a release names its repository and its image", () => {

@@ -12,7 +12,7 @@ import { writeProfile } from "../../src/cli/profile.ts";
 import { StockClient, until } from "../api/service/stock-client.ts";
 import { mainFile, repository, useFolder, useProgram } from "../e2e/program.ts";
 import { readClientPems } from "./client-pems.ts";
-import { nodeProgramOf } from "./node-programs.ts";
+import { NODE_MAJORS, nodeProgramOf } from "./node-programs.ts";
 
 useProgram();
 const folder = useFolder();
@@ -60,7 +60,7 @@ afterAll(() => {
 });
 
 describe("a cluster on Node.js", () => {
-  test.each(["20", "22", "24", "26"])("%s keeps its log and lets calls finish", async (major) => {
+  test.each(NODE_MAJORS)("%s keeps its log and lets calls finish", async (major) => {
     const node = nodeProgramOf(major);
     if (node === null) return;
     execFileSync(node, [`${repository}scripts/build.mjs`], { stdio: "inherit" });
