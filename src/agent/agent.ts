@@ -79,6 +79,7 @@ export async function runAgent(
   );
   checkFirstStart(config);
   log.logger.info({ version, nodejs: process.version, ...describeConfig(config) }, "starting");
+  if (lock.weakness !== null) log.logger.warn({ why: lock.weakness }, "weak-lock");
   for (const { what, facts, detail } of settingWarnings(config, security))
     log.logger.warn({ ...facts, why: explainProblem(what, detail) }, what);
   const memoryShare = () => memoryShareOf(config.memory.totalBytes);

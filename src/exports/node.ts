@@ -154,6 +154,8 @@ async function openNode(
   const applied = machine === undefined ? null : new AppliedMachine(machine);
   const { maps: index, fallback } = chooseIndex(config.index);
   onNotice({ level: "info", what: "index", facts: { index: index.kind, fallback } });
+  if (lock.weakness !== null)
+    onNotice({ level: "warn", what: "weak-lock", facts: { why: lock.weakness } });
   const assembly = new NodeAssembly(config, {
     serverTls,
     peerTls,

@@ -8,16 +8,18 @@
 // 2. Everywhere, a socket file `.lock` in the directory, which every container sees that mounts it.
 //    It outlives its process, so a stale one must be replaced. Two starting nodes could both find
 //    it stale; then the first socket decides.
-// Machines that share a directory over a network see neither of them, so never share one.
+// Some file systems have no sockets, and machines that share a directory see neither of them. There
+// the holder also renews a lease (lease-file.ts), which is weaker.
 
 import { close, fstat, open } from "node:fs";
-import { unlink } from "node:fs/promises";
+import { statfs, unlink } from "node:fs/promises";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { makeDirectory } from "./durable-files.ts";
+import { isLeased, Lease, removeLease } from "./lease-file.ts";
 
 const openAsync = promisify(open);
 const closeAsync = promisify(close);
@@ -30,6 +32,10 @@ const ANSWER_BYTES_MAX = 256;
 /** The shortest limit of any system; a longer path would be cut silently. */
 const SOCKET_PATH_BYTES_MAX = 103;
 const LOCK_FILE = ".lock";
+/** The types that Linux reports for NFS, SMB in three versions, 9P, Ceph and FUSE, which includes virtiofs. */
+const SHARED_FILE_SYSTEMS = [
+  0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x01021997, 0xc36400, 0x65735546,
+];
 
 /** Another process uses the directory. */
 export class DataDirectoryInUse extends Error {
@@ -50,6 +56,8 @@ export class DataDirectoryInUse extends Error {
 }
 
 export interface DataLock {
+  /** Why the lock may miss a process in another container or on another machine; null if it cannot. */
+  readonly weakness: string | null;
   release(): Promise<void>;
 }
 
@@ -64,10 +72,10 @@ export async function lockDataDirectory(directory: string): Promise<DataLock> {
   }
   await makeDirectory(directory);
   const fd = await openAsync(directory, "r");
-  const held: Server[] = [];
+  const held: Release[] = [];
   let released: Promise<void> | null = null;
   const releaseAll = async (): Promise<void> => {
-    for (const server of held.reverse()) await closed(server);
+    for (const release of held.reverse()) await release();
     await closeAsync(fd);
   };
   // Once: the descriptor's number may belong to another file by then.
@@ -76,20 +84,23 @@ export async function lockDataDirectory(directory: string): Promise<DataLock> {
     return released;
   };
   try {
-    await takeBoth(directory, fd, held);
+    return { weakness: await takeAll(directory, fd, held), release };
   } catch (error) {
     await release();
     throw error;
   }
-  return { release };
 }
 
-async function takeBoth(directory: string, fd: number, held: Server[]): Promise<void> {
+type Release = () => Promise<void>;
+
+/** Returns the lock's weakness. */
+async function takeAll(directory: string, fd: number, held: Release[]): Promise<string | null> {
   const isLinux = process.platform === "linux";
   if (isLinux) {
     const name = `\0cairn-data-${await identityOf(fd)}`;
     held.push(await taken(directory, name, async () => undefined));
   }
+  if (await isLeased(directory)) throw new DataDirectoryInUse(directory, null);
   const lockFile = join(directory, LOCK_FILE);
   // Through the descriptor the path is short, however deep the directory is.
   const path = isLinux ? `/proc/self/fd/${fd}/${LOCK_FILE}` : lockFile;
@@ -101,9 +112,28 @@ async function takeBoth(directory: string, fd: number, held: Server[]): Promise<
   try {
     held.push(await taken(directory, path, () => removeStale(lockFile)));
   } catch (error) {
-    // Some file systems have no sockets; on Linux the abstract one is enough.
-    if (error instanceof DataDirectoryInUse || !isLinux) throw error;
+    if (error instanceof DataDirectoryInUse) throw error;
+    return takeLease(directory, held, `${LOCK_FILE} cannot be created (${codeOf(error)})`);
   }
+  if (isLinux && SHARED_FILE_SYSTEMS.includes((await statfs(directory)).type >>> 0))
+    return takeLease(directory, held, "its file system may be shared between machines");
+  await removeLease(directory);
+  return null;
+}
+
+/** A disk that is full or read-only has no lease either, but must still be opened. */
+async function takeLease(directory: string, held: Release[], why: string): Promise<string> {
+  const remedy = "make sure that no other container or machine uses it, or use a local disk";
+  const lease = await Lease.take(directory).catch(codeOf);
+  if (lease === null) throw new DataDirectoryInUse(directory, null);
+  if (typeof lease === "string")
+    return `the data directory is not locked, because ${why} and a lease cannot be written (${lease}): ${remedy}`;
+  held.push(() => lease.release());
+  return `the data directory's lock misses a node that is frozen, because ${why}: ${remedy}`;
+}
+
+function codeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? String(error);
 }
 
 /** An id that is equal for every path that leads to the directory. */
@@ -121,10 +151,11 @@ async function taken(
   directory: string,
   path: string,
   removeDead: () => Promise<void>,
-): Promise<Server> {
+): Promise<Release> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await listening(path);
+      const server = await listening(path);
+      return () => closed(server);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
     }

@@ -1,10 +1,10 @@
 // The data lock between real processes, one of which is killed.
 
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
-import { createServer } from "node:net";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer, Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 
 import { DataDirectoryInUse, lockDataDirectory } from "../../../src/adapters/disk/data-lock.ts";
 import { type Child, type ChildProgram, compileProgram } from "../child-program.ts";
@@ -111,6 +111,39 @@ describe("the data lock", () => {
     await expect(lockDataDirectory(directory)).rejects.toMatchObject({ pid: 4242 });
     await new Promise((done) => other.close(done));
     await (await lockDataDirectory(directory)).release();
+  });
+
+  describe("where each process has its own abstract sockets, and the file system has none", () => {
+    beforeEach(() => {
+      const { listen } = Server.prototype;
+      let count = 0;
+      vi.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server, ...args) {
+        const { path } = args[0] as { path: string };
+        if (path.startsWith("\0")) return listen.call(this, { path: path + count++ }, args[1]);
+        process.nextTick(() => this.emit("error", Object.assign(new Error(), { code: "ENOTSUP" })));
+        return this;
+      });
+    });
+    afterEach(() => void vi.restoreAllMocks());
+
+    test("a lease refuses the second, and the first learns of the weakness", async () => {
+      const lock = await lockDataDirectory(directory);
+      expect(lock.weakness).toMatch(/frozen.*ENOTSUP/);
+      await expect(lockDataDirectory(directory)).rejects.toBeInstanceOf(DataDirectoryInUse);
+      vi.restoreAllMocks();
+      await expect(lockDataDirectory(directory)).rejects.toBeInstanceOf(DataDirectoryInUse);
+      await lock.release();
+      expect(readdirSync(directory)).toEqual([]);
+    });
+
+    test("one of several gets the lease that a crash has left", async () => {
+      mkdirSync(directory, { recursive: true });
+      writeFileSync(join(directory, ".lease"), "0123456789abcdef 99\n");
+      const settled = await Promise.allSettled([1, 2, 3].map(() => lockDataDirectory(directory)));
+      const locks = settled.filter((start) => start.status === "fulfilled");
+      expect(locks).toHaveLength(1);
+      for (const { value } of locks) await value.release();
+    });
   });
 
   test("an invalid path is refused with the system's reason", async () => {
