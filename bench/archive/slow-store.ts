@@ -86,7 +86,7 @@ function listing(folder: string, prefix: string): string {
     const facts = `<Key>${key}</Key><Size>${size}</Size><LastModified>${mtime.toISOString()}</LastModified>`;
     return key.startsWith(prefix) ? `<Contents>${facts}</Contents>` : [];
   });
-  return `<ListBucketResult>${rows.join("")}</ListBucketResult>`;
+  return `<ListBucketResult><IsTruncated>false</IsTruncated>${rows.join("")}</ListBucketResult>`;
 }
 
 if (parentPort !== null) {

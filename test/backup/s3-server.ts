@@ -95,6 +95,7 @@ async function listing(store: MemoryStore, query: URLSearchParams): Promise<stri
     const written = tag("LastModified", new Date(writtenMs).toISOString());
     return tag("Contents", tag("Key", key) + tag("Size", bytes) + written);
   });
-  if (next !== null) rows.push(tag("IsTruncated", true), tag("NextContinuationToken", `t${next}`));
+  rows.push(tag("IsTruncated", next !== null));
+  if (next !== null) rows.push(tag("NextContinuationToken", `t${next}`));
   return tag("ListBucketResult", rows.join(""));
 }

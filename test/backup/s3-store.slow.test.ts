@@ -107,6 +107,28 @@ test("a web page is not an empty listing", async () => {
   await expect((await storeAt(s3.endpoint)).list("", null)).rejects.toThrow("web page");
 });
 
+test.each([
+  ["application/octet-stream", ""],
+  ["application/xml", "<ListAllMyBucketsResult><Buckets/></ListAllMyBucketsResult>"],
+  ["application/xml", "<Folder><Name>vault</Name></Folder>"],
+  ["application/json", "{}"],
+  ["text/plain", "OK"],
+])("an answer of type %s with %j is not an empty listing", async (type, body) => {
+  const s3 = await serveS3();
+  s3.fault = (response) => response.setHeader("content-type", type).end(body);
+  await expect((await storeAt(s3.endpoint)).list("", null)).rejects.toThrow("listing it");
+});
+
+test.each([
+  [400, "AuthorizationHeaderMalformed"],
+  [400, "IllegalLocationConstraintException"],
+  [307, "TemporaryRedirect"],
+])("%i %s without a header that names the region advises setting it", async (status, code) => {
+  const s3 = await serveS3();
+  s3.fault = (response) => refuse(response, status, code);
+  await expect((await storeAt(s3.endpoint)).get("a")).rejects.toThrow("set AWS_REGION");
+});
+
 test.each(["ignores", "refuses"])("a server that %s conditions replaces no object", async (how) => {
   const s3 = await serveS3();
   let writes = 0;

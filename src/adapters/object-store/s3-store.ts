@@ -221,12 +221,16 @@ export class S3Store implements ObjectStore, RangeStore {
       ...(token === null ? {} : { ContinuationToken: token }),
       MaxKeys: KEYS_MAX,
     });
-    // The SDK reads a web page as an empty listing, after which an empty node would bootstrap.
+    // The SDK reads any other answer as an empty listing, after which an empty node would bootstrap.
     command.middlewareStack.add((next) => async (args) => {
       const answer = await next(args);
       const { headers } = answer.response as { headers: Record<string, string> };
-      if (answer.output.Name === undefined && headers["content-type"]?.startsWith("text/html"))
-        throw new StoreError("the answer is a web page, probably of a proxy", true);
+      const { IsTruncated, KeyCount, Contents } = answer.output;
+      if ((IsTruncated ?? KeyCount ?? Contents) === undefined)
+        throw new StoreError(
+          headers["content-type"]?.startsWith("text/html") ? WEB_PAGE : NO_LISTING,
+          true,
+        );
       return answer;
     });
     try {
@@ -317,7 +321,10 @@ export class S3Store implements ObjectStore, RangeStore {
     // Only the server knows which right or rule has refused the request.
     const hasReason =
       name === "AccessDenied" && !/^(access denied\.?|unknown(error)?|)$/i.test(said);
-    const why = hasReason ? `access denied: ${said}` : (ADVICE[name] ?? said);
+    // This error names the expected region, if that is its cause.
+    const remedy =
+      name === "AuthorizationHeaderMalformed" ? "; set AWS_REGION to the server's region" : "";
+    const why = hasReason ? `access denied: ${said}` : (ADVICE[name] ?? said + remedy);
     const code = [name, status === 0 ? "" : status].filter((part) => part !== "").join(" ");
     return new StoreError(
       `${this.name}: ${doing}: ${why} [${code}]`,
@@ -412,6 +419,10 @@ function configOf(
   };
 }
 
+const WEB_PAGE = "the answer is a web page, probably of a proxy";
+const NO_LISTING =
+  "the answer is not a listing: check that the endpoint does not end in the bucket's name";
+const OTHER_REGION = "the bucket is in another region: set AWS_REGION";
 const UNTRUSTED =
   "the server's certificate is not of a known authority: set NODE_EXTRA_CA_CERTS to a file with it";
 
@@ -425,7 +436,9 @@ const ADVICE: Readonly<Record<string, string>> = {
   InvalidAccessKeyId: "the server does not know the access key",
   SignatureDoesNotMatch: "the secret key is wrong",
   ExpiredToken: "the credentials have expired",
-  PermanentRedirect: "the bucket is in another region: set AWS_REGION",
+  PermanentRedirect: OTHER_REGION,
+  TemporaryRedirect: OTHER_REGION,
+  IllegalLocationConstraintException: OTHER_REGION,
   EPROTO: "the server does not speak TLS at this port: begin the endpoint with http://",
   DEPTH_ZERO_SELF_SIGNED_CERT: UNTRUSTED,
   SELF_SIGNED_CERT_IN_CHAIN: UNTRUSTED,

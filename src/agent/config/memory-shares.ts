@@ -1,10 +1,10 @@
 // Divides `memory-bytes` among the pools and caches of a node. Together they take about half of it.
 // The rest is for the program, its tables, garbage, and the one request that may exceed each pool.
 
-import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { DEFAULT_LIMITS, type LimitName, type Limits } from "./limits.ts";
+import { memoryLimit } from "./memory-limit.ts";
 
 const MIB = 1024 * 1024;
 /** An idle node with its threads and the buffers of its peers. */
@@ -52,28 +52,8 @@ export interface HostMemory {
 }
 
 export function hostMemory(): HostMemory {
-  // Without a limit, Node.js reports 0, nothing or a huge number, depending on its version.
-  const bytes = Math.min(
-    process.constrainedMemory() || Number.POSITIVE_INFINITY,
-    totalmem(),
-    ...cgroupLimits(),
-  );
+  const bytes = Math.min(memoryLimit(), totalmem());
   return { bytes, heapBytes: getHeapStatistics().heap_size_limit };
-}
-
-/** Node.js reads only the process's own cgroup, but the limit may be on a slice or a pod above it. */
-function cgroupLimits(): number[] {
-  const read = (file: string): string => {
-    try {
-      return readFileSync(file, "utf8");
-    } catch {
-      return "";
-    }
-  };
-  const names = /^0::(.*)$/m.exec(read("/proc/self/cgroup"))?.[1]?.split("/") ?? [];
-  return names
-    .map((_, at) => Number(read(`/sys/fs/cgroup${names.slice(0, at + 1).join("/")}/memory.max`)))
-    .filter((bytes) => bytes > 0);
 }
 
 export function shareMemory(givenBytes: number | null, host: HostMemory): MemoryShares {
