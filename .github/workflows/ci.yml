@@ -1,4 +1,4 @@
-# Runs .ci/run, the whole check of a fresh clone, for each change and before each release.
+# Runs the steps of .ci/run in parallel jobs, for each change and before each release.
 name: CI
 
 on:
@@ -18,7 +18,11 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: [lint unit slow, simulation, seeds released, processes connections clients]
     # scripts/ci-tools fetches packages of Debian 12.
     container: node:20-bookworm
     steps:
@@ -26,7 +30,7 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the released commits are built from the history
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.steps }}
 
   # The README's commands. Once this job has passed, remove continue-on-error and the README's "untested".
   macos:

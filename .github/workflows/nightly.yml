@@ -38,6 +38,16 @@ jobs:
           include-hidden-files: true
           retention-days: 90
 
+  manual-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: node:24-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: bash .ci/run manual-seeds
+
   canaries:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -16,6 +16,13 @@ test.skipIf(programs === null)("actionlint finds no fault in the workflows", () 
   expect(run(path.join(programs ?? "", "actionlint"), ["-no-color"], { cwd: repository })).toBe("");
 });
 
+test("the parallel jobs together run every step of .ci/run", () => {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/ci.yml`, "utf8"));
+  const all = /^EACH_CHANGE=\((.*)\)$/m.exec(readFileSync(`${repository}.ci/run`, "utf8"))?.[1];
+  const inJobs: string = jobs.check.strategy.matrix.steps.join(" ");
+  expect(inJobs.split(" ").sort()).toEqual(all?.split(" ").sort());
+});
+
 test("a release publishes nothing before the tests have passed", () => {
   const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
   const isTested = (job = ""): boolean =>
