@@ -10,9 +10,9 @@ import { CLOSED } from "../client/connection/connection-errors.ts";
 import { hasCertificate } from "../client/connection/credentials.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
 import { type ClusterFinding, findingOf } from "../core/base/problems.ts";
-import { EXIT } from "../terminal/exit.ts";
+import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printNote, printResult } from "../terminal/terminal.ts";
-import { findTarget, type Target } from "./connect.ts";
+import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import {
   type Answer,
   findingsOf,
@@ -21,6 +21,7 @@ import {
   isUnchecked,
   statusesIn,
 } from "./findings.ts";
+import { expiredOf } from "./groups.ts";
 import type { OutputFlags } from "./hints.ts";
 import { askAll, askMember } from "./status.ts";
 
@@ -28,10 +29,12 @@ const CONNECT_MS = 5000;
 const SLOW_ANSWER_MS = 20_000;
 const BACKUP_CHECK_MS = 30_000;
 const ASK_AGAIN_MS = 500;
+const GROUPS_MS = 5000;
+const GROUPS_NAMED_MAX = 100;
 
 export async function runDoctor(flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
-  const first = await askAll(target, askSlowMember);
+  const first = await askAll(target, askSlowMember, describeSilence);
   const unchecked = await awaitBackupChecks(target, first);
   // A question makes a member read its changed files and its backups. The others may have answered
   // before its report.
@@ -48,6 +51,7 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
     ),
     ...unchecked,
     ...(await ofListeners(seen)),
+    ...(await ofGroups(target, seen)),
     ...ofOwnCertificate(target),
   ]);
   const faults = causes.filter(({ level }) => level === "fault").length;
@@ -64,6 +68,17 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
   const summary = `${counted(faults, "fault")}, ${counted(warnings, "warning")}`;
   await printResult(flags, { faults, warnings, findings }, [...lines, summary]);
   if (faults > 0) process.exitCode = EXIT.failed;
+}
+
+/** Says what to do if no member answers. A node that is only down needs no restore. */
+function describeSilence(error: CairnError, target: Target): CommandError {
+  const described = describeCairnError(error, target);
+  if (error.code !== "unreachable") return described;
+  return new CommandError([
+    described.message,
+    "remedy: check the address, and start the agent; if it runs or does not start, the end of its log says why",
+    "if it refuses certificates, check its machine's clock; restore a backup only if all data directories are lost",
+  ]);
 }
 
 /** Waits for the members that still check the newest backup. Returns a warning for each that does not finish. */
@@ -125,6 +140,27 @@ async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
         address,
       ),
     );
+}
+
+/** Examines the groups that this command may use. Other findings say why they cannot be listed. */
+async function ofGroups(target: Target, seen: readonly Answer[]): Promise<ClusterFinding[]> {
+  const leader = seen.find(
+    ({ status }) => !(status instanceof CairnError) && status.role === "leader",
+  );
+  if (leader === undefined) return [];
+  const client = connectTo({ ...target, addresses: [leader.address] }, { timeoutMs: GROUPS_MS });
+  try {
+    const groups = await client.listGroups();
+    const names = groups.flatMap(({ name, positions }) => (positions.some(expiredOf) ? name : []));
+    const more = names.splice(GROUPS_NAMED_MAX).length;
+    if (more > 0) names.push(`${more} more`);
+    return names.length === 0 ? [] : [findingOf("offsets-expired", [], names.join(", "))];
+  } catch (error) {
+    if (error instanceof CairnError) return [];
+    throw error;
+  } finally {
+    client.close();
+  }
 }
 
 function* ofOwnCertificate({ credentials: source }: Target): Generator<ClusterFinding> {

@@ -68,6 +68,8 @@ export function findingsOf(seen: readonly Answer[], given: readonly string[]): C
   return mergeFindings([
     ...ofDifferences(statusesIn(seen)),
     ...cluster.nodes.flatMap((node) => [...ofNode(cluster, node)]),
+    // A member of another version may explain a member's problem by other rules.
+    ...cluster.witnesses.flatMap((node) => [...ofNode(cluster, node)].filter(isAbout(node))),
     ...ofErrors(cluster, given),
     ...ofMajority(cluster),
   ]).filter((finding) => !isUnchecked(finding));
@@ -142,6 +144,10 @@ function isMember({ members }: ServerStatus, name: string): boolean {
   return members.some((member) => member.name === name);
 }
 
+function isAbout({ name }: ServerStatus): (finding: ClusterFinding) => boolean {
+  return ({ members }) => members.join() === name;
+}
+
 function hasAnswered({ seen }: Cluster, name: string): boolean {
   return statusesIn(seen).some((status) => status.name === name);
 }
@@ -170,7 +176,7 @@ function* ofNode(cluster: Cluster, node: ServerStatus): Findings {
   }
   yield* problemsOfMember(node);
   if (!witnesses.includes(node)) {
-    yield* node.findings.filter(({ members }) => members.join() === node.name);
+    yield* node.findings.filter(isAbout(node));
     return;
   }
   yield* node.findings.filter(({ code }) =>

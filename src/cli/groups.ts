@@ -10,7 +10,7 @@ import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
-import { type OutputFlags, type PlaceFlags, placeFlagsOf } from "./hints.ts";
+import { type OutputFlags, type PlaceFlags, placeFlagsOf, programName } from "./hints.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   const groups = await withClient(findTarget(flags), {}, (client) => client.listGroups());
@@ -101,7 +101,9 @@ export function drawGroups(groups: readonly GroupDescription[]): readonly string
   const rows = groups.map(({ name, members, positions }) => {
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
     const counts = `${`${members.length}`.padEnd(7)}  ${`${positions.length}`.padEnd(10)}`;
-    return `${name.padEnd(width)}  ${counts}  ${grouped(behind)}`;
+    const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
+    const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
+    return `${name.padEnd(width)}  ${counts}  ${grouped(behind)}${ending}`;
   });
   return [paint("bold", head, process.stdout), ...rows];
 }
@@ -118,7 +120,17 @@ export function drawGroup({ name, members, positions }: GroupDescription): reado
     const line = `${topic.padEnd(width)}  ${`${partition}`.padEnd(9)}  ${next}  ${behind}`;
     return `${line}  ${names.get(member ?? "") ?? member ?? "none"}`;
   });
-  return [`${name}: ${count}`, paint("bold", head, process.stdout), ...rows];
+  const warnings = positions.filter(expiredOf).map((position) => {
+    const { topic, partition, offset, startOffset } = position;
+    const what = `offsets ${offset} to ${startOffset - 1} of ${topic}/${partition} were deleted unread`;
+    return `${what}; to go on, run \`${programName()} groups reset ${name} --topic ${topic} --partition ${partition} --to begin\``;
+  });
+  return [`${name}: ${count}`, paint("bold", head, process.stdout), ...rows, ...warnings];
+}
+
+/** The offsets that were deleted before the group had passed them. */
+export function expiredOf({ offset, startOffset }: GroupPosition): number {
+  return Math.max(0, startOffset - (offset ?? startOffset));
 }
 
 /** The offsets that the group has not passed. */

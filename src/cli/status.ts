@@ -19,7 +19,11 @@ export async function runStatus(flags: OutputFlags & { readonly limits?: boolean
 }
 
 /** Asks the target's addresses, and the members that they know. Throws if none answers. */
-export async function askAll(target: Target, ask = askMember): Promise<Answer[]> {
+export async function askAll(
+  target: Target,
+  ask = askMember,
+  describe = describeCairnError,
+): Promise<Answer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   // The first answers may be those of removed members, which do not know all present ones.
   for (let round = 0; round < 2; round++) {
@@ -29,7 +33,7 @@ export async function askAll(target: Target, ask = askMember): Promise<Answer[]>
   }
   const errors = seen.flatMap(({ status }) => (status instanceof CairnError ? [status] : []));
   const [first] = errors;
-  if (first !== undefined && errors.length === seen.length) throw describeCairnError(first, target);
+  if (first !== undefined && errors.length === seen.length) throw describe(first, target);
   return seen;
 }
 

@@ -62,6 +62,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
     survey: () => ({
       setups: [],
       unlimitedTopics: [],
+      heldRetention: { topics: [], leftMs: 0 },
       missingTopics: [],
       strays: [],
       outsiders: [],

@@ -8,7 +8,7 @@ import { EMPTY_SETUP, type ReportedSetup, setupOf } from "../../src/core/base/me
 import { keyOfFinding } from "../../src/core/base/problems.ts";
 
 const HOUR = 3_600_000;
-const nowMs = 1000 * HOUR;
+const nowMs = Date.UTC(2026, 0);
 const NAMES = ["n1", "n2", "n3"] as NodeId[];
 const HEALTHY = {
   ...EMPTY_SETUP,
@@ -54,6 +54,11 @@ test.each<[Changes, string]>([
   [{ n2: { clockAheadMs: -30_000 } }, "clock-wrong n2"],
   [{ n2: { clockAheadMs: 30_000 }, n3: { clockAheadMs: 31_000 } }, "clock-wrong n1"],
   [{ n2: { clockAheadMs: 30_000 }, n3: EMPTY_SETUP }, "clock-wrong n1; clock-wrong n2"],
+  [{ n2: { clockAheadMs: -nowMs }, n3: EMPTY_SETUP }, "clock-wrong n2"],
+  [{ n1: { clockAheadMs: -nowMs }, n2: EMPTY_SETUP, n3: EMPTY_SETUP }, "clock-wrong n1"],
+  [{ logTimeMs: nowMs + HOUR / 2 }, ""],
+  [{ logTimeMs: nowMs + 2 * HOUR, n2: EMPTY_SETUP, n3: EMPTY_SETUP }, "clock-behind-log n1"],
+  [{ heldRetention: { topics: ["orders"], leftMs: HOUR } }, "retention-held"],
   [{ n2: { isUp: false } }, "member-unreachable n2"],
   [{ n3: { standing: "learner" } }, "two-voters"],
   [{ n2: { standing: "learner" }, n3: { standing: "learner" } }, "one-voter"],
@@ -93,6 +98,8 @@ test.each<[Changes, string]>([
     nowMs,
     featureLevel: FEATURE_LEVEL_MAX,
     unlimitedTopics: [],
+    heldRetention: { topics: [], leftMs: 0 },
+    logTimeMs: 0,
     users: NO_USERS,
     isServing: true,
     missingTopics: [],

@@ -92,3 +92,12 @@ test("no problem causes one that is printed before it", () => {
     expect([...there, ...anywhere].filter((each) => earlier.has(each))).toEqual([]);
   }
 });
+
+test("a member's own text of its problem counts, whoever answers last", () => {
+  const own = findingOf("setting-pending", ["a"]);
+  const seen = ["a", "b"].map((name) => {
+    const findings = [name === "a" ? own : { ...own, what: "as an older version explains it" }];
+    return { address: name, status: { ...HEALTHY, name, findings } as unknown as ServerStatus };
+  });
+  expect(findingsOf(seen, [])).toEqual([own]);
+});

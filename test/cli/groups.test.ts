@@ -22,13 +22,14 @@ test("a group is shown with its partitions, and how many records it is behind in
     "orders  0          200          1,000   a1",
     "orders  1          none         1,100   none",
     "orders  2          50           1,100   a1",
+    expect.stringMatching(/^offsets 50 to 99 of orders.2 were deleted unread; .* --partition 2 /),
   ]);
 });
 
 test("the list has one line for each group", () => {
   expect(drawGroups([group, { ...group, name: "a", positions: [], members: [] }])).toEqual([
     "group    members  partitions  behind",
-    "billing  1        3           3,200",
+    "billing  1        3           3,200, and 50 deleted unread",
     "a        0        0           0",
   ]);
 });

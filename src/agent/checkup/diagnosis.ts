@@ -10,6 +10,7 @@ import {
   isProblem,
   type ProblemCode,
 } from "../../core/base/problems.ts";
+import { describeSpan, SET_SINCE_MS } from "../../core/node/duties/clocks.ts";
 import type { Survey } from "../../core/node/health/setups.ts";
 import type { MemberInfo } from "../../core/ports/client-requests.ts";
 import { isLoopbackAddress } from "../config/member-names.ts";
@@ -27,7 +28,16 @@ export interface UserSurvey {
 }
 
 export interface ClusterView
-  extends Pick<Survey, "unlimitedTopics" | "missingTopics" | "strays" | "outsiders" | "diskError"> {
+  extends Pick<
+    Survey,
+    | "unlimitedTopics"
+    | "heldRetention"
+    | "logTimeMs"
+    | "missingTopics"
+    | "strays"
+    | "outsiders"
+    | "diskError"
+  > {
   readonly isServing: boolean;
   /** Whether the reader of the findings has a right. */
   readonly allows: (need: Need) => boolean;
@@ -48,6 +58,8 @@ const OF_THE_STORES: readonly ProblemCode[] = ["backup-damaged", "offloaded-obje
 const NAMES_MAX = 100;
 /** Far more than a report takes to arrive. */
 const CLOCKS_APART_MS_MAX = 10_000;
+/** A node whose clock is further behind refuses the records of Kafka's producers as too new. */
+const BEHIND_LOG_MS_MAX = 3_600_000;
 /** A backup may take this long beyond its next turn. */
 const BACKUP_SLACK_MS = 600_000;
 
@@ -114,10 +126,11 @@ function* naming(
   code: ProblemCode,
   names: readonly string[],
   maySee: (name: string) => boolean,
+  ending = "",
 ): Findings {
   const shown = names.slice(0, NAMES_MAX).filter(maySee);
   if (shown.length < names.length) shown.push(`${names.length - shown.length} not named here`);
-  if (names.length > 0) yield findingOf(code, [], shown.join(", "));
+  if (names.length > 0) yield findingOf(code, [], shown.join(", ") + ending);
 }
 
 /** The names that have each value. */
@@ -194,16 +207,29 @@ function* ofAddresses({ members }: ClusterView): Findings {
       yield findingOf("address-is-loopback", [id], address);
 }
 
-/** A clock is wrong unless most clocks agree with it. */
-function* ofClocks({ setups }: ClusterView): Findings {
-  // COMPAT 0.2: its setup is only assumed, and has no clock.
-  const clocks = setups.filter(({ startedMs }) => startedMs > 0);
+/** A clock is wrong unless it was set, and most of the set clocks agree with it. */
+function* ofClocks({ setups, nowMs, logTimeMs }: ClusterView): Findings {
+  const clocks: ReportedSetup[] = [];
+  // COMPAT 0.2: such members report no clock, so skip them.
+  for (const setup of setups.filter(({ startedMs }) => startedMs > 0)) {
+    const timeMs = nowMs + setup.clockAheadMs;
+    if (timeMs >= SET_SINCE_MS) clocks.push(setup);
+    else
+      yield findingOf(
+        "clock-wrong",
+        [setup.name],
+        `it shows the year ${new Date(timeMs).getUTCFullYear()}`,
+      );
+    if (logTimeMs - timeMs > BEHIND_LOG_MS_MAX)
+      yield findingOf("clock-behind-log", [setup.name], `by ${describeSpan(logTimeMs - timeMs)}`);
+  }
   for (const { name, clockAheadMs } of clocks) {
     const gaps = clocks
       .map((other) => Math.abs(other.clockAheadMs - clockAheadMs))
       .filter((ms) => ms > CLOCKS_APART_MS_MAX);
     if (2 * gaps.length < clocks.length) continue;
-    yield findingOf("clock-wrong", [name], `by ${Math.round(Math.min(...gaps) / 1000)} s`);
+    const seconds = Math.round(Math.min(...gaps) / 1000);
+    yield findingOf("clock-wrong", [name], `it differs from most others by ${seconds} s`);
   }
 }
 
@@ -223,9 +249,16 @@ function* ofBackups({ setups, nowMs }: ClusterView): Findings {
   else if (newestMs === 0) yield findingOf("no-backup", []);
 }
 
-function* ofTopics({ unlimitedTopics, missingTopics, allows }: ClusterView): Findings {
+function* ofTopics({
+  unlimitedTopics,
+  heldRetention,
+  missingTopics,
+  allows,
+}: ClusterView): Findings {
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
   yield* naming("no-retention", unlimitedTopics, maySee);
+  const { topics, leftMs } = heldRetention;
+  yield* naming("retention-held", topics, maySee, `, for up to ${describeSpan(leftMs)} more`);
   yield* naming("topics-missing", missingTopics, maySee);
 }
 

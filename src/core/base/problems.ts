@@ -134,7 +134,11 @@ export const AGENT_PROBLEMS = {
     "its certificate or authority ends soon",
     "find it with `cairn certs show`, and renew it (docs/operate/security.md#rotation)",
   ),
-  "clock-wrong": fault("its clock differs from most others", "synchronize the clocks with NTP"),
+  "clock-wrong": fault("its clock is wrong", "synchronize the clocks with NTP"),
+  "clock-behind-log": warning(
+    "its clock is behind the time of the newest entry",
+    "synchronize it with NTP; if it is right, an earlier clock was ahead (docs/reference/failure-model.md#clocks)",
+  ),
   "backup-overdue": fault(
     "a backup that was due has failed or is late",
     "look for backup-failed and backup-delayed in the members' logs",
@@ -190,6 +194,10 @@ export const AGENT_PROBLEMS = {
   "no-retention": warning(
     "topics grow without a limit",
     "set the cluster's topic-retention-ms, or the retention of each topic (for `default`, the agents' retention-ms); that deletes older records at once",
+  ),
+  "retention-held": warning(
+    "retention by age is paused, because the leader started over a day after the newest record, or its clock jumped",
+    "check the clock; to free space now, use `cairn topics configure NAME --retention-bytes SIZE` or `cairn admin trim`",
   ),
   "retention-only-default": warning(
     "its retention applies only to the topic `default`",
@@ -327,6 +335,10 @@ const CLIENT_PROBLEMS = {
     "neither its Kafka listener nor that of another member can be reached from here",
     "check the firewall and the advertised addresses, or run this where the clients are",
   ),
+  "offsets-expired": warning(
+    "records were deleted before these groups read them, so their consumers fail or skip them",
+    "see `cairn groups describe NAME`, and reset or delete the group; raise the retention if it is too short",
+  ),
   "client-certificate-ends": warning(
     "the certificate of this command ends soon",
     "renew it with `cairn certs client NAME --renew`",
@@ -366,7 +378,10 @@ export const CAUSES: ReadonlyMap<string, Consequences> = new Map<ProblemCode, Co
   ["no-inodes", { there: ["disk-full", "disk-nearly-full"], anywhere: ["commit-stalled"] }],
   ["disk-full", { there: ["disk-nearly-full"], anywhere: ["commit-stalled"] }],
   ["disk-hung", { there: ["no-leader"], anywhere: ["commit-stalled"] }],
-  ["clock-wrong", { there: ["certificate-refused", "certificate-ends", "link-down"] }],
+  [
+    "clock-wrong",
+    { there: ["certificate-refused", "certificate-ends", "link-down", "clock-behind-log"] },
+  ],
   ["certificate-refused", { there: CUT_OFF }],
   ["not-serving", { there: CUT_OFF }],
   [

@@ -155,10 +155,12 @@ function buildSettings(context: NodeContext, links: Links) {
   const { replica, clocks, output } = context;
   const voters = new VoterSettings(context, links);
   const firstSettings = new FirstSettings(context, voters);
+  const notice = output.notice.bind(output);
+  const retention = new Retention(() => voters.retention, replica, clocks, notice);
   return {
     settingDuties: [voters, firstSettings],
-    setups: new Setups(context, links, firstSettings, voters),
-    retention: new Retention(() => voters.retention, replica, clocks, output.notice.bind(output)),
+    setups: new Setups(context, links, firstSettings, voters, retention),
+    retention,
   };
 }
 

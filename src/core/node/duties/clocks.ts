@@ -23,7 +23,7 @@ import type { NodeOptions } from "../protocol.ts";
 /** A clock that differs by less than this is not reported as wrong. */
 export const CLOCK_TOLERANCE_MS = 60_000;
 /** The start of 2020. A clock with an earlier time was never set. */
-const SET_SINCE_MS = 1_577_836_800_000;
+export const SET_SINCE_MS = 1_577_836_800_000;
 /** Time after which a leap is accepted, unless the options say otherwise. */
 const GRACE_PERIOD_MS = 3_600_000;
 /** Smaller changes are ignored. */

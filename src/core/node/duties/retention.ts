@@ -13,7 +13,9 @@ import {
   NEVER,
   NO_INDEX,
   type Offset,
+  type PartitionId,
 } from "../../base/ids.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { Replica } from "../replica.ts";
@@ -24,6 +26,12 @@ import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
+
+/** The topics whose age limits the leader ignores for now. The last of them counts again after `leftMs`. */
+export interface HeldRetention {
+  readonly topics: readonly string[];
+  readonly leftMs: number;
+}
 
 export class Retention implements Duty {
   readonly #agreedLimits: () => RetentionLimits;
@@ -72,6 +80,32 @@ export class Retention implements Duty {
   /** Whether the clocks can be trusted to say that a record is older than `ageMsMax`. */
   mayUseAge(now: Instant, ageMsMax: number): boolean {
     return this.#ages.areClocksCompared && this.#ages.holdOf(now, ageMsMax) === null;
+  }
+
+  /** Names only topics that have records. A follower names none, because it does not trim. */
+  held(now: Instant): HeldRetention {
+    const { raft, state } = this.#replica;
+    const held = { topics: [] as string[], leftMs: 0 };
+    if (raft?.role !== "leader" || this.#ages.holdOf(now, Infinity) === null) return held;
+    const note = (name: string, ageMsMax: number | null): void => {
+      const hold = ageMsMax === null ? null : this.#ages.holdOf(now, ageMsMax);
+      if (hold === null) return;
+      held.topics.push(name);
+      held.leftMs = Math.max(held.leftMs, hold.leftMs);
+    };
+    if (state.startOffset < state.committed.endOffset) note(DEFAULT_TOPIC, this.#limits.ageMsMax);
+    const hasRecords = (id: PartitionId): boolean =>
+      state.topics.offload.startOf(id) < state.topics.committedRecords(id).endOffset;
+    for (const topic of state.topics.all) {
+      const { retentionMs, cleanup } = state.topics.settingsOf(topic);
+      if (
+        topic.name !== DEFAULT_TOPIC &&
+        cleanup !== "compact" &&
+        topic.partitions.some(hasRecords)
+      )
+        note(topic.name, retentionMs);
+    }
+    return held;
   }
 
   start(now: Instant): void {

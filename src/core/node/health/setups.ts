@@ -11,6 +11,7 @@ import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { FirstSettings } from "../duties/first-settings.ts";
+import type { HeldRetention, Retention } from "../duties/retention.ts";
 import { messageOf } from "../node-status.ts";
 import type { Links } from "../peers/links.ts";
 import type { Stray } from "../peers/strays.ts";
@@ -27,6 +28,9 @@ export interface Survey {
   readonly setups: readonly ReportedSetup[];
   /** The topics whose records nothing deletes, compacts or offloads. */
   readonly unlimitedTopics: readonly string[];
+  readonly heldRetention: HeldRetention;
+  /** The log time of the newest committed entry. */
+  readonly logTimeMs: number;
   /** The settings of the cluster for which the log has a value. */
   readonly settings: SettingChanges;
   /** Describes each value of this node that cannot become a setting of the cluster yet. */
@@ -49,6 +53,7 @@ export class Setups implements Duty {
   readonly #links: Links;
   readonly #firstSettings: FirstSettings;
   readonly #voters: VoterSettings;
+  readonly #retention: Retention;
   #own: MemberSetup | null = null;
   /** Whether this node has had an entry of its leader's term. Until then its state may be far behind. */
   #hasCaughtUp = false;
@@ -61,7 +66,9 @@ export class Setups implements Duty {
     links: Links,
     firstSettings: FirstSettings,
     voters: VoterSettings,
+    retention: Retention,
   ) {
+    this.#retention = retention;
     this.#voters = voters;
     this.#firstSettings = firstSettings;
     this.#context = context;
@@ -122,6 +129,8 @@ export class Setups implements Duty {
     return {
       setups,
       unlimitedTopics: unlimitedTopics(this.#context),
+      heldRetention: this.#retention.held(this.#context.now()),
+      logTimeMs: committed.timestamp,
       settings: settings.changesAt(committed.index),
       pendingSettings: ifCaughtUp(this.#firstSettings.describePending()),
       missingTopics: ifCaughtUp(declared.filter((name) => topics.latest(name) === null)),
