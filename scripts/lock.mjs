@@ -11,7 +11,7 @@ const EMPTY_MS_MAX = 10_000;
 
 export async function withLock(work) {
   mkdirSync(path.dirname(lock), { recursive: true });
-  await step(`waiting for the install or build of the process in ${lock}`, async () => {
+  await step(`waiting for another install or build; if none runs, delete ${lock}`, async () => {
     while (!tryLock()) await sleep(20);
   });
   try {
