@@ -12,17 +12,22 @@ export function whyEmpty(counts: Counts): string | null {
   return null;
 }
 
-/** The faults that a run of a batch must have met, in words. */
-const DANGERS: readonly (readonly [string, (counts: Counts) => boolean])[] = [
-  ["a change of leader", ({ leaders }) => leaders >= 2],
-  ["20 acknowledged appends", ({ acked }) => acked >= 20],
-  ["a crash that lost unsynced bytes", ({ lossyCrashes }) => lossyCrashes >= 1],
-  ["a partition", ({ partitions, oneWayCuts }) => partitions + oneWayCuts >= 1],
+export interface CountedRun {
+  readonly nodes: number;
+  readonly counts: Counts;
+}
+
+/** The faults that a run of a batch must have met, in words. One node has no link to cut. */
+const DANGERS: readonly (readonly [string, (run: CountedRun) => boolean])[] = [
+  ["a change of leader", ({ counts }) => counts.leaders >= 2],
+  ["20 acknowledged appends", ({ counts }) => counts.acked >= 20],
+  ["a crash that lost unsynced bytes", ({ counts }) => counts.lossyCrashes >= 1],
+  ["a partition", ({ nodes, counts }) => nodes === 1 || counts.partitions + counts.oneWayCuts >= 1],
 ];
 
 /** Whether the run met all of these. */
-export function meetsAllFaults(counts: Counts): boolean {
-  return DANGERS.every(([, wasMet]) => wasMet(counts));
+export function meetsAllFaults(run: CountedRun): boolean {
+  return DANGERS.every(([, wasMet]) => wasMet(run));
 }
 
 /**
@@ -34,7 +39,7 @@ export const FAULTS_MET_PERCENT_MIN = 70;
 const EMPTY_PERCENT_MAX = 10;
 
 /** Why the batch proves too little; null if it proves enough. */
-export function describeWeakBatch(runs: readonly Counts[]): string | null {
+export function describeWeakBatch(runs: readonly CountedRun[]): string | null {
   const telling = runs.filter(meetsAllFaults).length;
   if (telling * 100 >= runs.length * FAULTS_MET_PERCENT_MIN) return null;
   const met = DANGERS.map(([danger, wasMet]) => `${danger} in ${runs.filter(wasMet).length}`);

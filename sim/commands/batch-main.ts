@@ -156,7 +156,7 @@ function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string
     describeExcusedRuns(profile, countExcused(timed), reports.length);
   if (tooFew !== null || WITHOUT_DANGERS.has(profile)) return tooFew;
   return (
-    describeWeakBatch(reports.map(({ counts }) => counts)) ??
+    describeWeakBatch(reports) ??
     describeMissedMarks(profile, reports.length, runsByMark(reports.map(({ marks }) => marks)))
   );
 }

@@ -11,6 +11,7 @@ export const PROFILE_NOTES = {
   discovery: "nodes that find each other by gossip and bootstrap a cluster",
   operator: "mistakes of operators: emptied disks, second clusters, restored backups",
   long: "hours with few faults, at the worst moments",
+  "one-node": "one node, as in a fifth of the quick plans; some grow to three",
   fuzzers: "single parts against their models, such as Raft or the log",
 } as const;
 /** A set of faults from which plans are drawn. */

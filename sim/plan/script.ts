@@ -3,7 +3,7 @@
 
 import type { Prng } from "../../src/core/base/prng.ts";
 import type { Plan, PlanDraft, Target } from "./plan.ts";
-import { conflictsOf, type Trait, traitsOf } from "./traits.ts";
+import { BETWEEN_NODES, conflictsOf, type Trait, traitsOf } from "./traits.ts";
 
 type Operation = PlanDraft["operations"][number];
 type TimedFault = PlanDraft["mishaps"][number];
@@ -42,7 +42,7 @@ export class Script {
   readonly faults: TimedFault[] = [];
   /** How long the row lasts. Workloads and faults read it; the other rows set it. */
   forMs: number;
-  /** Three different founders. The first one leads when a scene or an ending begins. */
+  /** Three different founders. The first one leads when a scene or an ending begins. A sole founder is all three. */
   readonly leader: number;
   readonly follower: number;
   readonly other: number;
@@ -135,8 +135,11 @@ export class Script {
     this.client()(atMs, ...requests);
   }
 
+  /** Leaves out the faults between nodes if there is only one. */
   strike(atMs: number, ...faults: ScriptedFault[]): void {
-    for (const fault of faults) this.faults.push({ ...fault, atMs });
+    for (const fault of faults)
+      if (this.nodes.length > 1 || !BETWEEN_NODES.has(fault.kind))
+        this.faults.push({ ...fault, atMs });
   }
 
   /** Asks for options. Earlier rows' values win, and a focused plan then leaves this row out. */

@@ -40,16 +40,16 @@ export function drawPlan(seed: string, profile: Profile = "swarm"): Plan {
 }
 
 /**
- * The plan of a seed. Equal seeds give equal plans. Plans of the profiles "quick" and "swarm" have
- * one log, so that an invariant may compare the state machines of all nodes. No plan ends early,
- * because the caller's observers may have outcomes.
+ * The plan of a seed. Equal seeds give equal plans. Plans of the profiles "quick", "swarm" and
+ * "one-node" have one log, so that an invariant may compare the state machines of all nodes. No plan
+ * ends early, because the caller's observers may have outcomes.
  */
 export function drawUnmixedPlan(seed: string, profile: Profile | PlanChoices = "swarm"): Plan {
   if (typeof profile === "object") {
     validateChoices(profile);
-    return new Planner(seed, "quick", [], profile.nodes).drawKinds(profile.kinds);
+    return new Planner(seed, "quick", [], profile.nodes ?? 3).drawKinds(profile.kinds);
   }
-  const mixed: Trait[] = profile === "quick" || profile === "swarm" ? ["several logs"] : [];
+  const mixed: Trait[] = ["quick", "swarm", "one-node"].includes(profile) ? ["several logs"] : [];
   return new Planner(seed, profile, ["client library", "early end", ...mixed]).draw();
 }
 
@@ -69,9 +69,11 @@ class Planner {
   readonly #names = { setup: new Set(), workloads: new Set(), faults: new Set() };
   #decisions: Decisions;
 
-  constructor(seed: string, profile: Profile, excluded: readonly Trait[], nodes = 3) {
+  constructor(seed: string, profile: Profile, excluded: readonly Trait[], chosenNodes?: number) {
     this.#prng = new Prng(seed).fork("plan");
     this.#profile = profile;
+    if (chosenNodes === undefined && this.#count("one-node") > 0) this.#profile = "one-node";
+    const nodes = chosenNodes ?? (this.#profile === "one-node" ? 1 : 3);
     this.#follower = this.#prng.below(nodes);
     const empty = { format: 1, seed, nodes, operations: [], mishaps: [], healAtMs: 0 };
     const { options, ...settings } = planOf({ ...empty, ...drawConfiguration(this.#prng) });

@@ -55,6 +55,16 @@ const KINDS = {
 } satisfies Record<string, Kind[]>;
 export type Trait = keyof typeof KINDS;
 
+/** These faults strike the links between nodes. Clients do not notice them. */
+export const BETWEEN_NODES: ReadonlySet<string> = new Set<Kind>([
+  "partition",
+  "one-way",
+  "pairs-cut",
+  "storm",
+  "corruption",
+  "rule",
+]);
+
 type Pairs = readonly (readonly [Trait, Trait])[];
 
 /** Cairn does not support these pairs, so no plan has them. */

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import {
+  type CountedRun,
   describeEmptyRuns,
   describeMissedMarks,
   describeWeakBatch,
@@ -15,6 +16,7 @@ import { type Counts, EventCounter } from "../../sim/observe/event-counter.ts";
 
 const NOTHING: Counts = new EventCounter().counts;
 const TELLING: Counts = { ...NOTHING, leaders: 2, acked: 20, lossyCrashes: 1, partitions: 1 };
+const runOf = (counts: Counts, nodes = 3): CountedRun => ({ nodes, counts });
 
 describe("a run", () => {
   it("proves nothing without a leader, or without an acknowledged append", () => {
@@ -24,19 +26,27 @@ describe("a run", () => {
   });
 
   it("is significant if it had all kinds of faults; a one-way cut counts as a partition", () => {
-    expect(meetsAllFaults(TELLING)).toBe(true);
-    expect(meetsAllFaults({ ...TELLING, partitions: 0 })).toBe(false);
-    expect(meetsAllFaults({ ...TELLING, partitions: 0, oneWayCuts: 1 })).toBe(true);
-    expect(meetsAllFaults({ ...TELLING, leaders: 1 })).toBe(false);
-    expect(meetsAllFaults({ ...TELLING, acked: 19 })).toBe(false);
-    expect(meetsAllFaults({ ...TELLING, lossyCrashes: 0 })).toBe(false);
+    expect(meetsAllFaults(runOf(TELLING))).toBe(true);
+    expect(meetsAllFaults(runOf({ ...TELLING, partitions: 0 }))).toBe(false);
+    expect(meetsAllFaults(runOf({ ...TELLING, partitions: 0, oneWayCuts: 1 }))).toBe(true);
+    expect(meetsAllFaults(runOf({ ...TELLING, leaders: 1 }))).toBe(false);
+    expect(meetsAllFaults(runOf({ ...TELLING, acked: 19 }))).toBe(false);
+    expect(meetsAllFaults(runOf({ ...TELLING, lossyCrashes: 0 }))).toBe(false);
+  });
+
+  it("of one node needs no partition, but all other faults", () => {
+    const uncut = { ...TELLING, partitions: 0 };
+    expect(meetsAllFaults(runOf(uncut, 1))).toBe(true);
+    expect(meetsAllFaults(runOf(uncut, 2))).toBe(false);
+    expect(meetsAllFaults(runOf({ ...uncut, lossyCrashes: 0 }, 1))).toBe(false);
+    expect(meetsAllFaults(runOf({ ...uncut, leaders: 1 }, 1))).toBe(false);
   });
 });
 
 describe("a batch", () => {
-  const batch = (telling: number, tame: number): Counts[] => [
-    ...Array.from({ length: telling }, () => TELLING),
-    ...Array.from({ length: tame }, () => ({ ...TELLING, acked: 7 })),
+  const batch = (telling: number, tame: number): CountedRun[] => [
+    ...Array.from({ length: telling }, () => runOf(TELLING)),
+    ...Array.from({ length: tame }, () => runOf({ ...TELLING, acked: 7 })),
   ];
 
   it("is sufficient if four runs in five are significant", () => {

@@ -78,7 +78,8 @@ export function wrongStores(s: Script): void {
   s.send(3000, { kind: "configure-topic", topic, offload: false });
   // The first mistake may come before the first object.
   for (const atMs of [s.pick(300, 2000), 4200]) {
-    const node = atMs > 300 && s.oneIn(2) ? null : s.node();
+    // A sole voter is all members: only an object can show that its setting is wrong.
+    const node = s.founders.length === 1 || (atMs > 300 && s.oneIn(2)) ? null : s.node();
     const usual = atMs === 300 ? "no-key" : "path";
     const how = s.pick(usual, usual, "key", "no-key", "path", "no-store");
     s.strike(atMs, { kind: "wrong-store", node, how, topic: lasting, forMs: 2000 });

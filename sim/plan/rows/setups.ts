@@ -16,6 +16,22 @@ import { restoredTransactions } from "./transactions.ts";
 const FAILING_MS = 9000;
 
 export const SETUPS = {
+  /** The planner draws this row first, and then takes the weights of its profile (swarm.ts). */
+  "one-node": (s) => s.set({ nodes: 1 }),
+  /** One node grows to three while its clients work. What the faults prevent must succeed after them. */
+  growth(s) {
+    s.require(s.allows("several logs"));
+    s.set({ nodes: 3, founders: 1 });
+    s.claim("own bootstrap", "final changes");
+    s.exclude("second bootstrap");
+    const [admin, atMs] = [s.client(), s.prng.between(900, 2000)];
+    for (const node of [1, 2]) admin(atMs, { kind: "add-member", node });
+    if (s.oneIn(2)) s.strike(atMs + s.prng.below(150), crash(s, s.pick(0, 0, 1)));
+    const add = { kind: "add", nth: 1 } as const;
+    s.set({
+      finalChanges: { voter: 0, how: "renew", walk: { steps: [add, add], keepsLeader: true } },
+    });
+  },
   /** Rows meet although they would avoid each other. */
   unfocused: (s) => s.claim("unfocused"),
   "five-nodes": (s) => s.set({ nodes: 5 }),

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { warnOfUnknown } from "../../../src/client/options.ts";
 import { FEATURE_LEVEL_DEFAULT } from "../../../src/core/base/features.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
-import { validateKinds } from "../../plan/fault-kinds.ts";
+import { validateKinds, validatePeers } from "../../plan/fault-kinds.ts";
 import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
 import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";
 
@@ -85,7 +85,7 @@ export interface AppPlanDraft extends Omit<AppPlan, "seed" | "faults"> {
 export interface AppChoices {
   /** Only faults of these kinds. By default, those of the program's processes and of the leader. */
   readonly kinds?: readonly AppFault["kind"][] | undefined;
-  /** 1 to 7. Default 3. */
+  /** 1 to 7. Default 3. One node takes neither `partition` nor `leader-isolated`. */
   readonly nodes?: number | undefined;
 }
 
@@ -144,6 +144,17 @@ const AIMS = Object.entries(WEIGHTS).flatMap(([at, kinds]) =>
 
 export function strikesCluster({ kind }: Pick<AppFault, "kind">): boolean {
   return kind.startsWith("leader") || NODE_KINDS.includes(kind);
+}
+
+export function isolatesNodes(kind: AppFault["kind"]): boolean {
+  return kind === "leader-isolated" || kind === "partition";
+}
+
+/** A single node has no peer to lose, so it loses its power instead. */
+function fitted(faults: readonly AppFault[], { nodes }: AppChoices): AppFault[] {
+  return faults.map((fault) =>
+    nodes === 1 && isolatesNodes(fault.kind) ? { ...fault, kind: "leader-crash" } : fault,
+  );
 }
 
 function durationOf(prng: Prng, at: AppPoint | "time", kind: AppFault["kind"], drawnMs: number) {
@@ -229,6 +240,7 @@ export function emptyPlanOf(seed: string, { kinds = [], nodes, ...others }: AppC
   const [other] = Object.keys(others);
   if (other !== undefined) throw new BadPlan(`${other}: the options are kinds and nodes`);
   validateKinds(kinds, Object.keys(FAULTS));
+  validatePeers(nodes, kinds.filter(isolatesNodes));
   return appPlanOf({ seed, ...(nodes !== undefined && { nodes }), faults: [] });
 }
 
@@ -245,7 +257,7 @@ export function drawAppPlan(seed: string, choices: AppChoices = {}): AppPlan {
   const deployments = Array.from({ length: prng.between(0, DEPLOYMENTS_MAX) }, () =>
     drawDeployment(prng),
   );
-  return { ...empty, faults: [...faults, ...deployments] };
+  return { ...empty, faults: fitted([...faults, ...deployments], choices) };
 }
 
 /** An arbitrary that shrinks towards few, short faults. `fc` is fast-check itself. */
@@ -270,7 +282,9 @@ export function appPlans(
           maxLength: choices.kinds.length && CHOSEN_FAULTS_MAX,
           size: "max",
         });
-  return fc.noBias(fc.record({ seed: seeds, faults })).map((drawn) => ({ ...empty, ...drawn }));
+  return fc
+    .noBias(fc.record({ seed: seeds, faults }))
+    .map((drawn) => ({ ...empty, seed: drawn.seed, faults: fitted(drawn.faults, choices) }));
 }
 
 const FAULT = z

@@ -8,6 +8,7 @@ import {
   type AppFault,
   type AppPoint,
   FAULTS,
+  isolatesNodes,
   OUTLAST_FACTOR,
   POINTS,
   strikesCluster,
@@ -145,7 +146,7 @@ export class Strikes {
 
   #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {
     const side: Target[] = nodes === undefined ? ["leader"] : [...nodes];
-    if (kind === "leader-isolated" || kind === "partition") {
+    if (isolatesNodes(kind)) {
       this.#world.strike({ kind: "partition", side, atMs: 0, forMs });
       return;
     }

@@ -178,8 +178,7 @@ describe("npm run sim", () => {
 
   test("exits with 4 if too few runs of a batch met all faults", async () => {
     let seed = 32;
-    const countsOf = async () => (await runPlanAsync(drawSeed(`${seed}`, "quick"))).counts;
-    while (describeWeakBatch([await countsOf()]) === null) seed++;
+    while (describeWeakBatch([await runPlanAsync(drawSeed(`${seed}`, "quick"))]) === null) seed++;
     const { code, lines } = await run("--seeds", "1", "--from", `${seed}`, "--verbose");
     expect(lines).toContain("runs that reached:");
     expect(code).toBe(4);

@@ -45,6 +45,26 @@ test.each(Object.keys(FAULTS) as AppFault["kind"][])("an app's plans have only %
   expect(drawn.every(({ nodes }) => nodes === 5)).toBe(true);
 });
 
+test("one node survives each kind that needs no peer", () => {
+  const kinds = ["crash", "pause", "wall-step", "slow-disk", "disk-error"] as const;
+  const property = fc.property(plans(fc, { kinds, nodes: 1 }), (plan) => {
+    expect(kindsIn(plan.mishaps)).toEqual(new Set(kinds));
+    const report = runPlan(plan);
+    expect(report).toMatchObject({ nodes: 1, violation: null, isExcused: false });
+  });
+  fc.assert(property, { numRuns: cases(5) });
+  for (const kind of KINDS.filter((each) => !kinds.some((own) => own === each)))
+    expect(() => drawPlan("1", { kinds: [kind], nodes: 1 })).toThrow(`cannot have ${kind}`);
+});
+
+test("an app's plans for one node crash it, and never isolate it", () => {
+  const drawn = fc.sample(appPlans(fc, { nodes: 1 }), 100);
+  const kinds = kindsIn(drawn.flatMap(({ faults }) => faults));
+  expect([kinds.has("leader-crash"), kinds.has("leader-isolated")]).toEqual([true, false]);
+  expect(drawn.every(({ nodes }) => nodes === 1)).toBe(true);
+  expect(() => appPlans(fc, { kinds: ["partition"], nodes: 1 })).toThrow("cannot have partition");
+});
+
 test("mistakes are refused", () => {
   expect(() => drawPlan("1", { kinds: ["partitions" as never] })).toThrow(/crash, .*"partitions"/);
   expect(() => drawPlan("1", { kinds: [], nodes: 2 })).toThrow("3 to 7");

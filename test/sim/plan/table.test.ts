@@ -27,7 +27,7 @@ function released(name: string): Plan {
 
 test("every row fits into some plan", () => {
   const plans = PROFILES.flatMap((profile) =>
-    plansOf(profile, profile === "swarm" ? 400 : profile === "quick" ? 50 : 5),
+    plansOf(profile, profile === "swarm" ? 400 : ["quick", "one-node"].includes(profile) ? 50 : 5),
   );
   const drawn = new Set(plans.flatMap(rowsOf));
   expect(Object.keys(WEIGHTS).filter((name) => !drawn.has(name))).toEqual([]);
