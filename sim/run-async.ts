@@ -5,6 +5,7 @@ import { assert } from "../src/core/base/assert.ts";
 import { type Instant, NEVER } from "../src/core/base/ids.ts";
 import type { StateMachine } from "../src/core/state/state-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
+import { KafkaRun } from "./fuzzers/kafka/kafka-run.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
 import type { OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer } from "./observe/observer.ts";
@@ -75,6 +76,8 @@ export function preparePrograms(
       programs.set(`visitors ${nth}: a newcomer is refused, or idle groups stay`, (env) =>
         new Visitors(env, planned, LAST_CLIENT - nth, served).run(),
       );
+    else if (planned.kind === "kafka-fuzzer")
+      programs.set(name, (env) => new KafkaRun(env, planned).run());
     else if (planned.kind === "slow-clients") programs.set(name, (env) => holdMemory(env, planned));
     else if (planned.kind === "rights") programs.set(name, (env) => new Rights(env, planned).run());
     else if (planned.kind === "topic-owner")

@@ -5,7 +5,7 @@
 import { PLAIN_VALUES, type RecordValues } from "../clients/sim-record.ts";
 import type { Observer } from "../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../plan/plan.ts";
-import { hasPrograms } from "../plan/programs.ts";
+import { hasKafkaFuzzer, hasPrograms } from "../plan/programs.ts";
 import { Answers } from "./answers/answers.ts";
 import { ClassicGroups } from "./answers/classic-groups.ts";
 import { CompletedChanges } from "./answers/completed-changes.ts";
@@ -46,6 +46,7 @@ import { Expiries } from "./state/expiries.ts";
 
 /** `values` decodes what the clients write. */
 export function checkersFor(plan: Plan, values: RecordValues = PLAIN_VALUES): Observer[] {
+  if (hasKafkaFuzzer(plan)) return [];
   const ofLog = (): LogCheckers => checkersOfLog(plan, values);
   return [...checkersOfNodes(plan), ...(mayFoundAgain(plan) ? [new EachLog(ofLog)] : ofLog())];
 }

@@ -2,7 +2,7 @@
 // what `npm run sim` prints for somebody who does not know the simulator; report.ts has the details.
 
 import { fuzzersOf, type Plan, type PlannedFault, type PlannedOperation } from "../plan/plan.ts";
-import type { PlannedProgram } from "../plan/programs.ts";
+import { hasKafkaFuzzer, type PlannedProgram } from "../plan/programs.ts";
 import type { RunReport } from "../run.ts";
 import { plural } from "./format.ts";
 import type { Observer } from "./observer.ts";
@@ -69,7 +69,13 @@ const ACTIVITIES: Readonly<Record<string, readonly WorkKind[]>> = {
   "consumer groups": ["group-member", "consumer", "kafka-group"],
   "workers with failing jobs": ["workers"],
   transactions: ["transactions"],
-  "Kafka's protocol": ["kafka-producer", "kafka-reader", "kafka-admin", "kafka-visitors"],
+  "Kafka's protocol": [
+    "kafka-producer",
+    "kafka-reader",
+    "kafka-admin",
+    "kafka-visitors",
+    "kafka-fuzzer",
+  ],
   "changes of access rights": ["rights"],
   "deletion of old records": ["trim", "topic-trim"],
   backups: ["backup"],
@@ -109,7 +115,7 @@ export class RunSummary implements Observer {
 
   /** The lines after a run. Only a run that has passed was checked to its end. */
   lines(plan: Plan, report: RunReport): string[] {
-    const checked = report.verdict === "pass" ? checksOf(report) : [];
+    const checked = report.verdict === "pass" ? checksOf(plan, report) : [];
     return [
       ...paragraph("Injected", this.#injected(plan, report).join(", ") || "no faults"),
       ...checked.flatMap((text, nth) => paragraph(nth === 0 ? "Checked" : "", text)),
@@ -138,7 +144,8 @@ export class RunSummary implements Observer {
   }
 }
 
-function checksOf({ counts, excuse, losses }: RunReport): string[] {
+function checksOf(plan: Plan, { counts, excuse, losses }: RunReport): string[] {
+  if (hasKafkaFuzzer(plan)) return ["Every response to Kafka's clients agreed with the model."];
   if (losses.length > 0) return ["Nothing went wrong that the lost data does not explain."];
   return [
     `No acknowledged append was lost, doubled or reordered (${counts.acked} in all).`,

@@ -137,6 +137,15 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("rights"), ...common }),
   /** Each time some clients come that never return. The plan gives the cluster tiny tables. */
   z.strictObject({ kind: z.literal("kafka-visitors"), ...common, topic }),
+  /**
+   * The fuzzer of sim/fuzzers/kafka, for a plan with one node. Each of its producers sends a batch
+   * about `everyMs`. Its model takes the place of the plan's checkers.
+   */
+  z.strictObject({
+    kind: z.literal("kafka-fuzzer"),
+    ...common,
+    tombstoneMs: z.int().min(1).default(300),
+  }),
   /** A classic group that runs from the start. Each time one member ends, and another process begins. */
   z.strictObject({
     kind: z.literal("kafka-group"),
@@ -173,6 +182,13 @@ export const program = z.discriminatedUnion("kind", [
 /** A program that uses the client library. */
 export type PlannedProgram = Readonly<z.infer<typeof program>>;
 export type ProgramOf<Kind> = Extract<PlannedProgram, { kind: Kind }>;
+
+/** Such a plan has no checkers: the fuzzer has a model, and its records are in no client's history. */
+export function hasKafkaFuzzer(plan: {
+  readonly programs?: readonly PlannedProgram[] | undefined;
+}): boolean {
+  return plan.programs?.some(({ kind }) => kind === "kafka-fuzzer") === true;
+}
 
 export function hasPrograms(plan: { readonly programs?: readonly unknown[] | undefined }): boolean {
   return (plan.programs?.length ?? 0) > 0;

@@ -12,6 +12,7 @@ import { FUZZER_NAMES, type Plan, type PlanDraft, planOf } from "./plan.ts";
 import type { Profile } from "./profiles.ts";
 import { ENDINGS } from "./rows/endings.ts";
 import { FAULTS } from "./rows/faults.ts";
+import { kafkaFuzzer } from "./rows/kafka-fuzzer.ts";
 import { LIBRARY } from "./rows/library.ts";
 import { OFFLOADING } from "./rows/offload.ts";
 import { SCENES } from "./rows/scenes.ts";
@@ -175,11 +176,17 @@ class Planner {
     return this.#finish({ healAtMs });
   }
 
-  /** Every plan has a cluster, so this one has the smallest. */
+  /** Every plan has a cluster, so this one has the smallest. In half of them, that node is fuzzed too. */
   #drawFuzzers(): Plan {
     Object.assign(this.#decisions.settings, { nodes: 1, endsAfterAudit: true });
     this.#operations.push({ kind: "append", client: 0, atMs: 0 });
-    return this.#finish({ healAtMs: LENGTH_MS.fuzzers });
+    const rows = { "fuzz-kafka": kafkaFuzzer };
+    const names = this.#prng.fork("count of fuzz-kafka").chance(1, 2)
+      ? (["fuzz-kafka"] as const)
+      : [];
+    const [kafka] = this.#drawRows("workloads", rows, names);
+    if (kafka !== undefined) this.#place(kafka, 0);
+    return this.#finish({ healAtMs: kafka?.forMs ?? LENGTH_MS.fuzzers });
   }
 
   drawFaults(fromMs: number, toMs: number, intensity: number): PlanDraft["mishaps"] {
@@ -214,7 +221,7 @@ class Planner {
   }
 
   /** The scripts of those rows that fit into the plan. */
-  #drawRows<Name extends RowName>(
+  #drawRows<Name extends string>(
     heading: "setup" | "workloads" | "faults",
     rows: Record<Name, (script: Script) => void>,
     names: readonly Name[],
@@ -264,6 +271,7 @@ class Planner {
     const isSlow = traits.has("member changes") || traits.has("several logs");
     const settleMs = (settings.bounded === false ? 15_000 : 60_000) * (isSlow ? 3 : 1);
     const sizes = drawLogSizes(this.#prng.fork("log sizes"), options);
+    if (options.logSizes) sizes.logSizes = { ...sizes.logSizes, ...options.logSizes };
     // No run has a megabyte of due records.
     if (traits.has("offloading")) sizes.logSizes = { objectBytesMin: 1, ...sizes.logSizes };
     return planOf({

@@ -144,9 +144,14 @@ export class KafkaReader {
   }
 }
 
+export interface FetchedRecord extends ReadRecord {
+  /** The value is null, and not only empty. */
+  readonly isNull: boolean;
+}
+
 interface FetchedBatch {
   readonly head: KafkaHead;
-  readonly records: readonly ReadRecord[];
+  readonly records: readonly FetchedRecord[];
   readonly endOffset: number;
 }
 
@@ -162,8 +167,9 @@ export function batchesIn(bytes: Uint8Array): FetchedBatch[] {
         offset: base + offsetDelta,
         key,
         value: value ?? EMPTY_BYTES,
+        isNull: value === null,
         headers,
-      } as ReadRecord;
+      } as FetchedRecord;
     });
     batches.push({ head, records, endOffset: base + head.lastOffsetDelta + 1 });
     at = end;
