@@ -57,7 +57,9 @@ test("the largest record fits with the largest error, and comes back as it was",
   const error = new AggregateError(parts, "€".repeat(9000), { cause: new Error("expired") });
   const [found] = await failWith([error]);
   expect(found?.headers["cairn-dead-cause"]).toMatch(/^Error: expired\nError: 0€+\n/);
-  expect(found?.headers["cairn-dead-stack"]).toMatch(/^AggregateError: €+\n.*dead-letters\.test/);
+  expect(found?.headers["cairn-dead-stack"]).toMatch(
+    /^AggregateError: €+\n.*dead-letters\.slow\.test/,
+  );
   await client.replayDeadLetters(`${dead}-new`);
   const [first, , again] = await read(jobs);
   expect([again?.key, again?.headers]).toEqual(["k", { h: "1" }]);
