@@ -334,6 +334,10 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
     return Math.max(sealedIndex, maintenance.newestIndex, tail.lastOfTopic) as LogIndex;
   }
 
+  get checkpointCount(): number {
+    return this.#parts?.checkpoints.list().filter((index) => index >= this.start.index).length ?? 0;
+  }
+
   get checkpointIndex(): LogIndex {
     return this.#parts?.checkpoints.newestIndex ?? NO_INDEX;
   }

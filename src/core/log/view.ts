@@ -55,6 +55,8 @@ export interface LogView {
   readonly lastDroppableIndex: LogIndex;
   /** The newest checkpoint that is durable; NO_INDEX if there is none. */
   readonly checkpointIndex: LogIndex;
+  /** The number of durable checkpoints from which the log's entries lead to its end. */
+  readonly checkpointCount: number;
   /** Whether a checkpoint is needed to remove trimmed files, or for a snapshot. */
   readonly awaitsCheckpoint: boolean;
   /** Whether no snapshot or backup can be made until the next checkpoint. */

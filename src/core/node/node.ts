@@ -34,6 +34,7 @@ import { CrashPointWatch } from "./crash-point-watch.ts";
 import { Clocks } from "./duties/clocks.ts";
 import { Duties } from "./duties/duties.ts";
 import { limitsOf } from "./duties/limit-watch.ts";
+import { isSoleVoter } from "./duties/sole-voter.ts";
 import type { Survey } from "./health/setups.ts";
 import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
 import { Lifecycle } from "./lifecycle.ts";
@@ -342,9 +343,14 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     const fault: Fault = { code: "not-serving", state: "stopping" };
     this.#quit(fault);
     this.#parts?.requests.refuseFetches(fault);
-    const commitIndex = this.#replica.state.committed.index;
-    if (poison === null) this.#replica.stepLog(this.#now, { kind: "close", commitIndex });
-    else this.#becomeStopped(failedDisk(poison));
+    if (poison !== null) {
+      this.#becomeStopped(failedDisk(poison));
+      return;
+    }
+    const { checkpoints, log, state } = this.#replica;
+    if (phase === "serving" && log.room === "plenty" && isSoleVoter(this.#replica))
+      checkpoints.takeLast();
+    this.#replica.stepLog(this.#now, { kind: "close", commitIndex: state.committed.index });
   }
 
   /** From here on the node votes and acknowledges nothing. */

@@ -18,6 +18,7 @@ import { LimitWatch } from "./duties/limit-watch.ts";
 import { LogClock } from "./duties/log-clock.ts";
 import { Retention } from "./duties/retention.ts";
 import { ScrubSchedule } from "./duties/scrub.ts";
+import { SoleVoterCheckpoints } from "./duties/sole-voter.ts";
 import { TransactionDuty } from "./duties/transactions.ts";
 import { Handover } from "./health/handover.ts";
 import { Health } from "./health/health.ts";
@@ -138,16 +139,25 @@ export function buildParts(
     new AbortLists(context, diskGuard),
     expiry,
     limits,
+    new SoleVoterCheckpoints(context),
     new Archiving(context, links),
     new CopiedLog(context),
-    new MajorityWatch(replica, links, output),
-    new ElectionWatch(context, links),
-    new AdmissionWatch(options, replica, links, output),
+    ...buildWatches(context, links),
     ...handover.duties,
     setups,
   ];
   const named = { links, peers, requests, bootstrap, comparison, entryRepair, offloading };
   return { ...named, pins: transfer.pins, setups, duties };
+}
+
+/** The duties that warn an operator why the cluster has no leader, or does not admit this node. */
+function buildWatches(context: NodeContext, links: Links): Duty[] {
+  const { options, replica, output } = context;
+  return [
+    new MajorityWatch(replica, links, output),
+    new ElectionWatch(context, links),
+    new AdmissionWatch(options, replica, links, output),
+  ];
 }
 
 /** The parts that depend on what the voters were started with. */

@@ -210,6 +210,8 @@ test("added space lets records pass again", () => {
 test("a backup may run on a full disk, but does not hold up a deletion", () => {
   const node = start();
   node.fill(MIX);
+  // With spare bytes left, the deletion would let records in at once, and the backup could go on.
+  node.disk.fill(0, DISK_BYTES - 8192);
   expect(node.ask({ kind: "begin-backup" }).kind).toBe("backup-begun");
   const ended = () => node.notices.filter(({ what }) => what === "backup-ended").length;
   node.wait(ROUND_MS);

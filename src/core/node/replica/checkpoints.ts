@@ -173,6 +173,16 @@ export class Checkpoints {
     this.request();
   }
 
+  /** Takes a checkpoint without pauses, because the node stops. */
+  takeLast(): void {
+    const finish = (): void => {
+      while (this.#paused !== null) this.#step(this.#paused.steps);
+    };
+    finish();
+    this.take();
+    finish();
+  }
+
   /** The index at which a checkpoint waits for the user's state machine; null if none waits. */
   get awaitedIndex(): LogIndex | null {
     return this.#awaited?.at.index ?? null;
