@@ -64,13 +64,13 @@ export class ObjectBuilder {
   add(entry: Entry, recordTime: number, aborted: AbortedRange | null): void {
     const { id, offset, count } = entry.partition as PartitionSpan;
     const last = this.#entries.at(-1)?.partition;
-    if (last?.id === id)
-      assert(offset === this.#reach.endOffset, "a block has consecutive offsets", id, offset);
+    if (last?.id === id) assert(offset >= this.#reach.endOffset, "offsets ascend", id, offset);
     else assert(!this.#blocks.has(id), "the blocks of a partition are together", id);
     const { length } = entry.frame;
     const isFull =
       this.#blockBytes + length > this.#blockBytesMax || this.#entries.length >= BLOCK_ENTRIES_MAX;
-    if (last?.id !== id || isFull) this.#closeBlock();
+    // A block has consecutive offsets.
+    if (last?.id !== id || isFull || offset > this.#reach.endOffset) this.#closeBlock();
     this.#entries.push(entry);
     if (aborted !== null)
       this.#aborted.set(`${aborted.producerId}:${aborted.firstOffset}`, aborted);

@@ -225,7 +225,10 @@ export class ObjectComparison {
         new BadObject(`${object.name} differs from the log at offset ${offset} of partition ${id}`);
       const localStart = () => steps.context.replica.state.topics.committedRecords(id).startOffset;
       const before = ends.get(id) ?? directory.partitions.get(id)?.before.endOffset ?? 0;
-      if (firstOffset > Math.max(before, localStart())) throw differs(before);
+      const gapFrom = Math.max(before, localStart()) as Offset;
+      // A recovery leaves gaps, and this voter must have the same one.
+      const local = firstOffset > gapFrom ? yield* steps.readLocal(id, gapFrom) : undefined;
+      if (local && local.entries[0]?.partition?.offset !== firstOffset) throw differs(before);
       ends.set(id, endOffset);
       for (let nth = 0; nth < stored.entries.length; ) {
         const { offset, count } = (stored.entries[nth] as Entry).partition as PartitionSpan;

@@ -146,6 +146,9 @@ export class Steps {
           entries,
           aborted: read.aborted?.toSorted(byProducerAndOffset) ?? [],
         };
+      // Only a gap follows.
+      if (read.code === "offset-out-of-range" && from >= read.startOffset && from < read.endOffset)
+        return { entries: [], aborted: [] };
       if (replica.state.topics.isKept({ id, offset: from, count: 1 }))
         throw new Problem(describeFault(read));
       return null;

@@ -191,11 +191,11 @@ export class ObjectUploads {
       let next = Math.max(offloadedEnd, this.#topics.committedRecords(id).startOffset) as Offset;
       for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax; ) {
         const read = yield* this.#steps.readLocal(id, next);
-        if (read === null) break;
-        if (read.entries.length === 0) throw gapIn(topic, id, next);
+        // A recovery leaves gaps, also at the end of a partition.
+        if (read === null || read.entries.length === 0) break;
         for (const entry of firstStepOf(read.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
           const { offset, count } = entry.partition as PartitionSpan;
-          if (offset > next || entry.isCompacted === true) throw gapIn(topic, id, next);
+          if (entry.isCompacted === true) throw gapIn(topic, id, next);
           until ??= entry.timestamp + spanMs;
           if (entry.timestamp > until || builder.bytes >= this.#objectBytesMax) end = next;
           if (next >= end) break;
