@@ -6,8 +6,9 @@ import {
   BackupWriter,
   NOTHING_KNOWN,
 } from "../../src/api/backup-format/files.ts";
+import type { ArchivedFile } from "../../src/api/backup-format/source.ts";
 import { headOf, joined } from "../../src/api/service/requests/backups.ts";
-import { type ArchivedFile, BackupCheck } from "../../src/backup/check.ts";
+import { BackupCheck } from "../../src/backup/check.ts";
 import { BackupCopy } from "../../src/backup/take.ts";
 import { Failure } from "../../src/core/base/failure.ts";
 import type { LogIndex, Micros, RequestId } from "../../src/core/base/ids.ts";

@@ -3,7 +3,8 @@
 
 import { makesCompacted } from "../../src/api/backup-format/files.ts";
 import { hexOfCrc } from "../../src/api/backup-format/manifest.ts";
-import { BackupCheck, type BackupSource } from "../../src/backup/check.ts";
+import type { BackupSource } from "../../src/api/backup-format/source.ts";
+import { BackupCheck } from "../../src/backup/check.ts";
 import { NewLog } from "../../src/backup/offline/new-log.ts";
 import { offlineOptions } from "../../src/backup/offline/offline-log.ts";
 import { awaited } from "../../src/backup/offline/procedure.ts";

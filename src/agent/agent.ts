@@ -35,6 +35,7 @@ import { settingWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
+import { explainFailure } from "./failure-advice.ts";
 import { sizeHeap } from "./heap-size.ts";
 import { IdleMemory, ownMemory } from "./idle-memory.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
@@ -401,7 +402,7 @@ class Agent {
     if (isToRestart(end)) clearTimeout(timeout);
     else timeout.unref();
     if (process.connected && !isToRestart(end)) process.disconnect();
-    if (end.kind === "failed") throw new CommandError(end.why);
+    if (end.kind === "failed") throw new CommandError(await explainFailure(end, this.#config));
     return end;
   }
 

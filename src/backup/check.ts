@@ -36,20 +36,6 @@ import {
  */
 export const FILE_BYTES_MAX = 2 * 1024 * 1024 * 1024;
 
-export interface ArchivedFile {
-  readonly name: string;
-  readonly bytes: FrozenBytes;
-}
-
-export interface BackupSource {
-  /** In order, the manifest last. */
-  readonly files: Iterable<ArchivedFile> | AsyncIterable<ArchivedFile>;
-  /** The size of all files; null if it is not known in advance. */
-  readonly bytes: number | null;
-  /** Null if it is read last. */
-  readonly manifest: BackupManifest | null;
-}
-
 export class BackupCheck {
   readonly #sha256Of: (bytes: Uint8Array) => string;
   readonly #producersMax: number;

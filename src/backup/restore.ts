@@ -3,6 +3,7 @@
 
 import { hasTopicRecords } from "../api/backup-format/files.ts";
 import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../api/backup-format/manifest.ts";
+import type { BackupSource } from "../api/backup-format/source.ts";
 import { Failure } from "../core/base/failure.ts";
 import type { Term, WallMs } from "../core/base/ids.ts";
 import { nameOf } from "../core/entries/cluster-members.ts";
@@ -12,7 +13,7 @@ import { hardStateUpTo } from "../core/log/format/hard-state.ts";
 import type { LogOptions } from "../core/log/protocol.ts";
 import type { Disk } from "../core/ports/disk.ts";
 import type { State } from "../core/state/state.ts";
-import type { BackupCheck, BackupSource } from "./check.ts";
+import type { BackupCheck } from "./check.ts";
 import { findNewer, type NewerRecords } from "./newer-records.ts";
 import {
   type DamagedObject,

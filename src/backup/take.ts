@@ -7,12 +7,13 @@ import {
   type BackupManifest,
   encodeBackupManifest,
 } from "../api/backup-format/manifest.ts";
+import type { ArchivedFile } from "../api/backup-format/source.ts";
 import type { BackupHead } from "../api/proto/generated/messages.ts";
 import { concat, freeze } from "../core/base/encoding/bytes.ts";
 import { exactUtcText } from "../core/base/encoding/utc.ts";
 import { encodeUtf8 } from "../core/base/encoding/utf8.ts";
 import { Failure } from "../core/base/failure.ts";
-import { type ArchivedFile, type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
+import { type BackupCheck, FILE_BYTES_MAX } from "./check.ts";
 
 export class BackupCopy {
   readonly #head: BackupHead;

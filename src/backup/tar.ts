@@ -11,9 +11,10 @@ import tar from "tar-stream";
 
 import { writeNewFile } from "../adapters/disk/durable-files.ts";
 import { BACKUP_MANIFEST_FILE } from "../api/backup-format/manifest.ts";
+import type { ArchivedFile, BackupSource } from "../api/backup-format/source.ts";
 import { freeze } from "../core/base/encoding/bytes.ts";
 import { describeError, Failure } from "../core/base/failure.ts";
-import { type ArchivedFile, type BackupSource, FILE_BYTES_MAX, manifestIn } from "./check.ts";
+import { FILE_BYTES_MAX, manifestIn } from "./check.ts";
 import { fillDirectory, freeDirectory } from "./offline/new-directory.ts";
 
 /** The folder in the stream, so that unpacking creates one folder. */

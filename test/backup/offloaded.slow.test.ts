@@ -83,6 +83,8 @@ beforeEach(async () => {
   // Without a local record the log would be cut at its start, and need no archive.
   node.create("other");
   node.put("other", "k=1");
+  // The first records become due together, and so make one object.
+  node.node.wait(500);
 });
 
 describe("a backup", () => {
@@ -336,7 +338,7 @@ describe("a restore to a time", () => {
 });
 
 describe("a damaged local batch", () => {
-  async function damagedDirectory(): Promise<string> {
+  async function damagedDirectory(key = "f"): Promise<string> {
     offload("ab", "cd");
     put("ef");
     node.churn();
@@ -345,14 +347,43 @@ describe("a damaged local batch", () => {
     await world.publish();
     const directory = node.copyTo(newPath());
     const files = readdirSync(directory).map((name) => path.join(directory, name));
-    const file = files.find((each) => readFileSync(each).includes("value of f")) ?? "";
-    flip(file, (bytes) => bytes.indexOf("value of f"));
+    const file = files.find((each) => readFileSync(each).includes(`value of ${key}`)) ?? "";
+    flip(file, (bytes) => bytes.indexOf(`value of ${key}`));
     return directory;
   }
 
-  test("costs a recovery no offloaded record, and leaves a gap that it reports", async () => {
+  test("costs a single node only that batch, and the topic still offloads", async () => {
     const directory = await damagedDirectory();
     const { lines } = await printedBy(() => runRecover([directory], { yes: true, json: true }));
+    const { directory: into, to: identity, ...facts } = JSON.parse(lines[0] ?? "");
+    expect(facts).toMatchObject({
+      lost: [{ topic: "t", partition: 0, startOffset: 5, endOffset: 6 }],
+      borrowed: { objects: 2 },
+    });
+    const copy = new OffloadingNode(world, { into, identity });
+    expect(keysOf(copy)).toBe("abcdeg");
+    put("h", copy);
+    copy.offloadAll("t");
+    expect(keysOf(copy)).toBe("abcdegh");
+  });
+
+  test("at the end of a partition does not hold up offloading", async () => {
+    const directory = await damagedDirectory("g");
+    const { lines } = await printedBy(() => runRecover([directory], { yes: true, json: true }));
+    const { directory: into, to: identity } = JSON.parse(lines[0] ?? "");
+    const copy = new OffloadingNode(world, { into, identity });
+    copy.node.wait(3 * LOCAL_MS);
+    expect(copy.partition("t").localStart).toBe(6);
+    expect(copy.node.host.status().disk.damage).toBeNull();
+    put("h", copy);
+    copy.offloadAll("t");
+    expect(keysOf(copy)).toBe("abcdefh");
+  });
+
+  test("costs one part of the log no offloaded record, and leaves a gap that it reports", async () => {
+    const directory = await damagedDirectory();
+    const flags = { yes: true, json: true, part: "1" };
+    const { lines } = await printedBy(() => runRecover([directory], flags));
     expect(JSON.parse(lines[0] ?? "")).toMatchObject({
       gaps: ["at offsets 4 to 5 in partition 0 of t"],
       borrowed: { objects: 2 },

@@ -9,6 +9,7 @@ import {
   encodeBackupManifest,
   hexOfCrc,
 } from "../../api/backup-format/manifest.ts";
+import type { ArchivedFile, BackupSource } from "../../api/backup-format/source.ts";
 import { type FrozenBytes, freeze, viewOf } from "../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import { Failure } from "../../core/base/failure.ts";
@@ -21,7 +22,6 @@ import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
 } from "../../core/log/format/segment-header.ts";
-import type { ArchivedFile, BackupSource } from "../check.ts";
 import { sha256Of } from "../sha256.ts";
 import type { BackupBucket } from "./bucket.ts";
 import { decrypted } from "./keys.ts";

@@ -26,6 +26,7 @@ import {
   rangeOfFrames,
   versionOf,
 } from "../../api/backup-format/files.ts";
+import type { ArchivedFile } from "../../api/backup-format/source.ts";
 import type { BackupHead } from "../../api/proto/generated/messages.ts";
 import type { BackupMessage } from "../../api/service/requests/backups.ts";
 import { concat, type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
@@ -54,7 +55,6 @@ import {
 } from "../../core/log/format/segment-header.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
 import { State } from "../../core/state/state.ts";
-import type { ArchivedFile } from "../check.ts";
 import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
 import { encrypted } from "./keys.ts";

@@ -7,7 +7,7 @@ import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
 import { describeError, Failure } from "../../core/base/failure.ts";
 import type { Identity } from "../../core/log/protocol.ts";
-import { fillDirectory } from "./new-directory.ts";
+import { fillDirectory, replaceLog } from "./new-directory.ts";
 import { type NewEnd, NewLog } from "./new-log.ts";
 import { offlineOptions } from "./offline-log.ts";
 import { finish } from "./procedure.ts";
@@ -15,14 +15,16 @@ import { finish } from "./procedure.ts";
 /** In the new directory, with the same content as the entry of kind "recovered". */
 const RECORD_FILE = "recovered.json";
 
-/** `fill` writes the log and returns its end; if it throws, nothing is left. */
+/** `fill` writes the log and returns its end; if it throws, nothing is left. In place, the caller has the lock. */
 export async function makeCluster<Filled extends { readonly end: NewEnd }>(
   into: string,
   identity: Identity,
   fill: (log: NewLog) => Promise<Filled>,
+  isInPlace = false,
 ): Promise<Filled> {
+  const build = (folder: string): Promise<Filled> => write(folder, identity, fill);
   try {
-    return await fillDirectory(into, "log", (folder) => write(folder, identity, fill));
+    return await (isInPlace ? replaceLog(into, build) : fillDirectory(into, "log", build));
   } catch (error) {
     if (error instanceof Failure) throw error;
     throw new Failure(`${into}: ${describeError(error)}`);

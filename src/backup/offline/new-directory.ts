@@ -5,6 +5,11 @@
 //   DIR/.finished/     while they are moved up; the next run completes an interrupted move
 //
 // A directory that does not exist yet is filled as DIR.unfinished, and renamed at the end.
+//
+// A recovery in place replaces a log. It builds first, and moves last:
+//
+//   DIR/.replaced/     is created once .unfinished is complete; from then on, any run completes the work
+//   DIR/before-recovery-TIME/   is its name at the end, and has the old files
 
 import { createReadStream, existsSync, lstatSync, readdirSync } from "node:fs";
 import { lchown, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
@@ -25,6 +30,11 @@ import { SEGMENT_HEADER_BYTES } from "../../core/log/format/segment-header.ts";
 
 const UNFINISHED = ".unfinished";
 const FINISHED = ".finished";
+const REPLACED = ".replaced";
+const OLD_FILES = "before-recovery-";
+/** Other files in the directory, such as a configuration, stay where they are. */
+const LOG_FILE =
+  /^(\d{20}\.\w+|manifest|hard-state|archive-[01]|catalogue|reserve|time-index|recovered\.json)(\.tmp)?$/;
 const FIRST = 1 as LogIndex;
 /** What an agent writes while it waits for a cluster. */
 const EMPTY_LOG = [
@@ -42,7 +52,9 @@ type Content = "log" | "backup";
 function namesIn(directory: string): string[] {
   try {
     return readdirSync(directory).filter((name) => {
-      return name === FINISHED || (!name.startsWith(".") && name !== "lost+found");
+      return (
+        name === FINISHED || name === REPLACED || (!name.startsWith(".") && name !== "lost+found")
+      );
     });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
@@ -73,7 +85,9 @@ async function isVacant(directory: string): Promise<boolean> {
 }
 
 export async function hasLogEntries(directory: string): Promise<boolean> {
-  const isLog = namesIn(directory).some((name) => name === MANIFEST_FILE || name === FINISHED);
+  const isLog = namesIn(directory).some((name) =>
+    [MANIFEST_FILE, FINISHED, REPLACED].includes(name),
+  );
   return isLog && !(await isVacant(directory));
 }
 
@@ -127,9 +141,70 @@ export async function fillDirectory<Result>(
   }
 }
 
+/** Like `fillDirectory`, for a directory that has a log. Call it with the lock. */
+export async function replaceLog<Result>(
+  directory: string,
+  fill: (folder: string) => Promise<Result>,
+): Promise<Result> {
+  const folder = path.join(directory, UNFINISHED);
+  let result: Result;
+  try {
+    await remove(folder);
+    await makeDirectory(folder);
+    result = await fill(folder);
+    await inheritOwner(folder);
+    await syncDirectory(folder);
+  } catch (error) {
+    await remove(folder);
+    throw error;
+  }
+  await makeDirectory(path.join(directory, REPLACED));
+  await inheritOwner(path.join(directory, REPLACED));
+  await completeMoves(directory);
+  return result;
+}
+
+/** Completes what a restore or recovery has begun to move. Returns whether there was any such. */
+export async function completeMoves(directory: string): Promise<boolean> {
+  const [unfinished, finished, replaced] = [UNFINISHED, FINISHED, REPLACED].map((name) =>
+    path.join(directory, name),
+  ) as [string, string, string];
+  const isReplacing = existsSync(replaced);
+  if (isReplacing && existsSync(unfinished)) {
+    for (const name of (await readdir(directory)).filter((each) => LOG_FILE.test(each)))
+      await rename(path.join(directory, name), path.join(replaced, name));
+    await syncDirectory(replaced);
+    await syncDirectory(directory);
+    await rename(unfinished, finished);
+  }
+  const isMoving = existsSync(finished);
+  if (isMoving) await moveUp(directory);
+  if (!isReplacing) return isMoving;
+  const stamp = new Date().toISOString().replace(/[:.]/g, "-");
+  await rename(replaced, path.join(directory, OLD_FILES + stamp));
+  await syncDirectory(directory);
+  return true;
+}
+
+/** Deletes what an interrupted restore or recovery has written. Call it after `completeMoves`. */
+export function discardUnfinished(directory: string): Promise<void> {
+  return remove(path.join(directory, UNFINISHED));
+}
+
+/** The folders with the files that recoveries in place have replaced, oldest first. */
+export function oldFolders(directory: string): string[] {
+  const names = namesIn(directory).filter((name) => name.startsWith(OLD_FILES));
+  return names.sort().map((name) => path.join(directory, name));
+}
+
+/** Whether the directory has any file of a log. */
+export function hasLogFiles(directory: string): boolean {
+  return namesIn(directory).some((name) => LOG_FILE.test(name) || name === REPLACED);
+}
+
 /** Call it with the lock, before a node opens its directory. */
 export async function finishRestore(directory: string): Promise<void> {
-  if (existsSync(path.join(directory, FINISHED))) await moveUp(directory);
+  await completeMoves(directory);
   const folder = path.join(directory, UNFINISHED);
   if (!existsSync(folder)) return;
   const remedy = `run it again, or delete ${folder} to start without it`;

@@ -3,6 +3,7 @@
 
 import type { BackupContent } from "../../api/backup-format/files.ts";
 import type { LogIndex } from "../../core/base/ids.ts";
+import { NO_CHANGE } from "../../core/entries/access.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import {
   type Control,
@@ -34,6 +35,8 @@ import type { Procedure } from "./procedure.ts";
 export interface NewEnd extends Omit<Refounding, "founding"> {
   /** A checkpoint of an entry in the log; null: then the next start reads the whole log. */
   readonly checkpoint: Checkpoint | null;
+  /** Ends at once the suspension of users and rules with which a new cluster begins. */
+  readonly resumesAccess?: boolean;
 }
 
 /** The new log while it is being written. */
@@ -91,7 +94,7 @@ export class NewLog {
     yield* this.append(entries);
   }
 
-  *end({ checkpoint, ...refounding }: NewEnd): Procedure {
+  *end({ checkpoint, resumesAccess, ...refounding }: NewEnd): Procedure {
     const hardState = { term: refounding.term, votedFor: null };
     const founding: Founding = {
       id: idAfter(this.#former ?? null, this.#foundingId),
@@ -103,6 +106,9 @@ export class NewLog {
     const whole = { ...refounding, founding };
     const entries = refoundingEntries(this.#point, this.identity, whole);
     yield* this.#log.writing({ hardState, founding, truncateFrom: null, entries });
+    this.#point = pointAfter(entries.at(-1) as Entry);
+    const change = { ...NO_CHANGE, by: "cairn recover", act: "resume" } as const;
+    if (resumesAccess === true) yield* this.appendControls([{ kind: "access", change }]);
     if (checkpoint !== null) this.#log.checkpoint(checkpoint);
     yield* this.#log.closing();
   }

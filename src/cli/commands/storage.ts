@@ -1,5 +1,6 @@
 // The commands for data directories and backups: log, backup, restore and recover.
 
+import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
 import { rare, withCluster } from "./shared.ts";
 
@@ -166,25 +167,40 @@ export function addRestore(root: Command): void {
 }
 
 export function addRecover(root: Command): void {
-  root
+  const recover = root
     .command("recover <DIR...>")
-    .summary("create a new cluster after a majority was lost for good")
+    .summary("repair a single node, or go on after a majority was lost")
     .description(
-      "Create a new cluster of one node after a majority was lost for good. Takes the most " +
-        "complete log of the given data directories, which stay unchanged. Shows what may " +
-        "be lost, and asks, before it writes anything.",
+      "Create a new cluster of one node from data directories. A single node keeps every " +
+        "intact record. After a majority was lost for good, the most complete log is taken. " +
+        "Shows what may be lost, and asks, before it writes anything.",
+    )
+    .addOption(
+      new Option(
+        "--in-place",
+        "replace the log of a single node; its old files are kept",
+      ).conflicts("into"),
     )
     .option("--into <DIR>", "the new data directory [the chosen one's name, -recovered]")
-    .option("--part <N>", "which part of a log with gaps [the one with most records]")
+    .option("--backup <BACKUP>", "fill the gaps of a single node from this backup")
+    .addOption(
+      new Option("--delete-old", "delete the old files that --in-place has kept").conflicts([
+        "into",
+        "inPlace",
+        "backup",
+        "part",
+      ]),
+    )
+    .addOption(
+      rare("--part <N>", "keep one unbroken part of a log with gaps [the one with most records]"),
+    )
     .option("--yes", "do not ask")
     .option("--json", "print one JSON object at the end")
-    .notes(`Refuses if the given nodes and those that answer are a majority: start them
-instead. Corrupt entries are copied from the other directories. Read
-docs/operate/backups.md first.
-
-Example:
-  cairn recover /var/lib/cairn-n2`)
+    .notes(`Example:
+  cairn recover /var/lib/cairn --in-place
+  cairn recover n2-copy n3-copy --into /var/lib/cairn`)
     .action(async (directories, flags) =>
       (await import("../storage/recover.ts")).runRecover(directories, flags),
     );
+  withBucket(recover);
 }

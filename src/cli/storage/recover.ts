@@ -3,16 +3,19 @@
 // directory; the old ones stay unchanged. Corrupt entries are copied from the other directories. If
 // no directory has them, the new log is one of the intact parts. This file asks the questions and
 // prints the texts; src/backup/offline compares the directories and copies the log.
+// salvage.ts does better for the log of a single node.
 
 import { randomBytes } from "node:crypto";
 import { stat } from "node:fs/promises";
 import path from "node:path";
-import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import type { DataLock } from "../../adapters/disk/data-lock.ts";
 import { acceptsConnection } from "../../adapters/sockets/probe.ts";
 import { type NeededObjects, objectsNeededBy } from "../../backup/objects.ts";
+import { DirectoryFiles } from "../../backup/offline/damaged-files.ts";
 import { describeOffsets } from "../../backup/offline/log-files.ts";
 import { makeCluster } from "../../backup/offline/new-cluster.ts";
 import { freeDirectory, isEmptyDirectory } from "../../backup/offline/new-directory.ts";
+import type { NewLog } from "../../backup/offline/new-log.ts";
 import { RecoveredArchive } from "../../backup/offline/recover/archive.ts";
 import {
   type Filled,
@@ -41,18 +44,20 @@ import type { EntryHead, LogPoint } from "../../core/entries/entry.ts";
 import { termAfterLoss } from "../../core/entries/founding.ts";
 import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
 import type { Identity } from "../../core/log/protocol.ts";
-import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
-import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { confirm } from "../../terminal/confirm.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, printNote, printResult } from "../../terminal/terminal.ts";
+import {
+  checkRoom,
+  completeRecovery,
+  deleteOld,
+  describeInPlace,
+  lockDirectory,
+} from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
-
-export interface RecoverFlags extends ConfirmFlags {
-  readonly into?: string;
-  /** Which part of a log with gaps, counted from 1. */
-  readonly part?: string;
-  readonly json?: boolean;
-}
+import type { RecoverFlags } from "./recover-flags.ts";
+import { runSalvage } from "./salvage.ts";
 
 const ANSWER_MS_MAX = 1000;
 
@@ -75,6 +80,7 @@ export interface Plan {
   /** A user's own state machine applies the log. */
   readonly hasMachine: boolean;
   readonly into: string;
+  readonly isInPlace: boolean;
   readonly identity: Identity;
   readonly term: Term;
   readonly mayBeLost: readonly string[];
@@ -92,6 +98,21 @@ export async function runRecover(
   directories: readonly string[],
   flags: RecoverFlags,
 ): Promise<void> {
+  const [directory = "", ...others] = directories;
+  if (others.length > 0 && (flags.inPlace || flags.deleteOld || flags.backup !== undefined))
+    throw new CommandError("--in-place, --delete-old and --backup take one directory", EXIT.usage);
+  if (flags.deleteOld) return deleteOld(directory, flags);
+  if (flags.inPlace && (await completeRecovery(directory))) {
+    printNote("A recovery that was interrupted is now complete.");
+    const facts = { directory: path.resolve(directory), damaged: false };
+    return printResult(flags, facts, describeInPlace(directory, false));
+  }
+  if (others.length === 0 && flags.part === undefined && (await runSalvage(directory, flags)))
+    return;
+  if (flags.backup !== undefined) {
+    const what = "--backup fills gaps only in the log of a single node without a state machine";
+    throw new CommandError([what, "recover without it, or use `cairn restore`"], EXIT.usage);
+  }
   await print(await recover(directories, flags, printNote), flags);
 }
 
@@ -108,6 +129,7 @@ export async function recover(
     for (const directory of directories) surveyed.push(await survey(directory));
     const plan = await planFor(surveyed, flags);
     for (const line of describePlan(plan)) remark(line);
+    if (plan.isInPlace) await checkRoom(plan.into, (await DirectoryFiles.open(plan.into)).bytes);
     await confirm("Create the new cluster?", "nothing was written", flags);
     const { state, gaps } = await make(plan);
     return { ...plan, objects: objectsNeededBy(state), gaps, suspended: suspendedIn(state) };
@@ -133,11 +155,7 @@ async function lockDirectories(directories: readonly string[], locks: DataLock[]
       const why = isEmpty ? EMPTY : "not the data directory of a node";
       throw new CommandError(`${directory}: ${why}`, EXIT.usage);
     }
-    try {
-      locks.push(await lockDataDirectory(directory));
-    } catch (error) {
-      throw new CommandError(describeError(error));
-    }
+    locks.push(await lockDirectory(directory));
   }
 }
 
@@ -165,6 +183,7 @@ async function planFor(
     );
   }
   const chosen = greatest(found);
+  if (flags.inPlace) checkAlone(chosen);
   await checkNoQuorum(chosen, found);
   const { lacking, ...kept } = await partFor(chosen, found, flags);
   return {
@@ -174,7 +193,8 @@ async function planFor(
     empty,
     lacking,
     ...kept,
-    into: await freeInto(flags, chosen),
+    into: flags.inPlace ? path.resolve(chosen.directory) : await freeInto(flags, chosen),
+    isInPlace: flags.inPlace === true,
     identity: {
       clusterId: randomBytes(16).toString("hex"),
       nodeName: chosen.identity.nodeName,
@@ -197,6 +217,16 @@ function areOfOneCluster(one: SurveyedLog, other: SurveyedLog): boolean {
   return one.identity.clusterId === other.identity.clusterId;
 }
 
+/** A member that is recovered in place would start with its usual flags, as a second cluster. */
+function checkAlone({ membership, member }: SurveyedLog): void {
+  const others = membership.members.filter(({ id }) => id !== member).map(({ id }) => nameOf(id));
+  if (others.length === 0) return;
+  throw new CommandError([
+    `--in-place is for a single node, but this log has other members: ${others.join(", ")}`,
+    "start the node, which repairs damage with their help; if they are lost for good, leave the flag out",
+  ]);
+}
+
 /** Throws if the nodes still have a quorum: then nothing needs to be lost. */
 async function checkNoQuorum(chosen: SurveyedLog, found: readonly SurveyedLog[]): Promise<void> {
   const { membership } = chosen;
@@ -211,8 +241,10 @@ async function checkNoQuorum(chosen: SurveyedLog, found: readonly SurveyedLog[])
   const present = membership.voters.filter((id) => voting.includes(id)).map(nameOf);
   const listening = away.filter(({ id }) => reached.has(id));
   if (listening.length === 0) {
-    const what = "start them, and nothing that was acknowledged is lost";
-    throw new CommandError(`${present.join(", ")} are a majority: ${what}`);
+    const what = present.length === 1 ? "is a majority: start it" : "are a majority: start them";
+    throw new CommandError(
+      `${present.join(", ")} ${what}, and nothing that was acknowledged is lost`,
+    );
   }
   // The node that answers may have its log, or may have started again on an empty disk.
   const them = listening.map(({ id }) => nameOf(id)).join(" and ");
@@ -287,7 +319,7 @@ function describePlan(plan: Plan): string[] {
     ...describeCorruptEntries(plan),
     `The longest log becomes a new cluster of ${identity.nodeName} alone, in ${into}:`,
     `  it gets a new identity, and begins with term ${term}`,
-    "The directories above are not changed.",
+    plan.isInPlace ? "Its old files are kept." : "The directories above are not changed.",
     ...(mayBeLost.length === 0
       ? ["No acknowledged record is lost."]
       : ["What may be lost:", ...mayBeLost.map((what) => `  ${what}`)]),
@@ -366,10 +398,11 @@ const placeIn = ({ file, position }: Damage): string => `${file} at byte ${posit
 async function make(plan: Plan): Promise<PartCopy> {
   const { chosen, into, identity, term, filled, part } = plan;
   const copy = new PartCopy(chosen, filled, part, plan.archive);
-  await makeCluster(into, identity, async (to) => {
+  const fill = async (to: NewLog) => {
     const checkpoint = await copy.run(to);
     return { end: { term, address: addressOf(plan), record: recordOf(plan), checkpoint } };
-  });
+  };
+  await makeCluster(into, identity, fill, plan.isInPlace);
   return copy;
 }
 
@@ -407,7 +440,13 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
   for (const where of gaps)
     printNote(`warning: the records ${where} are lost; readers skip them after the offloaded ones`);
   const offloaded = plan.objects && { gaps, ...borrowed.facts };
-  await printResult(flags, { directory: into, ...recordOf(plan), ...offloaded }, [
+  const facts = { directory: into, ...recordOf(plan), ...offloaded };
+  if (plan.isInPlace)
+    return printResult(flags, facts, [
+      ...borrowed.lines,
+      ...describeInPlace(into, suspended !== null),
+    ]);
+  await printResult(flags, facts, [
     `${into} is a cluster of one.`,
     ...borrowed.lines,
     ...describeNextSteps({

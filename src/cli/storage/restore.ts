@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
 import type { SettingValues } from "../../agent/config/settings.ts";
+import type { BackupSource } from "../../api/backup-format/source.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import {
   bucketSource,
@@ -13,7 +14,7 @@ import {
   namedBackup,
   untilOf,
 } from "../../backup/bucket/source.ts";
-import { BackupCheck, type BackupSource } from "../../backup/check.ts";
+import { BackupCheck } from "../../backup/check.ts";
 import {
   DamagedObjectsError,
   describeDamaged,
@@ -68,11 +69,16 @@ export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly json?: boolean;
 }
 
+interface Sources extends RestoreSources {
+  /** Reads the same backup from its beginning. Standard input cannot do that. */
+  again(): Promise<BackupSource>;
+}
+
 export interface VerifyBackupFlags extends BucketFlags, ObjectFlags {
   readonly json?: boolean;
 }
 
-const newCheck = () => new BackupCheck(null, sha256Of);
+export const newCheck = () => new BackupCheck(null, sha256Of);
 
 const CHECKED: Readonly<Record<string, string>> = {
   quick:
@@ -119,13 +125,14 @@ export async function verifyBackup(
 }
 
 /** `untilMs`: the backup only needs the log up to this time. */
-function withSources<Result>(
+export function withSources<Result>(
   from: string,
   flags: BucketFlags,
   untilMs: number | null,
-  use: (sources: RestoreSources, older?: string) => Promise<Result>,
+  use: (sources: Sources, older?: string) => Promise<Result>,
 ): Promise<Result> {
-  if (!isBucketAddress(from)) return sourceOf(from).then((source) => use({ source }));
+  if (!isBucketAddress(from))
+    return sourceOf(from).then((source) => use({ source, again: () => sourceOf(from) }));
   const { base, key } = splitBackupAddress(from);
   return withBucket(base, from, flags, async (bucket) => {
     const backup: ChosenBackup =
@@ -142,7 +149,8 @@ function withSources<Result>(
     const { olderIndex, older } = backup;
     const earlier =
       backup.earlier && withProgress("restored", bucketSource(bucket, backup.earlier));
-    const sources = { source: bucketSource(bucket, backup), olderIndex, earlier };
+    const again = async () => bucketSource(bucket, backup);
+    const sources = { source: bucketSource(bucket, backup), olderIndex, earlier, again };
     return use(sources, older).catch((error: unknown) => {
       if (!(error instanceof Failure) || backup.older === undefined) throw error;
       throw new Failure([...error.lines, olderHint(backup.older)], error.reason);
@@ -260,7 +268,7 @@ function warnOf(losses: Omit<Losses, "trims">): void {
   for (const line of adviseTime(losses)) printNote(line);
 }
 
-function withProgress(label: string, source: BackupSource): BackupSource {
+export function withProgress(label: string, source: BackupSource): BackupSource {
   async function* files() {
     const progress = new Progress(label, source.bytes);
     const total = source.bytes === null ? "" : ` of ${mebibytes(source.bytes)}`;

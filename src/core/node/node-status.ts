@@ -121,13 +121,14 @@ function memberInfos(
 /** An empty node has no vote, so it gets nothing from members that need its vote. */
 const KEEP_DIRECTORY =
   "keep this directory, and start the node with an empty one if the other members have a " +
-  "majority without it: it gets the log from them; otherwise use `cairn recover DIR`";
+  "majority without it: it gets the log from them; otherwise use `cairn recover DIR`, " +
+  "with --in-place if it is the only node";
 
 /**
  * A start repairs most damage that a running node or a tool finds. And a start that is refused may
  * have met one wrong read.
  */
-const START_AGAIN =
+export const START_AGAIN: string =
   "start the node again: it repairs most damage with the help of the other members; " +
   `if two starts in a row are refused, ${KEEP_DIRECTORY}`;
 

@@ -229,6 +229,12 @@ export class ProducerTable {
       head.index,
       head.sequence,
     );
+    this.remember(head);
+  }
+
+  /** Applies an entry without a check. */
+  remember(head: EntryHead): void {
+    const hasExpiryEntries = this.#rules.hasExpiryEntries();
     const { producerId: id, epoch, sequence, index, term, timestamp: lastTimestamp } = head;
     const key = this.#keyOf(head);
     const before = this.#byKey.get(key);

@@ -439,6 +439,11 @@ export class State {
     this.#end = pointAfter(head);
   }
 
+  /** For a recovery: notes the last entry's batch, although earlier ones of its producer may be lost. */
+  acceptAfterLoss(head: EntryHead): void {
+    this.#producersOf(partitionOf(head)).remember(head);
+  }
+
   #apply(control: Control, head: EntryHead): void {
     const { index, timestamp } = head;
     switch (control.kind) {

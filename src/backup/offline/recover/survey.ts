@@ -120,7 +120,8 @@ async function surveyAs(
       throw new Error("its checkpoint is of a version that this build cannot read");
     for (const head of tail) state.append(head);
     state.commit(end.index, () => undefined);
-    const { membership, startOffset } = state;
+    const { startOffset } = state;
+    const membership = (await membershipAfter(directory, end.index)) ?? state.membership;
     const member = memberId(identity.nodeName, identity.instanceId);
     const found = { directory, identity, member, term: hardState.term, end, membership };
     const { corruptEntries } = log;
@@ -164,6 +165,17 @@ async function checkpointFrom(directory: string, index: LogIndex): Promise<Check
     if (found !== null) return found;
   }
   throw new Error(`no checkpoint can be read from entry ${index} on`);
+}
+
+/** A log that has lost its end may have had other members since, which a checkpoint still shows. */
+async function membershipAfter(directory: string, index: LogIndex): Promise<Membership | null> {
+  const later = (await readdir(directory)).filter((file) => (indexOfCheckpoint(file) ?? 0) > index);
+  for (const file of later.sort().reverse()) {
+    const found = decodeCheckpoint(freeze(await readFile(path.join(directory, file))));
+    const state = found && State.restore(PRODUCERS_MAX, found.at, found.state);
+    if (state !== null) return state.membership;
+  }
+  return null;
 }
 
 const isSeal = (file: string): boolean => file === CATALOGUE_FILE || baseOfSeal(file) !== null;

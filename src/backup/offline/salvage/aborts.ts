@@ -1,0 +1,114 @@
+// Replaces lost abort lists (src/core/entries/abort-list.ts). From a partition's first lost list on,
+// its aborted ranges return to the state, and a leader lists them again. Intact lists supply their
+// ranges. Elsewhere, a transaction counts as aborted unless its commit marker follows without a gap.
+
+import type { LogIndex, Offset, PartitionId } from "../../../core/base/ids.ts";
+import {
+  byProducerAndOffset,
+  decodeAbortList,
+  listedSpanOf,
+  listOffsetOf,
+} from "../../../core/entries/abort-list.ts";
+import { bodyOf, type PartitionSpan } from "../../../core/entries/entry.ts";
+import type { AbortedRange } from "../../../core/entries/transactions.ts";
+import type { State } from "../../../core/state/state.ts";
+import type { PartitionRanges } from "../../../core/state/transactions/ranges.ts";
+import type { Found } from "./log-walk.ts";
+
+/** Finds the offsets that no intact list covers. */
+export class ListGaps {
+  readonly #lists = new Map<PartitionId, PartitionSpan[]>();
+
+  take({ head, entry }: Found): void {
+    const span = entry && listedSpanOf(head);
+    if (span === null) return;
+    const covered = this.#lists.get(span.id) ?? [];
+    this.#lists.set(span.id, covered);
+    const last = covered.at(-1);
+    if (last === undefined || last.offset + last.count !== span.offset) covered.push(span);
+    else covered.splice(-1, 1, { ...last, count: last.count + span.count });
+  }
+
+  finish({ topics }: State): PartitionSpan[] {
+    return topics.all
+      .flatMap(({ partitions }) => partitions)
+      .flatMap((id) => {
+        const listedTo = topics.ranges.listedTo(id);
+        let from: number = topics.recordsAt(id).startOffset;
+        return [...(this.#lists.get(id) ?? []), { offset: listedTo, count: 0 }].flatMap((list) => {
+          const [offset, end] = [from as Offset, Math.min(list.offset, listedTo)];
+          from = Math.max(from, list.offset + list.count);
+          return offset < end ? { id, offset, count: end - offset } : [];
+        });
+      });
+  }
+}
+
+interface Unlisted {
+  readonly gaps: readonly PartitionSpan[];
+  readonly aborted: AbortedRange[];
+  /** By producer: its batches in a gap of the lists that no marker has followed yet. */
+  readonly open: Map<number, AbortedRange>;
+  end: number;
+}
+
+export class RebuiltAborts {
+  /** The transactions that readers will not get, although they may have been committed. */
+  readonly hidden: PartitionSpan[] = [];
+  readonly #partitions = new Map<PartitionId, Unlisted>();
+
+  constructor(gaps: readonly PartitionSpan[]) {
+    for (const id of new Set(gaps.map(({ id }) => id))) {
+      const own = gaps.filter((gap) => gap.id === id);
+      this.#partitions.set(id, { gaps: own, aborted: [], open: new Map(), end: 0 });
+    }
+  }
+
+  take({ head, entry }: Found): void {
+    const list = entry && decodeAbortList(head, bodyOf(entry));
+    if (list !== null) this.#partitions.get(list.id)?.aborted.push(...list.ranges);
+    const { partition: span, producerId, transaction } = head;
+    const own = span && this.#partitions.get(span.id);
+    if (span === undefined || own === undefined) return;
+    if (span.offset > own.end) this.#hideOpen(span.id, own);
+    own.end = span.offset + span.count;
+    const open = own.open.get(producerId);
+    if (transaction === "records") {
+      const at = listOffsetOf(span);
+      if (!own.gaps.some(({ offset, count }) => offset <= at && at < offset + count)) return;
+      const firstOffset = open?.firstOffset ?? span.offset;
+      own.open.set(producerId, { producerId, firstOffset, endOffset: own.end as Offset });
+    } else if (transaction !== undefined && open !== undefined) {
+      own.open.delete(producerId);
+      if (transaction === "abort") own.aborted.push(open);
+    }
+  }
+
+  /** Call it once for each partition, after the last frame. */
+  rangesOf(stored: PartitionRanges, index: LogIndex): PartitionRanges {
+    const own = this.#partitions.get(stored.partition);
+    const listedTo = own?.gaps[0]?.offset;
+    if (own === undefined || listedTo === undefined) return stored;
+    this.#hideOpen(stored.partition, own);
+    const all = [...own.aborted, ...stored.aborted].filter(({ endOffset }) => endOffset > listedTo);
+    const aborted: PartitionRanges["aborted"][number][] = [];
+    for (const range of all.sort(byProducerAndOffset)) {
+      const last = aborted.at(-1);
+      if (last?.producerId !== range.producerId || last.endOffset <= range.firstOffset)
+        aborted.push({ ...range, index });
+      else if (range.endOffset > last.endOffset)
+        aborted.splice(-1, 1, { ...last, endOffset: range.endOffset });
+    }
+    const { partition, open } = stored;
+    return { partition, open, aborted, ...(listedTo > 0 && { listedTo }) };
+  }
+
+  #hideOpen(id: PartitionId, { open, aborted }: Unlisted): void {
+    for (const range of open.values()) {
+      aborted.push(range);
+      const { firstOffset: offset, endOffset } = range;
+      this.hidden.push({ id, offset, count: endOffset - offset });
+    }
+    open.clear();
+  }
+}

@@ -1,0 +1,79 @@
+// Makes the checkpoint with which a salvaged log begins: the state at the end of the old one, changed
+// so that it claims no record that is lost.
+
+import { EMPTY_BYTES } from "../../../core/base/encoding/bytes.ts";
+import {
+  DEFAULT_PARTITION,
+  type LogIndex,
+  type Offset,
+  type PartitionId,
+} from "../../../core/base/ids.ts";
+import type { PartitionSpan } from "../../../core/entries/entry.ts";
+import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
+import type { Producer } from "../../../core/state/producers.ts";
+import { encodeStateAt, type State } from "../../../core/state/state.ts";
+import { pagesOf } from "../../../core/state/topic-pages.ts";
+import type { RebuiltAborts } from "./aborts.ts";
+
+export interface Losses {
+  readonly gaps: readonly PartitionSpan[];
+  readonly aborts: RebuiltAborts;
+  readonly isTableStale: boolean;
+  /** Trims have removed all files up to this entry. */
+  readonly originIndex: LogIndex;
+}
+
+export function baseOf(state: State, losses: Losses): Checkpoint {
+  const { topics, committed: at } = state;
+  const gaps = new Map<PartitionId, PartitionSpan[]>();
+  for (const gap of losses.gaps) gaps.set(gap.id, [...(gaps.get(gap.id) ?? []), gap]);
+  // Checks of backups accept gaps only before a topic's last change.
+  const marked = topics.all.map((topic) =>
+    topic.partitions.some((id) => gaps.has(id)) ? { ...topic, changedIndex: at.index } : topic,
+  );
+  // A reader would wait at a gap if the records could be in files that a trim has removed.
+  const keptFromMin = (losses.originIndex + 1) as LogIndex;
+  const partitions = marked
+    .flatMap((topic) => topic.partitions)
+    .map((id) => {
+      const records = topics.recordsAt(id);
+      const keptFrom = Math.max(records.keptFrom, keptFromMin) as LogIndex;
+      return [id, gaps.has(id) ? { ...records, keptFrom } : records] as const;
+    });
+  const end = state.stateAt(at.index);
+  const intact = (all: readonly Producer[]): Producer[] =>
+    all.flatMap((producer) => withoutLost(producer, gaps.get(producer.partition) ?? []));
+  const ranges = end.transactions.ranges.map((each) => losses.aborts.rangesOf(each, at.index));
+  const table = losses.isTableStale ? { producers: [], markers: [] } : end.transactions;
+  const changed = {
+    ...end,
+    startOffset: startOfDefault(state, losses.gaps),
+    producers: intact(end.producers),
+    topics: end.topics && {
+      ...end.topics,
+      pages: pagesOf(marked, new Map(partitions)),
+      producers: intact(end.topics.producers),
+    },
+    transactions: { ...table, ranges },
+  };
+  return { at, state: encodeStateAt(changed, EMPTY_BYTES) };
+}
+
+/** Readers of `default` cannot pass a gap, so it begins after its last one. */
+export function startOfDefault(state: State, gaps: readonly PartitionSpan[]): Offset {
+  const last = gaps.findLast(({ id }) => id === DEFAULT_PARTITION);
+  return last === undefined ? state.startOffset : ((last.offset + last.count) as Offset);
+}
+
+/** The retry of a lost batch must not pass for a duplicate. If it was the last, it is stored again. */
+function withoutLost(producer: Producer, gaps: readonly PartitionSpan[]): Producer[] {
+  const isLost = (batch: Producer["batches"][number]): boolean =>
+    gaps.some(
+      ({ offset, count }) => batch.offset < offset + count && offset < batch.offset + batch.count,
+    );
+  const batches = producer.batches.filter((batch) => !isLost(batch));
+  const last = batches.at(-1);
+  if (last === undefined) return [];
+  const next = producer.batches[producer.batches.indexOf(last) + 1];
+  return [{ ...producer, batches, nextSequence: next?.sequence ?? producer.nextSequence }];
+}

@@ -1,0 +1,69 @@
+// What commands need to know about the damaged directory of a node without peers.
+
+import { OverlayDisk } from "../../adapters/disk/overlay-disk.ts";
+import { DEFAULT_PARTITION } from "../../core/base/ids.ts";
+import type { PartitionSpan } from "../../core/entries/entry.ts";
+import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
+import { decodeManifest } from "../../core/log/format/manifest.ts";
+import { decodeCheckpoint } from "../../core/state/checkpoint.ts";
+import type { State } from "../../core/state/state.ts";
+import { DirectoryFiles } from "./damaged-files.ts";
+import { describeOffsets } from "./log-files.ts";
+import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
+import { finish } from "./procedure.ts";
+import { readDirectory, readWhole } from "./salvage/directory.ts";
+
+/** Whether the newest readable checkpoint has one member. Null if there is no checkpoint. */
+export async function isSingleNode(directory: string): Promise<boolean | null> {
+  const files = await DirectoryFiles.open(directory);
+  try {
+    const found = await finish(readDirectory(files));
+    if (found === null) return false;
+    const state = found.checkpoint && decodeCheckpoint(found.checkpoint.state);
+    return state && state.membership.members.length === 1;
+  } finally {
+    await files.close();
+  }
+}
+
+/** Whether a node without peers would refuse to start, or even one that may repair its log. It changes nothing. */
+export async function isRefused(
+  directory: string,
+  files: DirectoryFiles,
+  repairs?: "with repairs",
+): Promise<boolean> {
+  const decoded = decodeManifest(await finish(readWhole(files, MANIFEST_FILE)));
+  if (decoded.kind !== "manifest") return true;
+  const disk = new OverlayDisk(directory);
+  try {
+    const options = { ...offlineOptions(decoded.manifest.identity), preallocateBytes: 0 };
+    await OfflineLog.open(disk, repairs ? { ...options, mayRepair: () => true } : options);
+    return false;
+  } catch (error) {
+    if (error instanceof OfflineLogError) return true;
+    throw error;
+  } finally {
+    await disk.close();
+  }
+}
+
+export interface PlacedSpan {
+  readonly topic: string;
+  readonly partition: number;
+  readonly startOffset: number;
+  /** Exclusive. */
+  readonly endOffset: number;
+}
+
+/** Leaves out the spans of deleted topics. */
+export function placeSpans({ topics }: State, spans: readonly PartitionSpan[]): PlacedSpan[] {
+  return spans.flatMap(({ id, offset, count }) => {
+    const place =
+      id === DEFAULT_PARTITION ? { topic: "default", partition: 0 } : topics.placeOf(id);
+    return place === null ? [] : { ...place, startOffset: offset, endOffset: offset + count };
+  });
+}
+
+export function describeSpan({ topic, partition, startOffset, endOffset }: PlacedSpan): string {
+  return `${topic}, partition ${partition}: ${describeOffsets(startOffset, endOffset)}`;
+}

@@ -1,0 +1,75 @@
+// What `cairn recover --in-place` does before and after it writes the new log, and `--delete-old`.
+
+import { existsSync } from "node:fs";
+import { rm, statfs } from "node:fs/promises";
+import path from "node:path";
+import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import { DirectoryFiles } from "../../backup/offline/damaged-files.ts";
+import { mebibytes } from "../../backup/offline/log-files.ts";
+import { completeMoves, hasLogFiles, oldFolders } from "../../backup/offline/new-directory.ts";
+import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { printResult } from "../../terminal/terminal.ts";
+import { programName, quoted } from "../hints.ts";
+
+const MIB = 1024 * 1024;
+
+export async function lockDirectory(directory: string): Promise<DataLock> {
+  try {
+    return await lockDataDirectory(directory);
+  } catch (error) {
+    throw new CommandError(describeError(error));
+  }
+}
+
+/** Completes a recovery that was killed while it moved files. Returns whether there was one. */
+export async function completeRecovery(directory: string): Promise<boolean> {
+  if (!hasLogFiles(directory)) return false;
+  const lock = await lockDirectory(directory);
+  return completeMoves(directory).finally(() => lock.release());
+}
+
+/** Throws unless a log of this size fits at `into`, and a node then has room to take appends. */
+export async function checkRoom(into: string, logBytes: number): Promise<void> {
+  let existing = path.resolve(into);
+  while (!existsSync(existing)) existing = path.dirname(existing);
+  const { bavail, bsize, blocks } = await statfs(existing);
+  // A node with default settings keeps its reserve, room for control entries, and room to copy a file.
+  const headroomBytes = 16 * MIB + Math.min(logBytes, 64 * MIB) + logBytes / 32;
+  const [freeBytes, neededBytes] = [bavail * bsize, logBytes + headroomBytes];
+  if (blocks === 0 || freeBytes >= neededBytes) return;
+  throw new CommandError([
+    `the new log needs ${mebibytes(neededBytes)} with a node's headroom, and ${existing} has ${mebibytes(freeBytes)} free`,
+    "nothing was changed: add space, or write it to another volume with --into DIR",
+  ]);
+}
+
+export function describeInPlace(directory: string, isSuspended: boolean): string[] {
+  const command = `${programName()} recover ${quoted(directory)} --delete-old`;
+  return [
+    `${directory} is recovered. The next steps:`,
+    "- If the agent has backup-to, give it a new path: the recovered log has a new identity.",
+    "- Start the node as usual, restart the applications, and run `cairn doctor`.",
+    ...(isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
+    `- The old files are in ${oldFolders(directory).at(-1)}. When all is well, delete them with`,
+    `  ${command}`,
+  ];
+}
+
+/** It needs no lock, because no node uses these files. */
+export async function deleteOld(
+  directory: string,
+  flags: ConfirmFlags & { readonly json?: boolean },
+): Promise<void> {
+  if (!hasLogFiles(directory))
+    throw new CommandError(`${directory}: not the data directory of a node`, EXIT.usage);
+  const folders = oldFolders(directory);
+  let bytes = 0;
+  for (const folder of folders) bytes += (await DirectoryFiles.open(folder)).bytes;
+  const what = `${folders.join(", ")} (${mebibytes(bytes)})`;
+  if (folders.length > 0) await confirm(`Delete ${what}?`, `this would delete ${what}`, flags);
+  for (const folder of folders) await rm(folder, { recursive: true });
+  await printResult(flags, { deleted: folders, bytes }, [
+    folders.length === 0 ? `${directory} has no files from before a recovery.` : `Deleted ${what}.`,
+  ]);
+}

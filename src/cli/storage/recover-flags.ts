@@ -1,0 +1,15 @@
+// The flags of `cairn recover`.
+
+import type { ConfirmFlags } from "../../terminal/confirm.ts";
+import type { BucketFlags } from "./bucket.ts";
+
+export interface RecoverFlags extends ConfirmFlags, BucketFlags {
+  readonly into?: string;
+  readonly inPlace?: boolean;
+  readonly deleteOld?: boolean;
+  /** Where a backup is that fills the gaps of a single node. */
+  readonly backup?: string;
+  /** Which part of a log with gaps, counted from 1. */
+  readonly part?: string;
+  readonly json?: boolean;
+}
