@@ -21,6 +21,11 @@ const own = (decompressor: Decompressor) => (packed: Uint8Array, bytesMax: numbe
 const zstd = (decoder: FrameDecoder) => (packed: Uint8Array, bytesMax: number) =>
   unzstd(decoder, packed, bytesMax);
 
+/** Node.js cuts small buffers from a shared pool, whose size depends on its version. */
+const POOL_BYTES = Buffer.allocUnsafe(1).buffer.byteLength;
+const memoryOf = ({ buffer, length }: Uint8Array) =>
+  buffer.byteLength === POOL_BYTES ? length : buffer.byteLength;
+
 describe.each([
   ["snappy", own(unsnappy)],
   ["snappy in chunks", own(unsnappy)],
@@ -47,7 +52,7 @@ describe.each([
       }
       const plain = unpack(bytes, 8192);
       if (typeof plain === "string") refused++;
-      else expect(plain.buffer.byteLength).toBeLessThanOrEqual(8192);
+      else expect(memoryOf(plain)).toBeLessThanOrEqual(8192);
     }
     expect(refused).toBeGreaterThan(1000);
   });
