@@ -445,6 +445,7 @@ const HANDLERS: {
 
   scrub: ({ scrub }, { bytesMax }) => scrub.advance(bytesMax),
   "check-sizes": ({ scrub }) => scrub.checkSizes(),
+  "recheck-archive": ({ scrub }) => scrub.recheckArchive(),
   differs: ({ damage }, request) => damage.differs(request),
   fill: ({ damage }, request) => damage.fill(request),
   refill: ({ refill }, { supply }) => refill.supply(supply),

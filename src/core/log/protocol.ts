@@ -246,6 +246,8 @@ export type LogEvent =
    * delete files, or cut them short. Damage is reported as for a read.
    */
   | { readonly kind: "check-sizes" }
+  /** Read the damaged archive files again, and forget the damage of those that are intact. */
+  | { readonly kind: "recheck-archive" }
   /**
    * These committed entries differ from those that the cluster agreed on. The directory is marked,
    * so that every later opening refuses it, and then `refused` reports it as damaged.

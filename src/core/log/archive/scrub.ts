@@ -23,11 +23,13 @@ interface Work {
 export class ArchiveScrub {
   readonly #archive: Archive;
   readonly #pace: Pace;
+  readonly #isWanted: (file: ArchiveFile) => boolean;
   /** This pass has read the files up to here. */
   #doneTo = NO_INDEX;
   #work: Work | null = null;
 
-  constructor(archive: Archive, pace: Pace) {
+  constructor(archive: Archive, pace: Pace, isWanted: (file: ArchiveFile) => boolean = () => true) {
+    this.#isWanted = isWanted;
     this.#pace = pace;
     this.#archive = archive;
   }
@@ -35,7 +37,9 @@ export class ArchiveScrub {
   /** Reads one more piece and returns its length; null at the end of a pass. */
   *advance(): Flow<number | null> {
     const archive = this.#archive;
-    const file = archive.files.find(({ last }) => last.index > this.#doneTo);
+    const file = archive.files.find(
+      (each) => each.last.index > this.#doneTo && this.#isWanted(each),
+    );
     if (file === undefined) {
       this.#doneTo = NO_INDEX;
       return null;

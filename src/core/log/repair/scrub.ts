@@ -42,6 +42,7 @@ export class Scrub {
   /** The disk has failed to read the segment once. */
   #isSecondTry = false;
   #isRunning = false;
+  #isRechecking = false;
   readonly #archived: ArchiveScrub;
   /** A pass reads the segments first, so it misses none that is adopted meanwhile. */
   #isInArchive = false;
@@ -65,6 +66,24 @@ export class Scrub {
       baseIndex: work?.segment.baseIndex ?? this.#nextBase,
       position: work?.scan.end ?? 0,
     };
+  }
+
+  /** Reads the damaged archive files again; ignored while the last call is in progress. */
+  recheckArchive(): void {
+    if (this.#isRechecking) return;
+    this.#isRechecking = true;
+    this.#parts.runner.start(this.#recheckArchive(), () => {
+      this.#isRechecking = false;
+    });
+  }
+
+  *#recheckArchive(): Flow<void> {
+    const { archive, pace } = this.#parts;
+    const damaged = new ArchiveScrub(archive, pace, ({ id }) =>
+      archive.reader.damage.some(({ file }) => file.id === id),
+    );
+    while ((yield* damaged.advance()) !== null) if (pace.spend(0)) yield* pace.rest();
+    this.#isRechecking = false;
   }
 
   /** Checks that the stores are as long as when they were sealed, which takes little time. */

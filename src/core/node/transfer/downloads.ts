@@ -41,6 +41,8 @@ export class Downloads implements Duty {
   /** NEVER while there is no gap. */
   #repairAt = NEVER;
   #hasGaps = false;
+  /** When the gaps were first read again, and when they are next. Null while there is no gap. */
+  #recheck: { readonly since: Instant; readonly at: Instant } | null = null;
   /** A peer has answered the running repair. Without one, a backup may be all that can save records. */
   #isRepairing = false;
   /** A download has failed for lack of room, and its frames are still needed. */
@@ -139,7 +141,7 @@ export class Downloads implements Duty {
     if (all.length === 0 && incomingIndex === NO_INDEX) this.lacksRoom = false;
     const gaps = all.filter((gap) => !this.#isStartOfLog(gap));
     this.#report(gaps);
-    if (gaps.length === 0) this.#repairAt = NEVER;
+    if (gaps.length === 0) [this.#repairAt, this.#recheck] = [NEVER, null];
     else if (this.#repairAt === NEVER) this.#repairAt = now;
     if (this.#running === null && now >= this.#repairAt) this.#repairNext(now, gaps);
   }
@@ -174,6 +176,7 @@ export class Downloads implements Duty {
   #repairNext(now: Instant, gaps: readonly IndexRange[]): void {
     const turn = this.#peers.current;
     if (turn === null || !this.#mayRepair) {
+      this.#maybeRecheck(now);
       this.#retryLater(now);
       return;
     }
@@ -181,6 +184,18 @@ export class Downloads implements Duty {
     this.#repair(now, { from: turn.peer, opening: "open-repair", range }, (then, isDone) => {
       if (!isDone) this.#retryLater(then);
     });
+  }
+
+  /**
+   * A node without peers reads its damaged files again, because read errors may have passed. The pause
+   * doubles each time, so real damage costs few reads.
+   */
+  #maybeRecheck(now: Instant): void {
+    const { replica } = this.#context;
+    const { since, at } = this.#recheck ?? { since: now, at: now };
+    if (replica.state.membership.members.length > 1 || now < at) return;
+    this.#recheck = { since, at: after(now, (now - since) as Micros) };
+    replica.stepLog(now, { kind: "recheck-archive" });
   }
 
   #repair(
