@@ -16,6 +16,7 @@ export class KafkaClient {
   /** Of the topic, as of the latest metadata. */
   partitions = 0;
   leaderEpoch = -1;
+  brokerCount = 0;
   topicId: string = NO_UUID;
   readonly #environment: Environment;
   readonly #topic: string;
@@ -63,6 +64,7 @@ export class KafkaClient {
       }
       this.partitions = topic.partitions.length;
       this.leaderEpoch = first.leaderEpoch;
+      this.brokerCount = metadata?.brokers.length ?? 0;
       this.topicId = topic.topicId;
       for (const { nodeId, host, port } of metadata?.brokers ?? [])
         this.#rack?.brokers.set(nodeId, `${host}:${port}`);

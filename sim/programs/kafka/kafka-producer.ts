@@ -32,6 +32,7 @@ interface Batch {
 
 interface Attempt {
   readonly leaderEpoch: number;
+  readonly brokerCount: number;
   readonly at: number;
 }
 
@@ -93,7 +94,8 @@ export class KafkaProducer {
       const sent: Promise<void>[] = [];
       // With pauses, a request may be accepted although the one before it was refused.
       const pauseMs = prng.pick([0, 2, 10]);
-      const attempt = { leaderEpoch: this.#client.leaderEpoch, at: this.#environment.stage.now };
+      const { leaderEpoch, brokerCount } = this.#client;
+      const attempt = { leaderEpoch, brokerCount, at: this.#environment.stage.now };
       const skipped = last !== null && this.#waitsAtOldLeader(last, attempt) ? 1 : 0;
       last = attempt;
       for (const batches of requests.slice(skipped)) {
@@ -108,8 +110,12 @@ export class KafkaProducer {
     }
   }
 
-  /** Java's producer sends later requests to a new leader while the first has not timed out. */
+  /**
+   * Java's producer sends later requests to a new leader while the first has not timed out. It has one
+   * connection to each broker, so with a single broker it repeats them all, in order.
+   */
   #waitsAtOldLeader(last: Attempt, next: Attempt): boolean {
+    if (last.brokerCount === 1 && next.brokerCount === 1) return false;
     const hasRealDelay = this.#environment.stage.plan.options.resumeDelayMs === undefined;
     const isSoon = next.at - last.at < REQUEST_MICROS;
     return hasRealDelay && isSoon && next.leaderEpoch > last.leaderEpoch;
