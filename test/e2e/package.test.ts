@@ -216,8 +216,8 @@ describe("the packed package", () => {
       const link = join(home, "node_modules", name);
       if (!existsSync(link)) symlinkSync(join(root, "node_modules", name), link);
     }
-    const [, source = ""] =
-      /```js\n([\s\S]*?)```/.exec(readFileSync(join(packed, "README.md"), "utf8")) ?? [];
+    const blocks = textOf("README.md").split(/^```.*\n/m);
+    const source = blocks.find((block) => block.includes('from "node:test"')) ?? "";
     writeFileSync(
       join(home, "try.test.mjs"),
       withSeed(source).replace('"node:test"', `"${runner}"`),
