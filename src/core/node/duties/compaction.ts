@@ -24,7 +24,7 @@ import {
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Entry, EntryHead } from "../../entries/entry.ts";
-import { firstStepOf } from "../../entries/entry-records.ts";
+import { StepReads } from "../../entries/step-reads.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
 import { workOfRecords } from "../../log/pace.ts";
 import type { LogRead } from "../../log/protocol.ts";
@@ -141,6 +141,7 @@ export class Compacting {
   readonly #packing: Packing | null;
   readonly #baseInterval: Micros;
   readonly #sizes: LogSizes;
+  readonly #reads: StepReads;
   #known = new Map<PartitionId, Known>();
   #deletions = new Map<PartitionId, Deletions>();
   /** How far each other member has compacted. */
@@ -157,6 +158,7 @@ export class Compacting {
     sizes: LogSizes = {},
   ) {
     this.#sizes = sizes;
+    this.#reads = new StepReads(sizes.compactReadBytes ?? READ_BYTES);
     this.#replica = replica;
     this.#outcomes = new Outcomes(replica);
     this.#notice = notice;
@@ -338,11 +340,10 @@ export class Compacting {
     if (next.end === next.from) job.latest.begin(next.id, next.from, next.deletionsBefore);
     const offset = Math.max(next.end, startOffset) as Offset;
     const from = { kind: "partition", partition: next.id, offset, since } as const;
-    const { compactReadBytes: bytesMax = READ_BYTES } = this.#sizes;
-    const place = { from, lastIndex: job.upTo, bytesMax };
+    const place = { from, lastIndex: job.upTo, bytesMax: this.#reads.bytes };
     this.#outcomes.read(now, place, (read, at) => {
-      if (this.#job === job) this.#hasRead(job, next, read);
-      const step = read.kind === "entries" ? firstStepOf(read.entries) : [];
+      const step = read.kind === "entries" ? this.#reads.stepOf(read.entries) : [];
+      if (this.#job === job) this.#hasRead(job, next, read, step);
       then(
         at,
         step.reduce((work, entry) => work + workOfRecords(entry), 0),
@@ -350,7 +351,7 @@ export class Compacting {
     });
   }
 
-  #hasRead(job: Job, chosen: Chosen, read: LogRead): void {
+  #hasRead(job: Job, chosen: Chosen, read: LogRead, step: readonly Entry[]): void {
     const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
     const { committed } = this.#replica.state;
     const isHeld = (entry: Entry) => this.#isHeld(entry, chosen.id, chosen.topic, job.began);
@@ -360,7 +361,7 @@ export class Compacting {
     )
       job.decidedBy = committed.index;
     chosen.state =
-      read.kind === "failed" ? "failed" : take(job, chosen, read.entries, isHeld, keysBytesMax);
+      read.kind === "failed" ? "failed" : take(job, chosen, step, isHeld, keysBytesMax);
     if (chosen.state === "reading") return;
     job.waiting.shift();
     job.read.push(chosen);
@@ -475,7 +476,7 @@ function take(
   isHeld: (entry: Entry) => boolean,
   keysBytesMax: number,
 ): Chosen["state"] {
-  for (const entry of firstStepOf(entries)) {
+  for (const entry of entries) {
     if (isHeld(entry)) {
       chosen.held = { index: entry.index, timestamp: entry.timestamp };
       chosen.lastIndex = (entry.index - 1) as LogIndex;

@@ -12,7 +12,7 @@ import type { Entry } from "../../entries/entry.ts";
 import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { OffloadChange, StoredObject } from "../../entries/offload.ts";
 import { workOfFrame } from "../../log/pace.ts";
-import { BLOCK_BYTES } from "../../offload/object-cache.ts";
+import { BLOCK_BYTES, CACHE_BYTES } from "../../offload/object-cache.ts";
 import {
   type Block,
   type BlockRecords,
@@ -37,10 +37,12 @@ import { PartitionScan, type ScanResult } from "../requests/partition-scan.ts";
 import { BadObject, Problem, pause, resultOf, type Task } from "./task.ts";
 
 /** Appends get their turn after each read of this size. */
-const READ_BYTES = 256 * 1024;
+export const READ_BYTES: number = 256 * 1024;
 export const TURN_PAUSE: Micros = millis(1);
 /** A whole object is read with requests of this many blocks. */
 const REQUEST_BLOCKS = 8;
+/** A download is copied several times, so a node with a small cache asks for less. */
+const REQUESTS_IN_CACHE = 8;
 
 type Success<Kind> = Extract<StoreResult, { kind: Kind }>;
 interface Successes {
@@ -125,18 +127,22 @@ export class Steps {
    * The next entries of a partition on this node's disk, with sorted aborted ranges. There are none
    * at the stable offset. Null if `from` is trimmed or the topic is deleted.
    */
-  *readLocal(id: PartitionId, from: Offset): Task<BlockRecords | null> {
+  *readLocal(
+    id: PartitionId,
+    from: Offset,
+    bytesMax: number = READ_BYTES,
+  ): Task<BlockRecords | null> {
     const { replica } = this.context;
     for (;;) {
       const place = replica.state.topics.placeOf(id);
       if (place === null) return null;
       const topic = { name: place.topic, partition: place.partition };
-      const part = { topic, from, bytesMax: READ_BYTES, wait: false, isolation: "stable" } as const;
+      const part = { topic, from, bytesMax, wait: false, isolation: "stable" } as const;
       const scan = new PartitionScan(replica, this.#outcomes, part);
       const found = scan.find();
       if ("code" in found || from < found.localStart) return null;
       const read = yield* resultOf<ScanResult>((now, then) => {
-        scan.read(now, found, READ_BYTES, then);
+        scan.read(now, found, bytesMax, then);
       });
       const entries = typeof read === "string" || "code" in read ? [] : onlyEntries(read.entries);
       yield* this.#rest(entries);
@@ -164,7 +170,10 @@ export class Steps {
 
   /** Reads and checks all blocks of an object, in order. */
   *readBlocks(object: StoredObject, { blocks }: Directory, visit?: VisitBlock): Task<void> {
-    for (const extent of extentsOf(blocks, REQUEST_BLOCKS * this.blockBytes)) {
+    const { objectCacheBytes = CACHE_BYTES } = this.context.options.logSizes ?? {};
+    const affordedBytes = Math.max(BLOCK_BYTES, objectCacheBytes / REQUESTS_IN_CACHE);
+    const requestBytes = Math.min(REQUEST_BLOCKS * this.blockBytes, affordedBytes);
+    for (const extent of extentsOf(blocks, requestBytes)) {
       const all = yield* this.#read(object, extent);
       for (const block of extent.blocks) {
         const bytes = bytesOfBlock(all, extent, block);

@@ -7,9 +7,10 @@ import { type Instant, type LogIndex, NEVER, type Offset } from "../../base/ids.
 import { controlDraft, trimOf } from "../../entries/control.ts";
 import type { Draft, PartitionSpan } from "../../entries/entry.ts";
 import { KAFKA_CODEC } from "../../entries/entry.ts";
-import { firstStepOf, maxTimestampOf } from "../../entries/entry-records.ts";
+import { maxTimestampOf } from "../../entries/entry-records.ts";
 import type { StoredObject } from "../../entries/offload.ts";
 import { isUploadPaused } from "../../entries/offload-settings.ts";
+import { StepReads } from "../../entries/step-reads.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import { type BuiltObject, ObjectBuilder } from "../../offload/object-builder.ts";
 import { abortedRangeIn } from "../../offload/object-format.ts";
@@ -22,7 +23,7 @@ import type { TopicState } from "../../state/topic-state.ts";
 import { nextCheck } from "../duties/topic-retention.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
 import type { ObjectComparison } from "./comparison.ts";
-import { attempt, type Steps } from "./steps.ts";
+import { attempt, READ_BYTES, type Steps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
 import { BadObject, Problem, resultOf, type Task } from "./task.ts";
 
@@ -185,15 +186,16 @@ export class ObjectUploads {
     const builder = new ObjectBuilder(this.#steps.blockBytes);
     const { packing } = this.#steps.context;
     const spanMs = (this.#topics.settingsOf(topic).retentionMs ?? Infinity) / SPANS_IN_RETENTION;
+    const reads = new StepReads(READ_BYTES);
     let until: number | null = null;
     for (const { id, endOffset } of partitions.toSorted((a, b) => a.since - b.since)) {
       const offloadedEnd = this.#topics.offload.partition(id)?.endOffset ?? 0;
       let next = Math.max(offloadedEnd, this.#topics.committedRecords(id).startOffset) as Offset;
       for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax; ) {
-        const read = yield* this.#steps.readLocal(id, next);
+        const read = yield* this.#steps.readLocal(id, next, reads.bytes);
         // A recovery leaves gaps, also at the end of a partition.
         if (read === null || read.entries.length === 0) break;
-        for (const entry of firstStepOf(read.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
+        for (const entry of reads.stepOf(read.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
           const { offset, count } = entry.partition as PartitionSpan;
           if (entry.isCompacted === true) throw gapIn(topic, id, next);
           until ??= entry.timestamp + spanMs;

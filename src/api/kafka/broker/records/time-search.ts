@@ -5,8 +5,9 @@
 import type { Fault } from "../../../../core/base/faults.ts";
 import type { Offset } from "../../../../core/base/ids.ts";
 import { type Entry, KAFKA_CODEC, spanOf } from "../../../../core/entries/entry.ts";
-import { firstStepOf, maxTimestampOf, recordsIn } from "../../../../core/entries/entry-records.ts";
+import { maxTimestampOf, recordsIn } from "../../../../core/entries/entry-records.ts";
 import { timeOf } from "../../../../core/entries/record-batch.ts";
+import { StepReads } from "../../../../core/entries/step-reads.ts";
 import type { PartitionInfo, TopicPlace } from "../../../../core/entries/topics.ts";
 import type { Call } from "../handler.ts";
 import type { PartitionTimes } from "./time-index.ts";
@@ -28,6 +29,7 @@ const READ_BYTES = 256 * 1024;
 const ENTRY_BYTES = 1024;
 
 export class TimeSearch {
+  readonly #reads = new StepReads(READ_BYTES);
   readonly #context: SearchContext;
   readonly #topic: TopicPlace;
   readonly #partition: PartitionInfo;
@@ -122,7 +124,7 @@ export class TimeSearch {
       partition,
       from: from as Offset,
       recordTime,
-      bytesMax: READ_BYTES,
+      bytesMax: this.#reads.bytes,
       isolation: "uncommitted",
     } as const;
     const answer = await service.node.read(caller, { ...part, wait: false });
@@ -135,7 +137,7 @@ export class TimeSearch {
     }
     let next = from;
     // The head of a Kafka batch has its time.
-    for (const entry of firstStepOf(answer.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
+    for (const entry of this.#reads.stepOf(answer.entries, ({ codec }) => codec !== KAFKA_CODEC)) {
       const { offset, count } = spanOf(entry) ?? entry;
       const time = maxTimestampOf(entry, packing);
       next = offset + count;
