@@ -153,6 +153,7 @@ export class AgentBackups {
           now: Date.now,
           random: randomSuffix,
           received,
+          segmentBytes: this.#config.memory.backupFileBytes,
         });
       },
       role: () => {

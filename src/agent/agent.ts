@@ -66,7 +66,7 @@ export async function runAgent(
 ): Promise<void> {
   maybeUseNativeCrc32c();
   const config = loadAgentConfig(flags, process.env);
-  sizeHeap(config.memory.totalBytes);
+  sizeHeap(config.memory.totalBytes, config.electionTimeoutMs);
   // Before anything is created. It is checked again once no other process can fill the directory.
   checkFirstStart(config);
   const security = await AgentSecurity.open(config);

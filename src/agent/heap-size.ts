@@ -3,6 +3,7 @@
 
 import { setFlagsFromString } from "node:v8";
 import { isSmall } from "./config/memory-shares.ts";
+import { limitGarbage } from "./garbage-limit.ts";
 import { ownMemory } from "./idle-memory.ts";
 
 /**
@@ -12,13 +13,15 @@ import { ownMemory } from "./idle-memory.ts";
  */
 const GROWING_PERCENT = { usual: 200, small: 50 };
 
-export function sizeHeap(memoryBytes: number): void {
+export function sizeHeap(memoryBytes: number, electionTimeoutMs: number): void {
   const percent = GROWING_PERCENT[isSmall(memoryBytes) ? "small" : "usual"];
   setFlagsFromString(`--heap-growing-percent=${percent}`);
   // Cached entries live long, so V8 would create all entries in its old generation. Those of reads
   // would then stay, with their buffers, until a full collection.
   setFlagsFromString("--no-allocation-site-pretenuring");
-  if (isSmall(memoryBytes)) keepYoungGenerationSmall();
+  if (!isSmall(memoryBytes)) return;
+  keepYoungGenerationSmall();
+  limitGarbage(memoryBytes, electionTimeoutMs);
 }
 
 /** Under load it would grow to 32 MiB, and to more in newer versions of Node.js. */

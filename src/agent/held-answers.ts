@@ -5,10 +5,8 @@ import { ACCEPT_BURSTS } from "../adapters/sockets/accept-bursts.ts";
 import { sizeOf } from "../api/service/memory/charged-reads.ts";
 import type { Clients } from "../core/ports/clients.ts";
 
-/** No pool counts the records of held answers. */
-const HELD_BYTES_MAX = 16 * 1024 * 1024;
-
-export function afterAccepts(service: Clients): Clients {
+/** No pool counts the records of held answers, so they are passed on beyond `heldBytesMax`. */
+export function afterAccepts(service: Clients, heldBytesMax: number): Clients {
   let heldBytes = 0;
   return {
     answer(answer) {
@@ -19,7 +17,7 @@ export function afterAccepts(service: Clients): Clients {
         heldBytes = 0;
         service.answer(answer);
       });
-      if (heldBytes > HELD_BYTES_MAX) ACCEPT_BURSTS.release();
+      if (heldBytes > heldBytesMax) ACCEPT_BURSTS.release();
     },
   };
 }

@@ -16,6 +16,11 @@ const GROWTH_SHARE_MIN = 1 / 16;
 /** A collection stops the node for up to 2 ms for each MiB. It must end well before an election. */
 const HEAP_BYTES_PER_TIMEOUT_MS = MIB / 5;
 
+/** The largest heap that may be collected in one pause. */
+export function collectableBytesMax(electionTimeoutMs: number): number {
+  return electionTimeoutMs * HEAP_BYTES_PER_TIMEOUT_MS;
+}
+
 export interface ProcessMemory {
   usage(): { readonly rss: number; readonly heapUsed: number };
   /** The share of the time since the last call in which the main thread has worked. */
@@ -40,7 +45,7 @@ export class IdleMemory {
   ) {
     this.#growthBytesMin = Math.min(GROWTH_BYTES_MIN, GROWTH_SHARE_MIN * memoryBytes);
     this.#process = process;
-    this.#heapBytesMax = electionTimeoutMs * HEAP_BYTES_PER_TIMEOUT_MS;
+    this.#heapBytesMax = collectableBytesMax(electionTimeoutMs);
     this.#lowestBytes = process.usage().rss;
   }
 

@@ -41,7 +41,6 @@ import { fitToDescriptors } from "./descriptor-share.ts";
 import { afterAccepts } from "./held-answers.ts";
 import type { TlsPems } from "./security/tls-files.ts";
 
-const SEND_BYTES_MAX = 16 * 1024 * 1024;
 const OPENING_POLL_MS = 10;
 
 export interface AssemblyParts {
@@ -129,7 +128,7 @@ export class NodeAssembly {
     this.links = new PeerLinks({
       certificates: parts.peerTls,
       frameBytesMax: PEER_FRAME_BYTES_MAX,
-      sendBytesMax: SEND_BYTES_MAX,
+      sendBytesMax: config.memory.queueBytes,
       acceptedMax: limits["peer-connections"],
       handshakeMsMax: limits["handshake-ms"],
       telemetry,
@@ -161,7 +160,7 @@ export class NodeAssembly {
       disk: parts.measured(this.#disk),
       store: parts.store ?? undefined,
       network: parts.network?.(this.links) ?? this.links,
-      clients: afterAccepts(this.#service),
+      clients: afterAccepts(this.#service, config.memory.queueBytes),
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: new Prng(seed),
       recorder: parts.recorder?.(options, seed) ?? null,

@@ -63,6 +63,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
       setups: [],
       unlimitedTopics: [],
       heldRetention: { topics: [], leftMs: 0 },
+      messageBytesMax: 0,
       missingTopics: [],
       strays: [],
       outsiders: [],

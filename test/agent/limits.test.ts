@@ -13,6 +13,7 @@ import {
 } from "../../src/agent/config/memory-shares.ts";
 import {
   grpcBoundsOf,
+  nodeOptionsOf,
   restBoundsOf,
   serviceBoundsOf,
 } from "../../src/agent/config/node-options.ts";
@@ -114,6 +115,27 @@ describe("memory", () => {
     expect(shareMemory(null, pod(512))).toEqual(shareMemory(512 * MIB, pod(9000)));
   });
 
+  test("sizes the buffers of uploads and queues, which have their usual sizes from 1 GiB on", () => {
+    const sizesOf = (mib: number) => {
+      const config = load({ "memory-bytes": mib * MIB });
+      const { logSizes, gatheredBytesMax, backlogBytesMax } = nodeOptionsOf(config);
+      const { backupFileBytes } = serviceBoundsOf(config);
+      return [logSizes?.objectBytesMax, backupFileBytes, gatheredBytesMax, backlogBytesMax].map(
+        (bytes = 0) => Math.ceil(bytes / MIB),
+      );
+    };
+    expect(sizesOf(244)).toEqual([5, 2, 5, 20]);
+    expect(sizesOf(1024)).toEqual([64, 16, 16, 64]);
+    expect(sizesOf(8192)).toEqual(sizesOf(1024));
+  });
+
+  test("counts the bodies of REST only if it is served", () => {
+    const shares = shareMemory(null, pod(256));
+    const limits = limitsWithin(shares, {}, 16 * MIB);
+    expect(memoryShortfall(shares, limits, pod(256), false)).toBeNull();
+    expect(memoryShortfall(shares, limits, pod(256), true)).toContain("rest-body-bytes");
+  });
+
   test.each([
     [1024, null, {}, null],
     [512, null, {}, null],
@@ -124,6 +146,8 @@ describe("memory", () => {
     [1024, null, { "append-bytes": 900 * MIB }, expect.stringContaining("with its append-bytes")],
   ])("of %i MiB, set to %s, with %j, is judged at the start", (mib, set, given, doubt) => {
     const shares = shareMemory(set, pod(mib));
-    expect(memoryShortfall(shares, limitsWithin(shares, given, MIB), pod(mib))).toEqual(doubt);
+    expect(memoryShortfall(shares, limitsWithin(shares, given, MIB), pod(mib), true)).toEqual(
+      doubt,
+    );
   });
 });

@@ -55,6 +55,20 @@ const findingsOf = async (directory: string) =>
   (await withLogFiles(directory, "", checkLog)).findings.filter(({ level }) => level !== "note");
 
 describe("a backup", () => {
+  test("continues one with files of another size, as of a member with other memory", async () => {
+    const orders = [...FIRST.orders];
+    for (const fileBytes of [6000, 1000, 6000, 1000]) {
+      node.fileBytes = fileBytes;
+      for (const record of MANY) node.put("orders", record);
+      orders.push(...MANY);
+      node.churn();
+      await node.backUp();
+      expect((await restored()).records).toEqual({ ...FIRST, orders });
+    }
+    // It has not begun anew.
+    expect(node.sent[0]).toBeLessThan(orders.join().length / 2);
+  });
+
   test("has all live records, and does not grow with the history", async () => {
     await node.backUp();
     const [short = 0] = node.sent;

@@ -33,8 +33,6 @@ import { killNode, startNode } from "../../src/testing/test-node.ts";
 import { type LoneNode, runAlone } from "../core/node/lone-node.ts";
 import { MemoryStore } from "./memory-store.ts";
 
-const FILE_BYTES = 3000;
-
 const isOverloaded = (answer: Answer) =>
   answer.kind === "fault" && answer.fault.code === "overloaded";
 
@@ -44,6 +42,8 @@ export class ArchivedNode {
   readonly node: ReturnType<typeof runAlone>;
   /** The bytes that the node sent for the last backup, one number for each stream. */
   sent: number[] = [];
+  /** The size of a full file of its backups. */
+  fileBytes = 3000;
   #disk!: SimDisk;
 
   constructor(address: string, store = new MemoryStore(), more: LoneNode = {}) {
@@ -140,7 +140,7 @@ export class ArchivedNode {
       ask: async (_: unknown, request: object) => ask(request),
     };
     return messagesOf(
-      new BackupRequests(node, { refusal: () => null }, millis(1000), FILE_BYTES),
+      new BackupRequests(node, { refusal: () => null }, millis(1000), this.fileBytes),
       known,
     );
   }
@@ -157,7 +157,7 @@ export class ArchivedNode {
       mayContinue: () => true,
       now: () => this.store.nowMs,
       random: () => "00000000",
-      segmentBytes: FILE_BYTES,
+      segmentBytes: this.fileBytes,
     });
   }
 

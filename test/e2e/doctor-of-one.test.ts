@@ -59,6 +59,27 @@ test(
   },
 );
 
+test(
+  "messages that do not fit into the memory are reported, also at the next start",
+  SLOW,
+  async () => {
+    const line = `agent --node-name n1 --data-dir small --rpc-port ${port} --bootstrap --allow-everyone --memory-bytes 256M`;
+    for (const isFirst of [true, false]) {
+      const agent = start(line.split(" "), { cwd });
+      await agent.says(/became-leader/);
+      if (isFirst) {
+        await ask("topics create images --record-bytes-max 8M");
+        expect(await doctor()).toMatch(/^(?!.*limits-exceed-memory).*no faults/s);
+        await ask("topics configure images --record-bytes-max 70M");
+      }
+      await agent.says(/messages of 70 MiB.*limits-exceed-memory/);
+      expect(await doctor()).toMatch(/messages of 70 MiB, but has 256 MiB \[limits-exceed-memory]/);
+      agent.child.kill();
+      await agent.ended;
+    }
+  },
+);
+
 test("a node that is down is to be started, not restored", SLOW, async () => {
   const { code, stderr } = await ask("doctor");
   expect(code).toBe(1);

@@ -9,13 +9,19 @@ import type { Examination } from "../../api/service/requests/admin.ts";
 import type { DirectStore } from "../../api/service/requests/offload.ts";
 import { EMPTY_SETUP, type MemberSetup } from "../../core/base/member-setup.ts";
 import type { Notice } from "../../core/base/notice.ts";
-import { type ClusterFinding, findingOf, keyOfFinding } from "../../core/base/problems.ts";
+import {
+  type ClusterFinding,
+  explainProblem,
+  findingOf,
+  keyOfFinding,
+} from "../../core/base/problems.ts";
 import { isClusterSetting, withStandards } from "../../core/entries/cluster-settings.ts";
 import type { Survey } from "../../core/node/health/setups.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { sizeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";
+import { messageShortfall } from "../config/memory-shares.ts";
 import { batchBytesMax } from "../config/node-options.ts";
 import { fieldName, SETTINGS } from "../config/settings.ts";
 import type { AgentSecurity } from "../security/agent-security.ts";
@@ -61,6 +67,8 @@ export class Checkup {
   readonly #inodes: InodeWatch;
   /** What those two had found at the last report. */
   #watched: readonly Warning[] = [];
+  /** Why the largest message may not fit into the memory; null if it fits. */
+  #messageShortfall: string | null = null;
   #files: readonly string[];
   /** The state of the files when they were last read; null to read them again. */
   #trace: string | null = null;
@@ -221,6 +229,19 @@ export class Checkup {
       yield { what: "retention-only-default", detail: "retention-bytes" };
   }
 
+  /** Logs a shortfall when it begins or changes. Only the open log knows the limits of the topics. */
+  #checkMessageSize({ messageBytesMax }: Survey): void {
+    const { config, telemetry } = this.#parts;
+    const allowedBytes = Math.max(messageBytesMax, config.recordBytesMax);
+    const batchBytes = config.limits["batch-bytes"] || allowedBytes;
+    const shortfall = messageShortfall(config.memory, Math.min(allowedBytes, batchBytes));
+    if (shortfall === this.#messageShortfall) return;
+    this.#messageShortfall = shortfall;
+    if (shortfall === null) return;
+    const what = "limits-exceed-memory";
+    telemetry.notice({ level: "warn", what, facts: { why: explainProblem(what, shortfall) } });
+  }
+
   *#watchedProblems(): Generator<Warning> {
     if (this.#inodes.isExhausted) yield { what: "no-inodes" };
     yield* this.#backups?.problems ?? [];
@@ -229,6 +250,8 @@ export class Checkup {
   *#ownProblems(survey: Survey | null): Generator<Warning> {
     const { config, host } = this.#parts;
     yield* this.#warnings;
+    if (this.#messageShortfall !== null)
+      yield { what: "limits-exceed-memory", detail: this.#messageShortfall };
     for (const detail of this.#failingSteps) yield { what: "start-would-fail", detail };
     const { backupFailedMs, backupEveryMs } = this.#setup;
     yield* this.#watched;
@@ -255,6 +278,7 @@ export class Checkup {
     const { host, users } = this.#parts;
     const survey = host.survey?.() ?? null;
     this.#watched = [...this.#watchedProblems()];
+    if (survey !== null) this.#checkMessageSize(survey);
     const problems: Record<string, string> = {};
     for (const { what, detail = "" } of this.#ownProblems(survey))
       problems[what] = problems[what] ? `${problems[what]}, ${detail}` : detail;

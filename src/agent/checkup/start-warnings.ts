@@ -25,11 +25,11 @@ export interface Warning {
 
 /** The warnings that the agent itself logs at its start. */
 export function* settingWarnings(config: AgentConfig, { serverTls }: OwnFiles): Generator<Warning> {
-  const { dataDir, address, memory, limits, kafka } = config;
+  const { dataDir, address, memory, limits, kafka, restAddr } = config;
   if (isTemporaryPlace(dataDir)) yield { what: "data-dir-temporary", facts: { dataDir } };
   if (isUnspecified(splitAddress(address)?.host ?? ""))
     yield { what: "address-not-reachable", facts: {}, detail: address };
-  const shortfall = memoryShortfall(memory, limits, hostMemory());
+  const shortfall = memoryShortfall(memory, limits, hostMemory(), restAddr !== null);
   if (shortfall !== null) yield { what: "limits-exceed-memory", facts: {}, detail: shortfall };
   if (config.allowEveryone) yield { what: "everyone-allowed", facts: {} };
   else if (config.serverTls === null) yield { what: "no-transport-security", facts: {} };

@@ -1,5 +1,5 @@
 // Divides `memory-bytes` among the pools and caches of a node. Together they take about half of it.
-// The rest is for the program, its tables, garbage, and the one request that may exceed each pool.
+// The rest is for the program, its tables, garbage, uploads, and the one request that may exceed each pool.
 
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
@@ -29,6 +29,8 @@ const POOLS = Object.keys(SHARES) as (keyof typeof SHARES)[];
 
 /** A freed buffer stays in memory until the next garbage collection. */
 const GARBAGE_FACTOR = 1.4;
+/** A message that is written and read at the same time takes this many times its size, with garbage. */
+const MESSAGE_FACTOR = 8;
 /** The pools of this multiple of some room fit into that room, with their garbage. */
 const FITTING_FACTOR = 4 / 3;
 
@@ -41,6 +43,14 @@ export interface MemoryShares {
   readonly objectCacheBytes: number;
   readonly readAheadBytes: number;
   readonly compactionBytes: number;
+  /** The largest object of offloaded records that this node writes. An upload holds about two copies. */
+  readonly objectBytes: number;
+  /** The size of a file of a scheduled backup. It is a power of two, so that similar members write the same files. */
+  readonly backupFileBytes: number;
+  /** The entries that may wait for a slow disk. */
+  readonly backlogBytes: number;
+  /** The limit of each queue that no pool counts: a link to a peer, and fetches that are not answered yet. */
+  readonly queueBytes: number;
   /** Each thread may decompress a batch of the largest size. */
   readonly checkThreadsMax: number;
 }
@@ -71,6 +81,10 @@ export function shareMemory(givenBytes: number | null, host: HostMemory): Memory
     objectCacheBytes: part(1 / 16, 64),
     readAheadBytes: part(1 / 32, 32),
     compactionBytes: part(1 / 16, 128),
+    objectBytes: part(isSmall(sharedBytes) ? 1 / 32 : 1 / 16, 64),
+    backupFileBytes: 2 ** Math.floor(Math.log2(part(1 / 64, 16))),
+    backlogBytes: part(1 / 8, 64),
+    queueBytes: part(1 / 32, 16),
     checkThreadsMax: Math.max(1, Math.min(4, Math.floor(sharedBytes / (1024 * MIB)))),
   };
 }
@@ -91,21 +105,39 @@ export function limitsWithin(
   return { ...limits, ...given };
 }
 
+const mib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
+
 /** Why the node may run out of memory under load; null if its limits fit. */
 export function memoryShortfall(
   shares: MemoryShares,
   limits: Limits,
   host: HostMemory,
+  hasRest: boolean,
 ): string | null {
-  const mib = (bytes: number): string => `${Math.ceil(bytes / MIB)} MiB`;
   const { totalBytes, entryCacheBytes, objectCacheBytes, readAheadBytes, compactionBytes } = shares;
   if (totalBytes > host.bytes)
     return `memory-bytes is ${mib(totalBytes)}, but the process may use only ${mib(host.bytes)}`;
   const caches = entryCacheBytes + objectCacheBytes + readAheadBytes + compactionBytes;
-  const pools = POOLS.reduce((sum, name) => sum + limits[name], caches);
+  const used = POOLS.filter((name) => hasRest || name !== "rest-body-bytes");
+  const pools = used.reduce((sum, name) => sum + limits[name], caches);
   const neededBytes = BASE_BYTES + GARBAGE_FACTOR * pools;
   if (neededBytes <= totalBytes) return null;
-  const raised = POOLS.filter((name) => limits[name] > SHARES[name] * totalBytes);
+  const raised = used.filter((name) => limits[name] > SHARES[name] * totalBytes);
   const cause = raised.length === 0 ? "" : ` with its ${raised.join(", ")}`;
   return `it needs ${mib(neededBytes)}${cause}, but has ${mib(totalBytes)}`;
+}
+
+/** The largest message that fits into this memory. */
+export function messageBytesWithin(totalBytes: number): number {
+  return Math.floor((totalBytes - BASE_BYTES) / MESSAGE_FACTOR);
+}
+
+/** Why the largest message that is allowed may not fit into the memory; null if it fits. */
+export function messageShortfall(
+  { totalBytes }: MemoryShares,
+  messageBytes: number,
+): string | null {
+  if (messageBytes <= messageBytesWithin(totalBytes)) return null;
+  const neededBytes = BASE_BYTES + MESSAGE_FACTOR * messageBytes;
+  return `it needs ${mib(neededBytes)} for the allowed messages of ${mib(messageBytes)}, but has ${mib(totalBytes)}`;
 }

@@ -77,6 +77,8 @@ export interface LogServiceOptions extends NodeBounds {
   readonly fetchBytesMax: number;
   /** The memory of all responses that clients have not read. */
   readonly responseBytesMax: number;
+  /** The size of a file of `ownBackups`, which this process holds in memory; absent: the usual one. */
+  readonly backupFileBytes?: number;
   /** The most that a Read may ask for. */
   readonly readBytesMax: number;
   /** The longest that a Read may wait at the end of the log. */
@@ -206,7 +208,12 @@ export class LogService implements Clients {
     this.admin = new AdminRequests(node, this.#access, indexKind);
     this.offload = new OffloadRequests(node, this.#access, store ?? null);
     this.backups = new BackupRequests(node, this.#access, requestTimeout);
-    this.ownBackups = new BackupRequests(node, { refusal: () => null }, requestTimeout);
+    this.ownBackups = new BackupRequests(
+      node,
+      { refusal: () => null },
+      requestTimeout,
+      options.backupFileBytes,
+    );
     this.#readiness = new Readiness({ status, catchUp });
   }
 

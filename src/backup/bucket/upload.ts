@@ -91,7 +91,7 @@ export interface BucketBackupOptions {
   readonly random: () => string;
   /** Called with the bytes that were received; resolves when more may come. */
   readonly received?: (bytes: number, head: BackupHead) => Promise<void>;
-  /** The size of a full segment. */
+  /** The size of a full file. It must be that of the stream, and may differ from that of earlier backups. */
   readonly segmentBytes?: number;
 }
 
@@ -123,6 +123,13 @@ export async function takeBackup(options: BucketBackupOptions): Promise<TakenBac
 type FileFacts = Required<Pick<BucketFile, "isFull" | "hasTopics" | "compacts">> & {
   readonly end: LogPoint;
 };
+
+/** What a node with an archive sends before its base. */
+interface ArchiveHead {
+  summary: ArchivedFile | null;
+  /** Each checkpoint is uploaded as it comes, because it may be large. It gets its `end` from the base. */
+  readonly earlier: BucketFile[];
+}
 
 const ARCHIVED = { isFull: true, hasTopics: true, compacts: true };
 
@@ -234,7 +241,7 @@ class BackupRun {
     this.#isRewritten = false;
     this.#takeEntries();
     let parts: Uint8Array[] = [];
-    const beforeBase: ArchivedFile[] = [];
+    const archive: ArchiveHead = { summary: null, earlier: [] };
     for await (const message of open(this.#known())) {
       if (message.kind === "head") await this.#began(message.head);
       else if (message.kind === "bytes") {
@@ -242,10 +249,9 @@ class BackupRun {
         if (this.#head !== null) await received?.(message.bytes.length, this.#head);
       } else if (message.kind === "file") {
         const file = { name: message.file.name, bytes: freeze(concat(parts)) };
-        if (/\.(summary|earlier)$/.test(file.name)) beforeBase.push(file);
-        else await this.#take(file, beforeBase);
-        if (this.#mayLackTombstone) return null;
         parts = [];
+        await this.#take(file, archive);
+        if (this.#mayLackTombstone) return null;
       }
     }
     await this.#endSegment(false);
@@ -260,13 +266,19 @@ class BackupRun {
     return { key, backup, ...this.#written };
   }
 
-  /** `beforeBase` has the summary and the earlier checkpoints if the node has an archive. */
-  async #take({ name, bytes }: ArchivedFile, beforeBase: readonly ArchivedFile[]): Promise<void> {
+  async #take(file: ArchivedFile, archive: ArchiveHead): Promise<void> {
+    const { name, bytes } = file;
+    if (name.endsWith(".summary")) {
+      archive.summary = file;
+      return;
+    }
     // This member has not archived anything yet, unlike the last one.
-    if (beforeBase.length === 0 && this.#summary !== null)
+    if (archive.summary === null && this.#summary !== null)
       [this.#files, this.#summary] = [[], null];
     try {
-      if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, beforeBase);
+      if (name.endsWith(".earlier"))
+        archive.earlier.push(await this.#upload(name, bytes, { ...ARCHIVED, end: LOG_START }));
+      else if (name.endsWith(".checkpoint")) await this.#takeBase(name, bytes, archive);
       else if (name.endsWith(".frames")) await this.#takeFrames(name, bytes);
       else await this.#takeSegment(name, bytes);
     } catch (error) {
@@ -317,16 +329,18 @@ class BackupRun {
   async #takeBase(
     name: string,
     bytes: Uint8Array,
-    [summary, ...earlier]: readonly ArchivedFile[],
+    { summary, earlier }: ArchiveHead,
   ): Promise<void> {
     const checkpoint = decodeCheckpoint(freeze(bytes));
     if (checkpoint === null) throw new Failure(`${name}: it cannot be read`);
     const { at, state } = checkpoint;
-    const compacts = State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
+    // Decoding the state doubles the node's tables, and only a backup without an archive needs the answer.
+    const compacts =
+      summary !== null || State.restore(PRODUCERS_MAX, at, state)?.topics.compacted.length !== 0;
     const facts = { end: at, isFull: true, hasTopics: false, compacts };
     const later = this.#files.filter((file) => isSegment(file) && file.end.index > at.index);
     const base = await this.#upload(name, bytes, facts);
-    if (summary === undefined) this.#files = [base, ...later];
+    if (summary === null) this.#files = [base, ...later];
     else await this.#takeSummary(summary, earlier, base);
     this.#noted = Math.min(this.#noted, this.#files.length);
   }
@@ -334,7 +348,7 @@ class BackupRun {
   /** Keeps the earlier frames between the node's origin and its base, if it continues them. */
   async #takeSummary(
     { name, bytes }: ArchivedFile,
-    earlier: readonly ArchivedFile[],
+    earlier: readonly BucketFile[],
     base: BucketFile,
   ): Promise<void> {
     const theirs = decodeSummary(bytes);
@@ -352,10 +366,9 @@ class BackupRun {
         Math.max(range.after, summary.origin.index) < Math.min(range.last, end.index);
       return isNeeded ? { ...file, end } : [];
     });
-    const first: BucketFile[] = [];
-    for (const file of [{ name, bytes: encodeSummary(summary) }, ...earlier])
-      first.push(await this.#upload(file.name, file.bytes, { ...ARCHIVED, end }));
-    [this.#files, this.#summary] = [[...first, base, ...frames], summary];
+    const first = await this.#upload(name, encodeSummary(summary), { ...ARCHIVED, end });
+    const checkpoints = [...earlier.map((file) => ({ ...file, end })), base];
+    [this.#files, this.#summary] = [[first, ...checkpoints, ...frames], summary];
   }
 
   async #takeFrames(name: string, bytes: FrozenBytes): Promise<void> {

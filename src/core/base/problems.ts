@@ -265,7 +265,7 @@ export const AGENT_PROBLEMS = {
   ),
   "limits-exceed-memory": warning(
     "it may run out of memory under load",
-    "give it more memory, or lower memory-bytes or its limits",
+    "give it more memory, or lower memory-bytes, its limits or the allowed size of messages",
   ),
   "few-descriptors": warning(
     "it has too few file descriptors for all its connections",

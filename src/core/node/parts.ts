@@ -217,7 +217,13 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   });
   const appends = new Appends(options, replica, diskGuard, clocks, forwarding, expiry, offloading);
   const { requestsWaitingMax } = options;
-  const fetches: Fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects);
+  const fetches: Fetches = new Fetches(
+    replica,
+    output,
+    requestsWaitingMax,
+    offloading.objects,
+    options.gatheredBytesMax,
+  );
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupTimeout);
   const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);

@@ -242,9 +242,10 @@ export class ProducerTable {
       this.#byKey.delete(keyOf(this.#oldest()));
     }
     const { offset, count } = spanOf(head) ?? head;
-    const batches = before?.epoch === epoch ? before.batches.slice(1 - BATCHES_REMEMBERED) : [];
+    const earlier = before?.epoch === epoch ? before.batches.slice(1 - BATCHES_REMEMBERED) : [];
     const batch: StampedBatch = { sequence, count, index, term, offset, producer: key, epoch };
-    batches.push(batch);
+    // PERF: `push` would reserve room for 16 more batches in each producer.
+    const batches = earlier.concat([batch]);
     // Kafka's producers have at most five batches in flight.
     if (!isKafka(id)) this.#recent.push(batch);
     const partition = partitionOf(head);

@@ -181,3 +181,23 @@ test("the doctor finds that an offloaded object of the newest backup is gone", a
   await expect.poll(doctor).toContain(": 1 [offloaded-objects-missing]");
   await stop(agent);
 }, 300_000);
+
+test("a node with little memory writes small files, and does not send them again", async () => {
+  const s3 = await serveS3();
+  const [port] = await findFreePorts(1);
+  write("small.key", OLD_KEY);
+  const node = `agent --node-name n1 --data-dir small --rpc-port ${port} --bootstrap --allow-everyone`;
+  const backups = `--backup-to ${BUCKET} --backup-every 10s --backup-key-file small.key`;
+  const agent = start(`${node} ${backups} --memory-bytes 256M`.split(" "), { cwd });
+  await agent.says(/became-leader/);
+  await run(`produce --addr 127.0.0.1:${port} --plaintext`, `${"x".repeat(100_000)}\n`.repeat(80));
+  await agent.says(/"endOffset":80,.*"endOffset":80,"files":0,/s);
+  await stop(agent);
+  const sizes = await Promise.all(
+    s3.store.puts.map(async (key) => (await s3.store.get(key))?.length ?? 0),
+  );
+  expect(Math.max(...sizes) / 2 ** 20).toSatisfy((mib: number) => mib >= 2 && mib < 3.1);
+  expect(await run(`backup verify ${BUCKET} --key-file small.key`)).toMatch(
+    /offsets 0 to 80, .* 4 files, .*: whole/,
+  );
+}, 120_000);

@@ -85,6 +85,7 @@ export class Fetches {
   readonly #objects: Pick<ObjectReader, "read">;
   readonly #output: AnswerOutput;
   readonly #openMax: number;
+  readonly #gatheredBytesMax: number;
   readonly #open = new Map<RequestId, Fetch>();
   /** Answered, and kept for the fetch that continues them. */
   readonly #kept = new Map<RequestId, Fetch>();
@@ -100,7 +101,9 @@ export class Fetches {
     output: AnswerOutput,
     openMax: number,
     objects: Pick<ObjectReader, "read">,
+    gatheredBytesMax: number = GATHERED_BYTES_MAX,
   ) {
+    this.#gatheredBytesMax = gatheredBytesMax;
     this.#objects = objects;
     this.#output = output;
     this.#source = source;
@@ -209,7 +212,7 @@ export class Fetches {
       (bytes >= request.bytesMax ||
         reads >= READS_MAX ||
         now >= fetch.dueAt ||
-        this.#gatheredBytes - bytes > GATHERED_BYTES_MAX);
+        this.#gatheredBytes - bytes > this.#gatheredBytesMax);
     const wave: PlannedRead[] = [];
     const waveMax = Math.min(reads, READS_MAX - reads, SIDE_BY_SIDE_MAX - this.#pendingReads);
     let bytesLeft = request.bytesMax - bytes;

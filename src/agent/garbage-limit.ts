@@ -1,0 +1,72 @@
+// Collects garbage before it fills a small node's memory. V8 lets freed buffers pile up to 64 MiB and
+// more, whatever the process may use, and the C library keeps most of such a peak.
+
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { collectableBytesMax } from "./idle-memory.ts";
+
+const POLL_MS = 20;
+/** The heap and the buffers may take this share of the memory. The program and fragmentation need the rest. */
+const USED_SHARE_MAX = 0.4;
+/** If more than that is alive, this share may become garbage between two full collections. */
+const GARBAGE_SHARE_MIN = 1 / 24;
+
+export interface Heap {
+  usage(): { readonly heapBytes: number; readonly bufferBytes: number };
+  /** A minor collection takes about a millisecond, but frees only what was short-lived. */
+  collect(type: "minor" | "major"): void;
+}
+
+export class GarbageLimit {
+  readonly #heap: Heap;
+  readonly #memoryBytes: number;
+  readonly #heapBytesMax: number;
+  /** The least use since the last full collection. */
+  #liveBytes = 0;
+
+  constructor(heap: Heap, memoryBytes: number, electionTimeoutMs: number) {
+    this.#heap = heap;
+    this.#memoryBytes = memoryBytes;
+    this.#heapBytesMax = collectableBytesMax(electionTimeoutMs);
+  }
+
+  poll(): void {
+    if (!this.#isExceeded()) return;
+    this.#heap.collect("minor");
+    if (!this.#isExceeded()) return;
+    this.#heap.collect("major");
+    const { heapBytes, bufferBytes } = this.#heap.usage();
+    this.#liveBytes = heapBytes + bufferBytes;
+  }
+
+  #isExceeded(): boolean {
+    const { heapBytes, bufferBytes } = this.#heap.usage();
+    const usedBytes = heapBytes + bufferBytes;
+    this.#liveBytes = Math.min(this.#liveBytes, usedBytes);
+    return (
+      heapBytes <= this.#heapBytesMax &&
+      usedBytes > USED_SHARE_MAX * this.#memoryBytes &&
+      usedBytes > this.#liveBytes + GARBAGE_SHARE_MIN * this.#memoryBytes
+    );
+  }
+}
+
+/** Limits the garbage of this process until it ends. */
+export function limitGarbage(memoryBytes: number, electionTimeoutMs: number): void {
+  const limit = new GarbageLimit(ownHeap(), memoryBytes, electionTimeoutMs);
+  setInterval(() => limit.poll(), POLL_MS).unref();
+}
+
+export function ownHeap(): Heap {
+  setFlagsFromString("--expose-gc");
+  // Otherwise freed buffers would still count right after a collection.
+  setFlagsFromString("--no-concurrent-array-buffer-sweeping");
+  const gc: (options?: { type: "minor" }) => void = runInNewContext("gc");
+  return {
+    usage() {
+      const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+      return { heapBytes, bufferBytes };
+    },
+    collect: (type) => (type === "minor" ? gc({ type }) : gc()),
+  };
+}
