@@ -40,7 +40,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
   },
   footprint: {
-    what: "the memory of one and of three nodes with 256 MB under a small team's load; needs kcat",
+    what: "the memory of one and of three nodes with 256 MB under a small team's load, with all features on, and with large messages; needs kcat",
     load: async () => (await import("./footprint/footprint.ts")).runFootprintBench,
     parts: async () => Object.keys((await import("./footprint/footprint.ts")).FOOTPRINT_PARTS),
   },

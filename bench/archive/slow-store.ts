@@ -1,10 +1,11 @@
-// As much of S3 as offloading uses, on a folder and in a thread of its own. It delays each request,
+// As much of S3 as offloading and backups use, on a folder and in a thread of its own. It delays each request,
 // and counts them.
 
 import { once } from "node:events";
 import {
   createReadStream,
   createWriteStream,
+  existsSync,
   mkdtempSync,
   readdirSync,
   rmSync,
@@ -25,7 +26,8 @@ const COUNTS = ["puts", "gets", "others", "kib"] as const;
 export type StoreCounts = Record<(typeof COUNTS)[number], number>;
 
 export interface SlowStore {
-  /** For an agent. */
+  readonly endpoint: string;
+  /** For an agent that offloads. */
   readonly flags: readonly string[];
   counts(): StoreCounts;
 }
@@ -44,8 +46,10 @@ export async function withSlowStore<Result>(
   });
   try {
     const [port] = await once(worker, "message");
+    const endpoint = `http://127.0.0.1:${port}`;
     return await work({
-      flags: ["--offload-to", "s3://bench", "--s3-endpoint", `http://127.0.0.1:${port}`],
+      endpoint,
+      flags: ["--offload-to", "s3://bench", "--s3-endpoint", endpoint],
       counts: () => Object.fromEntries(COUNTS.map((name, at) => [name, shared[at]])) as StoreCounts,
     });
   } finally {
@@ -70,10 +74,12 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
     count("kib", statSync(file).size / 1024);
   }
   if (method !== "GET") return response.end();
+  if (!existsSync(file))
+    return response.writeHead(404).end("<Error><Code>NoSuchKey</Code></Error>");
   const { size } = statSync(file);
   const [start = 0, last = size] = request.headers.range?.match(/\d+/g)?.map(Number) ?? [];
   const end = Math.min(last, size - 1);
-  response.writeHead(206, {
+  response.writeHead(request.headers.range === undefined ? 200 : 206, {
     "content-range": `bytes ${start}-${end}/${size}`,
     "content-length": end + 1 - start,
   });

@@ -19,7 +19,11 @@ export class SmallAgents {
   addresses: string[] = [];
   brokers: string[] = [];
   readonly warnings: string[] = [];
+  /** How many scheduled backups the agents have finished. */
+  backups = 0;
   readonly #command: string;
+  /** The command line of each agent. */
+  #launches: (readonly [program: string, words: readonly string[]])[] = [];
   readonly #children: ChildProcess[] = [];
   readonly #cgroups: string[] = [];
 
@@ -29,30 +33,32 @@ export class SmallAgents {
   }
 
   /** `cgroup` is a directory with the memory controller, in which this process may create cgroups. */
-  async start(count: number, cgroup: string | undefined): Promise<void> {
+  async start(count: number, cgroup: string | undefined, flags: readonly string[]): Promise<void> {
     const certificates = certificateFolder(this.folder);
     await createMissingCertificates(certificates);
     this.addresses = await freeAddresses(2 * count);
     this.brokers = this.addresses.splice(count);
     const peers = this.addresses.map((address, nth) => `n${nth + 1}=${address}`).join();
-    const ready = this.brokers.map((broker, nth) => {
+    this.#launches = this.brokers.map((broker, nth) => {
       const name = `n${nth + 1}`;
       const words = [
         ...[this.#command, "agent", "--node-name", name, "--peers", peers, "--kafka-addr", broker],
         ...["--data-dir", path.join(this.folder, name), "--certs-dir", certificates],
+        ...flags,
       ];
       if (cgroup === undefined)
-        return this.#spawn(process.execPath, [...words, `--memory-bytes=${MEMORY_BYTES}`]);
+        return [process.execPath, [...words, `--memory-bytes=${MEMORY_BYTES}`]];
       const own = this.#limit(path.join(cgroup, `cairn-bench-${process.pid}-${name}`));
-      return this.#spawn("sh", [
-        "-c",
-        'echo $$ > "$0/cgroup.procs" && exec "$@"',
-        own,
-        process.execPath,
-        ...words,
-      ]);
+      const script = 'echo $$ > "$0/cgroup.procs" && exec "$@"';
+      return ["sh", ["-c", script, own, process.execPath, ...words]];
     });
-    await Promise.all(ready);
+    await this.restart();
+  }
+
+  /** Kills the agents that run, and starts all of them. */
+  async restart(): Promise<void> {
+    await this.#kill();
+    await Promise.all(this.#launches.map((launch) => this.#spawn(...launch)));
   }
 
   #limit(cgroup: string): string {
@@ -70,6 +76,7 @@ export class SmallAgents {
     this.#children.push(child);
     createInterface(child.stdout as NodeJS.ReadableStream).on("line", (line) => {
       if (WARNINGS.test(line)) this.warnings.push(line);
+      if (line.includes('"backup-stored"')) this.backups++;
     });
     return Promise.race([once(child, "message"), once(child, "exit")]);
   }
@@ -83,11 +90,11 @@ export class SmallAgents {
         new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1],
       );
     });
-    return Math.max(...sizes) / 1024;
+    return Math.max(0, ...sizes) / 1024;
   }
 
-  /** Runs a command of `cairn` against the agents. */
-  async run(...words: string[]): Promise<void> {
+  /** Runs a command of `cairn` against the agents, and returns its output. */
+  async run(...words: string[]): Promise<string> {
     const file = (name: string) => path.join(certificateFolder(this.folder), name);
     const tls = [
       "--tls-ca-file",
@@ -97,17 +104,23 @@ export class SmallAgents {
       "--tls-key-file",
       file("root-client-key.pem"),
     ];
-    await promisify(execFile)(process.execPath, [
+    const { stdout } = await promisify(execFile)(process.execPath, [
       this.#command,
       ...words,
       "--addr",
       this.addresses.join(),
       ...tls,
     ]);
+    return stdout;
+  }
+
+  async #kill(): Promise<void> {
+    for (const child of this.#children.splice(0))
+      if (child.kill("SIGKILL")) await once(child, "exit");
   }
 
   async end(): Promise<void> {
-    for (const child of this.#children) if (child.kill("SIGKILL")) await once(child, "exit");
+    await this.#kill();
     for (const cgroup of this.#cgroups.splice(0)) rmdirSync(cgroup);
   }
 }
