@@ -72,8 +72,8 @@ test(
         expect(await doctor()).toMatch(/^(?!.*limits-exceed-memory).*no faults/s);
         await ask("topics configure images --record-bytes-max 70M");
       }
-      await agent.says(/messages of 70 MiB.*limits-exceed-memory/);
       expect(await doctor()).toMatch(/messages of 70 MiB, but has 256 MiB \[limits-exceed-memory]/);
+      await agent.says(/messages of 70 MiB.*limits-exceed-memory/);
       agent.child.kill();
       await agent.ended;
     }

@@ -120,8 +120,11 @@ export class Checkup {
       within(BUCKET_MS_MAX, this.#backups?.demand()),
     ]);
     const problems = [...this.#watchedProblems()];
-    if (!isDeepStrictEqual(problems, this.#watched) || this.#backupMs() !== this.#setup.backupMs)
-      this.#report();
+    const hasChanged =
+      !isDeepStrictEqual(problems, this.#watched) ||
+      this.#backupMs() !== this.#setup.backupMs ||
+      this.#shortfallOf(this.#parts.host.survey?.() ?? null) !== this.#messageShortfall;
+    if (hasChanged) this.#report();
     const { version, config } = this.#parts;
     const findings = this.findings(allows);
     if (!this.#backups?.isPending) return { version, findings };
@@ -229,12 +232,17 @@ export class Checkup {
       yield { what: "retention-only-default", detail: "retention-bytes" };
   }
 
-  /** Logs a shortfall when it begins or changes. Only the open log knows the limits of the topics. */
-  #checkMessageSize({ messageBytesMax }: Survey): void {
-    const { config, telemetry } = this.#parts;
-    const allowedBytes = Math.max(messageBytesMax, config.recordBytesMax);
-    const batchBytes = config.limits["batch-bytes"] || allowedBytes;
-    const shortfall = messageShortfall(config.memory, Math.min(allowedBytes, batchBytes));
+  /** Compares the largest allowed message with the memory. Only the open log knows the limits of the topics. */
+  #shortfallOf(survey: Survey | null): string | null {
+    const { memory, limits, recordBytesMax } = this.#parts.config;
+    const allowedBytes = Math.max(survey?.messageBytesMax ?? 0, recordBytesMax);
+    return messageShortfall(memory, Math.min(allowedBytes, limits["batch-bytes"] || allowedBytes));
+  }
+
+  /** Logs a shortfall when it begins or changes. */
+  #checkMessageSize(survey: Survey | null): void {
+    const { telemetry } = this.#parts;
+    const shortfall = this.#shortfallOf(survey);
     if (shortfall === this.#messageShortfall) return;
     this.#messageShortfall = shortfall;
     if (shortfall === null) return;
@@ -278,7 +286,7 @@ export class Checkup {
     const { host, users } = this.#parts;
     const survey = host.survey?.() ?? null;
     this.#watched = [...this.#watchedProblems()];
-    if (survey !== null) this.#checkMessageSize(survey);
+    this.#checkMessageSize(survey);
     const problems: Record<string, string> = {};
     for (const { what, detail = "" } of this.#ownProblems(survey))
       problems[what] = problems[what] ? `${problems[what]}, ${detail}` : detail;
