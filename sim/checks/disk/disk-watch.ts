@@ -269,8 +269,12 @@ export class DiskWatch {
       if (this.#files.get(file) === watch) continue;
       for (const { head, position, end } of watch.frames) {
         if (this.find(head.index)?.head.term === head.term) continue;
-        for (const each of this.#listeners)
-          each.destroyed?.(head, watch.bytes.subarray(position, end));
+        const frame = watch.bytes.subarray(position, end);
+        // The rename of an adoption may take effect during a crash, without completing.
+        const isAdopted = this.archive.some(([, { archived }]) =>
+          archived.some((each) => each.head.index === head.index && each.head.term === head.term),
+        );
+        for (const each of this.#listeners) each[isAdopted ? "leaves" : "destroyed"]?.(head, frame);
       }
     }
   }
