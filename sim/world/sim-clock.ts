@@ -30,7 +30,8 @@ export class SimWall {
   get now(): WallMs {
     if (this.#frozenAt !== null) return this.#frozenAt;
     const elapsedMs = Math.floor(this.#timeline.now / 1000);
-    return (WALL_AT_START_MS + elapsedMs + this.#aheadMs) as WallMs;
+    // Linux has no time before 1970.
+    return Math.max(0, WALL_AT_START_MS + elapsedMs + this.#aheadMs) as WallMs;
   }
 
   /** The clock's error, unless it stands still. */
