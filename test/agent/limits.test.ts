@@ -17,6 +17,7 @@ import {
   restBoundsOf,
   serviceBoundsOf,
 } from "../../src/agent/config/node-options.ts";
+import { MessageLimits } from "../../src/api/service/appends/message-limits.ts";
 import { CommandError } from "../../src/terminal/exit.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 
@@ -34,6 +35,20 @@ function complaintOf(flags: Record<string, unknown>): string {
 }
 
 describe("limits", () => {
+  test("let a batch decompress only to what fits into the memory", () => {
+    const unpackedWith = (flags: Record<string, unknown>) => {
+      const node = { status: () => ({ featureLevel: 4 }) as never, largestLimit: () => 0 };
+      const limits = new MessageLimits(serviceBoundsOf(load(flags)), node, {
+        now: () => 0 as never,
+      });
+      limits.refresh();
+      return Math.floor(limits.unpackedBytesMax / 2 ** 20);
+    };
+    expect(unpackedWith({})).toBe(100);
+    expect(unpackedWith({ "memory-bytes": "256M" })).toBe(32);
+    expect(unpackedWith({ "memory-bytes": "128M" })).toBe(4);
+  });
+
   test("that are not given have their defaults", () => {
     expect(load({}).limits).toEqual(DEFAULT_LIMITS);
   });

@@ -51,6 +51,8 @@ export interface MemoryShares {
   readonly backlogBytes: number;
   /** The limit of each queue that no pool counts: a link to a peer, and fetches that are not answered yet. */
   readonly queueBytes: number;
+  /** What one batch, or all batches of one turn, may decompress to. */
+  readonly unpackedBytes: number;
   /** Each thread may decompress a batch of the largest size. */
   readonly checkThreadsMax: number;
 }
@@ -85,6 +87,7 @@ export function shareMemory(givenBytes: number | null, host: HostMemory): Memory
     backupFileBytes: 2 ** Math.floor(Math.log2(part(1 / 64, 16))),
     backlogBytes: part(1 / 8, 64),
     queueBytes: part(1 / 32, 16),
+    unpackedBytes: 2 * Math.max(0, messageBytesWithin(givenBytes ?? host.bytes)),
     checkThreadsMax: Math.max(1, Math.min(4, Math.floor(sharedBytes / (1024 * MIB)))),
   };
 }

@@ -113,6 +113,11 @@ export function serviceBoundsOf(config: AgentConfig): ServiceBounds {
     // set here.
     batchBytesMax: Math.min(batchBytesMax(config), limits["batch-bytes"] || Number.MAX_VALUE),
     raisedBytesMax: limits["batch-bytes"] || BATCH_BYTES_MAX,
+    unpackedBytesMax: Math.max(
+      config.memory.unpackedBytes,
+      batchBytesMax(config),
+      limits["batch-bytes"],
+    ),
     requestsMax: limits.requests,
     appendBytesMax: limits["append-bytes"],
     proposedBytesMax: uncommittedBytesMaxOf(nodeOptionsOf(config)) - OWN_ENTRIES_BYTES,

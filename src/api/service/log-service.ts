@@ -554,7 +554,8 @@ export class LogService implements Clients {
   /** Only the leader knows the present limits, so only it refuses an append for its size. */
   #admit(request: AppendRequest, place: TopicPlace): AdmittedBatch | Fault {
     const unpackedBytes = this.#admission.unpackedBytes - this.#unpackedBefore;
-    if (request.gzip !== null && unpackedBytes > TURN_UNPACKED_BYTES_MAX) return TOO_MUCH_TO_UNPACK;
+    const bytesMax = Math.min(TURN_UNPACKED_BYTES_MAX, this.#options.unpackedBytesMax ?? Infinity);
+    if (request.gzip !== null && unpackedBytes > bytesMax) return TOO_MUCH_TO_UNPACK;
     const found = this.#node.partition({ name: place.name, partition: 0 });
     const settings = "code" in found ? undefined : found.settings;
     const bounds = this.limits.of(settings);

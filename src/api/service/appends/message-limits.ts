@@ -22,6 +22,8 @@ export interface BatchBounds {
 export interface NodeBounds extends BatchBounds {
   /** How far topics and the cluster can raise `batchBytesMax`; absent: not at all. */
   readonly raisedBytesMax?: number;
+  /** How much the memory allows to be decompressed at once; absent: any batch. */
+  readonly unpackedBytesMax?: number;
 }
 
 /** Kafka's limit on a batch is 1 MiB and these bytes, its offset and length. */
@@ -86,7 +88,8 @@ export class MessageLimits {
 
   /** The most that such a batch may decompress to. Compression cannot make that too large for a frame. */
   get unpackedBytesMax(): number {
-    return Math.min(this.#raisedBytesMax, MESSAGE_BYTES_MAX + SLACK_BYTES / 2);
+    const { unpackedBytesMax = Infinity } = this.#own;
+    return Math.min(this.#raisedBytesMax, MESSAGE_BYTES_MAX + SLACK_BYTES / 2, unpackedBytesMax);
   }
 
   /** The node takes a batch above its own limit only if the draft names the level that this needs. */
