@@ -12,8 +12,10 @@ test("a node that stops for damage which its next start repairs asks for that st
   trySeeds("21", (seed) => {
     const events: string[] = [];
     const observer: Observer = {
-      noticed(_, { what, facts }) {
-        if (what === "log-refused") events.push(String(facts["why"]));
+      nodeStopped(_, how) {
+        if (how.kind === "failed") events.push(how.why);
+      },
+      noticed(_, { what }) {
         if (what === "log-mended" || what === "log-refilled") events.push("repaired");
       },
     };

@@ -32,8 +32,9 @@ import { describeDifference, type Manifest } from "../../core/log/format/manifes
 import { decodeSeal, type Seal } from "../../core/log/format/seal.ts";
 import type { StoreScan } from "../../core/log/recovery/store-scan.ts";
 import { describeRefusal } from "../../core/node/node-status.ts";
+import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { archivedFrames, describeRange } from "./archived-frames.ts";
-import { describeOffsets, type LogFiles } from "./log-files.ts";
+import type { LogFiles } from "./log-files.ts";
 import type { OfflineLog } from "./offline-log.ts";
 import { tryOpening } from "./trial-opening.ts";
 
@@ -172,16 +173,12 @@ class Check {
   /** Returns the number of intact entries. */
   async #archive(): Promise<number> {
     let [count, bytes] = [0, 0];
-    const ranges: string[] = [];
-    const report = ({ status }: OfflineLog) => {
-      const what = `the archive lacks ${ranges.join(", ")}`;
-      for (const { file, position } of status.corrupt) {
-        if (file.endsWith(".archive")) this.#find("hole", file, position, what);
-      }
+    const report = ({ archiveLosses }: OfflineLog) => {
+      for (const { file, position, range } of archiveLosses)
+        this.#find("hole", file, position, `the archive lacks ${describeRange(range)}`);
     };
     try {
-      for await (const { entries, lost } of archivedFrames(this.#files, 1, report)) {
-        if (lost !== undefined) ranges.push(describeRange(lost));
+      for await (const { entries } of archivedFrames(this.#files, 1, report)) {
         count += entries.length;
         for (const { frame } of entries) bytes += frame.length;
         this.#advance(bytes);

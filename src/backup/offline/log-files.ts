@@ -247,9 +247,3 @@ export function mebibytes(bytes: number): string {
 export function filesAndBytes(files: number, bytes: number): string {
   return `${grouped(files)} ${files === 1 ? "file" : "files"}, ${mebibytes(bytes)}`;
 }
-
-/** For a range that is not empty; `endOffset` is exclusive. */
-export function describeOffsets(startOffset: number, endOffset: number): string {
-  const last = endOffset - 1;
-  return last === startOffset ? `offset ${last}` : `offsets ${startOffset} to ${last}`;
-}

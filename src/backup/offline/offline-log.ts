@@ -7,6 +7,7 @@ import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import type { Instant, LogIndex, WriteId } from "../../core/base/ids.ts";
 import type { Membership } from "../../core/entries/cluster-members.ts";
 import type { Entry, EntryHead, LogPoint, LogWrite } from "../../core/entries/entry.ts";
+import type { ArchiveLoss } from "../../core/log/archive/file-reader.ts";
 import type { ArchiveSummary, IndexRange, StartOf } from "../../core/log/archive/summary.ts";
 import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
 import { Log } from "../../core/log/log.ts";
@@ -119,6 +120,10 @@ export class OfflineLog {
   /** The ranges of the archive that are known to be lost or corrupt. */
   get archiveGaps(): readonly IndexRange[] {
     return this.#log.archiveGaps;
+  }
+
+  get archiveLosses(): readonly ArchiveLoss[] {
+    return this.#log.archiveLosses;
   }
 
   get summary(): ArchiveSummary {

@@ -1,14 +1,11 @@
 // What commands need to know about the damaged directory of a node without peers.
 
 import { OverlayDisk } from "../../adapters/disk/overlay-disk.ts";
-import { DEFAULT_PARTITION } from "../../core/base/ids.ts";
-import type { PartitionSpan } from "../../core/entries/entry.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
 import { decodeManifest } from "../../core/log/format/manifest.ts";
 import { decodeCheckpoint } from "../../core/state/checkpoint.ts";
-import type { State } from "../../core/state/state.ts";
 import { DirectoryFiles } from "./damaged-files.ts";
-import { describeOffsets } from "./log-files.ts";
 import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
 import { finish } from "./procedure.ts";
 import { readDirectory, readWhole } from "./salvage/directory.ts";
@@ -47,23 +44,6 @@ export async function isRefused(
   }
 }
 
-export interface PlacedSpan {
-  readonly topic: string;
-  readonly partition: number;
-  readonly startOffset: number;
-  /** Exclusive. */
-  readonly endOffset: number;
-}
-
-/** Leaves out the spans of deleted topics. */
-export function placeSpans({ topics }: State, spans: readonly PartitionSpan[]): PlacedSpan[] {
-  return spans.flatMap(({ id, offset, count }) => {
-    const place =
-      id === DEFAULT_PARTITION ? { topic: "default", partition: 0 } : topics.placeOf(id);
-    return place === null ? [] : { ...place, startOffset: offset, endOffset: offset + count };
-  });
-}
-
-export function describeSpan({ topic, partition, startOffset, endOffset }: PlacedSpan): string {
-  return `${topic}, partition ${partition}: ${describeOffsets(startOffset, endOffset)}`;
+export function recoverCommand(directory: string): string {
+  return `cairn recover ${quoted(directory)} --in-place`;
 }

@@ -183,6 +183,7 @@ export function addRecover(root: Command): void {
     )
     .option("--into <DIR>", "the new data directory [the chosen one's name, -recovered]")
     .option("--backup <BACKUP>", "fill the gaps of a single node from this backup")
+    .option("--config-file <FILE>", "the agent's; gives the store and keys of that backup")
     .addOption(
       new Option("--delete-old", "delete the old files that --in-place has kept").conflicts([
         "into",

@@ -51,7 +51,7 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
         try {
           return await copyAndCheck(client, target, { version, rate, signal });
         } catch (error) {
-          throw error instanceof CairnError ? withAdvice(error) : error;
+          throw await withAdvice(error, client);
         }
       }),
     );
@@ -78,8 +78,8 @@ async function backUpToBucket(
     try {
       const parts = { version, received, signal };
       return await withClient(cluster, {}, async (client) => {
-        const backup = await backUpTo(bucket, client, parts).catch((error: unknown) => {
-          throw error instanceof CairnError ? withAdvice(error) : error;
+        const backup = await backUpTo(bucket, client, parts).catch(async (error: unknown) => {
+          throw await withAdvice(error, client);
         });
         return { bucket, backup };
       });
@@ -91,11 +91,14 @@ async function backUpToBucket(
 }
 
 /** Another member's copy may be fine. */
-function withAdvice(error: CairnError): Error {
+async function withAdvice(error: unknown, client: CairnClient): Promise<unknown> {
+  if (!(error instanceof CairnError)) return error;
   const { code, message } = error;
   if (!["backup-ended", "damaged", "disk-failed", "disk-full", "not-serving"].includes(code)) {
     return error;
   }
+  const servers = await client.servers().catch(() => []);
+  if (servers.length <= 1) return error;
   return new CommandError([
     `${message} [${code}]`,
     "back up another member instead: name it with --addr",

@@ -3,7 +3,6 @@
 
 import { archivedFrames, describeRange } from "../../backup/offline/archived-frames.ts";
 import {
-  describeOffsets,
   filesAndBytes,
   type LogFiles,
   mebibytes,
@@ -23,6 +22,7 @@ import { decodeCheckpoint } from "../../core/log/format/checkpoint.ts";
 import { indexOfCheckpoint, storeFile } from "../../core/log/format/file-names.ts";
 import type { SegmentHeader } from "../../core/log/format/segment-header.ts";
 import { startOffsetIn } from "../../core/state/checkpoint.ts";
+import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { grouped, printResult } from "../../terminal/terminal.ts";
 

@@ -10,17 +10,24 @@ import { FileDisk } from "../../adapters/disk/file-disk.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
 import { type Checked, checkLog, type Finding } from "../../backup/offline/log-check.ts";
 import { filesAndBytes, mebibytes, withLogFiles } from "../../backup/offline/log-files.ts";
+import { recoverCommand } from "../../backup/offline/single-node.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../backup/offline/trial-opening.ts";
 import { describeRefusal } from "../../core/node/node-status.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, paint, printNote, printResult } from "../../terminal/terminal.ts";
+import { previewLosses } from "./salvage.ts";
 
 export interface VerifyFlags {
   readonly json?: boolean;
 }
 
 export interface RepairFlags extends VerifyFlags, ConfirmFlags {}
+
+interface Losses {
+  readonly directory: string;
+  readonly lines: readonly string[];
+}
 
 const DAMAGED =
   "the damage cannot be repaired from this directory alone: start the node, which repairs most " +
@@ -34,7 +41,7 @@ const CORRUPT_HINT = [
 
 export async function runVerify(directory: string, { json }: VerifyFlags): Promise<void> {
   const checked = await withLogFiles(directory, "verified", checkLog);
-  await print(checked, json === true);
+  await print(checked, await lossesIn(directory, checked), json === true);
   if (!isWhole(checked)) process.exitCode = EXIT.failed;
 }
 
@@ -44,10 +51,11 @@ export async function runRepair(directory: string, flags: RepairFlags): Promise<
     const identity = found.manifest?.identity;
     return [found, identity === undefined ? null : trialOptions(identity, files)] as const;
   });
-  await print(checked, flags.json === true);
+  const losses = await lossesIn(directory, checked);
+  await print(checked, losses, flags.json === true);
   const { findings } = checked;
   if (options === null || findings.some(({ level }) => level === "damage")) {
-    throw new CommandError(DAMAGED);
+    throw new CommandError(losses === null ? DAMAGED : "repair cannot correct this damage");
   }
   const unusable = findings.filter(({ level }) => level === "repair").map(({ file }) => file);
   if (unusable.length === 0 && checked.opening.length === 0) {
@@ -70,12 +78,29 @@ export async function runRepair(directory: string, flags: RepairFlags): Promise<
     await lock.release();
   }
   const after = await withLogFiles(directory, "verified", checkLog);
-  if (!isWhole(after)) throw new CommandError(["the log still has problems:", ...linesOf(after)]);
+  if (!isWhole(after))
+    throw new CommandError(["the log still has problems:", ...linesOf(after, null)]);
   printNote("repaired and verified");
 }
 
 const hasCorruptEntries = ({ findings }: Checked): boolean =>
   findings.some(({ level }) => level === "hole");
+
+/** What the damage costs a single node. Null if the node has peers, or no such damage. */
+async function lossesIn(directory: string, { findings }: Checked): Promise<Losses | null> {
+  if (!findings.some(({ level }) => level === "hole" || level === "damage")) return null;
+  const lines = await previewLosses(directory);
+  return lines && { directory, lines };
+}
+
+function describeRecovery({ directory, lines }: Losses): string[] {
+  return [
+    ...(lines.length === 0
+      ? ["No acknowledged record is lost."]
+      : ["What may be lost:", ...lines.map((line) => `  ${line}`)]),
+    `To keep every intact record, run: ${recoverCommand(directory)}`,
+  ];
+}
 
 /** Notes are normal after a crash. */
 function isWhole({ findings }: Checked): boolean {
@@ -104,15 +129,19 @@ function ignoreMissing(error: NodeJS.ErrnoException): void {
   if (error.code !== "ENOENT") throw error;
 }
 
-async function print(checked: Checked, asJson: boolean): Promise<void> {
+async function print(checked: Checked, losses: Losses | null, asJson: boolean): Promise<void> {
   const { manifest, findings, opening, ...counts } = checked;
   const facts = { whole: isWhole(checked), ...manifest?.identity, ...counts, findings, opening };
-  await printResult({ json: asJson }, facts, linesOf(checked));
+  await printResult(
+    { json: asJson },
+    { ...facts, ...(losses && { mayBeLost: losses.lines }) },
+    linesOf(checked, losses),
+  );
 }
 
 const COLOURS = { note: "dim", repair: "yellow", hole: "yellow", damage: "red" } as const;
 
-function linesOf(checked: Checked): string[] {
+function linesOf(checked: Checked, losses: Losses | null): string[] {
   const { manifest, findings, segments, entries, bytes, firstIndex, lastIndex, opening } = checked;
   const identity = manifest?.identity;
   const head =
@@ -128,7 +157,8 @@ function linesOf(checked: Checked): string[] {
       `archive: ${grouped(archive.entries)} entries in ${filesAndBytes(archive.files, archive.bytes)}`,
     );
   const start = opening.length === 0 ? [] : [`the next start corrects: ${opening.join(", ")}`];
-  const hint = hasCorruptEntries(checked) ? CORRUPT_HINT : [];
+  const withPeers = hasCorruptEntries(checked) ? CORRUPT_HINT : [];
+  const hint = losses === null ? withPeers : describeRecovery(losses);
   return [...head, ...findings.map(lineOf), ...hint, ...start, `${found} in ${size}: ${verdict}`];
 }
 

@@ -4,7 +4,6 @@
 import path from "node:path";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import type { OffloadStore } from "../../adapters/object-store/offload-store.ts";
-import { describeOffsets } from "../../backup/offline/log-files.ts";
 import { awaited, finish } from "../../backup/offline/procedure.ts";
 import { readBlocks, readDirectory } from "../../backup/offline/stored-objects.ts";
 import type { TransactionLabel } from "../../backup/offline/transaction-outcomes.ts";
@@ -14,6 +13,7 @@ import {
   type BlockRecords,
   type Directory,
 } from "../../core/offload/object-format.ts";
+import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { type DumpFlags, placeIn, printEntry, rangeOf } from "./entry-lines.ts";

@@ -9,6 +9,7 @@ export interface RecoverFlags extends ConfirmFlags, BucketFlags {
   readonly deleteOld?: boolean;
   /** Where a backup is that fills the gaps of a single node. */
   readonly backup?: string;
+  readonly configFile?: string;
   /** Which part of a log with gaps, counted from 1. */
   readonly part?: string;
   readonly json?: boolean;

@@ -174,7 +174,7 @@ export async function runRestore(
 }
 
 /** What the agent with `--config-file` would use on this machine. */
-async function flagsOfAgent({
+export async function flagsOfAgent({
   configFile,
   nodeName,
   address,

@@ -18,13 +18,15 @@ import {
   planSalvage,
   type SalvagePlan,
 } from "../../backup/offline/salvage/salvage.ts";
-import { describeSpan, isRefused, placeSpans } from "../../backup/offline/single-node.ts";
+import { isRefused } from "../../backup/offline/single-node.ts";
 import { readBackup, suspendedIn } from "../../backup/restore.ts";
 import { STREAM } from "../../backup/tar.ts";
+import { Failure } from "../../core/base/failure.ts";
 import { DEFAULT_PARTITION, type WallMs } from "../../core/base/ids.ts";
 import { nameOf } from "../../core/entries/cluster-members.ts";
 import { termAfterLoss } from "../../core/entries/founding.ts";
 import type { Identity } from "../../core/log/protocol.ts";
+import { describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
@@ -32,7 +34,7 @@ import { checkRoom, describeInPlace, lockDirectory } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
 import type { RecoverFlags } from "./recover-flags.ts";
-import { newCheck, withProgress, withSources } from "./restore.ts";
+import { flagsOfAgent, newCheck, withProgress, withSources } from "./restore.ts";
 
 /** The log's entry about the recovery lists at most this many losses. */
 const RECORDED_MAX = 1000;
@@ -51,14 +53,33 @@ export async function runSalvage(directory: string, flags: RecoverFlags): Promis
   }
 }
 
-function withBackup(
+/** What a salvage without a backup would lose. Null if this log cannot be salvaged. */
+export async function previewLosses(directory: string): Promise<readonly string[] | null> {
+  const files = await DirectoryFiles.open(directory);
+  try {
+    const plan = await showingProgress("read", files, () => finish(planSalvage(files, null)));
+    return typeof plan === "string" ? null : describeLosses(plan);
+  } catch (error) {
+    if (error instanceof Failure) return null;
+    throw error;
+  } finally {
+    await files.close();
+  }
+}
+
+async function withBackup(
   flags: RecoverFlags,
   use: (backup: FillingBackup | null) => Promise<boolean>,
 ): Promise<boolean> {
   if (flags.backup === undefined) return use(null);
   if (flags.backup === STREAM)
     throw new CommandError("--backup is read several times, so it must be a file", EXIT.usage);
-  return withSources(flags.backup, flags, null, async ({ source, again }) => {
+  const { configFile } = flags;
+  const store = {
+    ...(configFile === undefined ? {} : await flagsOfAgent({ configFile })),
+    ...flags,
+  };
+  return withSources(flags.backup, store, null, async ({ source, again }) => {
     const reading = readBackup(withProgress("verified the backup", source), newCheck());
     const { manifest, check } = await finish(reading);
     const { instanceId } = manifest;

@@ -23,6 +23,7 @@ import {
 } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
 import { type Entry, LOG_START, type LogPoint, type SegmentDigest } from "../entries/entry.ts";
+import type { ArchiveLoss } from "./archive/file-reader.ts";
 import type { MergerEvent } from "./archive/merger.ts";
 import {
   type Absence,
@@ -389,6 +390,10 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
 
   get archiveGaps(): readonly IndexRange[] {
     return this.#parts?.archive.gaps ?? [];
+  }
+
+  get archiveLosses(): readonly ArchiveLoss[] {
+    return this.#parts?.archive.reader.losses ?? [];
   }
 
   get hasSealed(): boolean {

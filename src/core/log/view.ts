@@ -4,6 +4,7 @@
 import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Micros, WallMs } from "../base/ids.ts";
 import type { Entry, LogPoint, SegmentDigest } from "../entries/entry.ts";
+import type { ArchiveLoss } from "./archive/file-reader.ts";
 import type { Absence, ArchiveSummary, IndexRange } from "./archive/summary.ts";
 import type { LogRoom, LogStatus, SpaceFigures, WantedEntries } from "./protocol.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
@@ -85,6 +86,8 @@ export interface LogView {
   readonly wanted: WantedEntries | null;
   /** The ranges that peers must send to the archive, ascending. A lost start is the last one. */
   readonly archiveGaps: readonly IndexRange[];
+  /** The records in damaged archive files. */
+  readonly archiveLosses: readonly ArchiveLoss[];
   /** Whether there is anything to scrub. */
   readonly hasSealed: boolean;
   /** How often all sealed segments were scrubbed. */

@@ -128,9 +128,14 @@ const KEEP_DIRECTORY =
  * A start repairs most damage that a running node or a tool finds. And a start that is refused may
  * have met one wrong read.
  */
-export const START_AGAIN: string =
+const START_AGAIN =
   "start the node again: it repairs most damage with the help of the other members; " +
   `if two starts in a row are refused, ${KEEP_DIRECTORY}`;
+
+/** For those who do not know whether the node has peers, or know that it has none. */
+export function withoutStartAgain(why: string): string {
+  return why.replace(`; ${START_AGAIN}`, "");
+}
 
 const REMEDIES = { replace: KEEP_DIRECTORY, upgrade: "run the newer build" } as const;
 

@@ -45,6 +45,7 @@ import {
   MACHINE_LOST,
   nodeStatus,
   stopReasonOf,
+  withoutStartAgain,
 } from "./node-status.ts";
 import type { OffloadStatus } from "./offload/status.ts";
 import { OutputDraft } from "./output.ts";
@@ -319,7 +320,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   /** The directory cannot be used. The node ends at once, without closing its log. */
   #stopWith(what: string, reason: StopReason, why: string): void {
     this.#lifecycle.phase = "refused";
-    this.#output.notice("error", what, { why });
+    this.#output.notice("error", what, { why: withoutStartAgain(why) });
     this.#output.stopped({ kind: "failed", reason, why });
   }
 

@@ -9,6 +9,7 @@ import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 
 const AWAY = { code: "store-unavailable", object: "o", what: "away" } as const;
+const DAMAGED = { code: "damaged", file: "o", position: 0, what: "a bit" } as const;
 
 /** Each partition seems to have nine offloaded records. */
 async function setUp() {
@@ -41,15 +42,22 @@ test("searches by time run side by side, and are answered in order", async () =>
   expect(most).toBe(16);
 });
 
-test("a Fetch reports a bad object only at the end of its wait", async () => {
+test.each([
+  ["a store that is away", AWAY, 1, ERROR.kafkaStorageError],
+  ["damage that another broker may not have", DAMAGED, 3, ERROR.kafkaStorageError],
+  ["damage to the only copy", DAMAGED, 1, ERROR.corruptMessage],
+])("a Fetch reports %s only at the end of its wait", async (_, result, count, errorCode) => {
   const { service, ask } = await setUp();
-  const answer = { kind: "fetched-partitions", requestId: 1, parts: [{ nth: 0, result: AWAY }] };
+  const status = service.status();
+  const members = Array.from({ length: count }, () => status?.members[0]);
+  vi.spyOn(service, "status").mockReturnValue({ ...status, members } as never);
+  const answer = { kind: "fetched-partitions", requestId: 1, parts: [{ nth: 0, result }] };
   const asked = vi.spyOn(service.node, "ask").mockResolvedValue(answer as never);
   const topics = [
     { topic: "t", partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 99 }] },
   ];
   const { responses } = await ask(Fetch, { topics, maxWaitMs: 500, minBytes: 1 }, { version: 12 });
-  expect(responses).toMatchObject([{ partitions: [{ errorCode: ERROR.kafkaStorageError }] }]);
+  expect(responses).toMatchObject([{ partitions: [{ errorCode }] }]);
   // The timer of the wait sends its caller away.
   expect(asked.mock.calls.map(([waiter]) => waiter?.isGone)).toEqual([true]);
 });

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { runBackup } from "../../../src/cli/storage/backup.ts";
+import { runVerify } from "../../../src/cli/storage/log-verify.ts";
 import { runRecover } from "../../../src/cli/storage/recover.ts";
 import type { RecoverFlags } from "../../../src/cli/storage/recover-flags.ts";
 import { verifyBackup } from "../../../src/cli/storage/restore.ts";
@@ -157,6 +158,48 @@ test("a lost archive file is listed, and the result can be backed up", async () 
   const to = path.join(folder, "backup");
   await runBackup({ addr: address, plaintext: true, to }, "0.6.0");
   expect((await verifyBackup(to)).check.missing).toBeNull();
+});
+
+describe("damage in the archive of a running node", () => {
+  const troubleOf = async (client: CairnClient) => (await client.status()).disk?.damage ?? "";
+  const backUp = () =>
+    runBackup({ addr: address, plaintext: true, to: path.join(folder, "backup") }, "0.6.0");
+  const cutShort = (bytes: Buffer, at: number) => bytes.subarray(0, at);
+
+  test.each([
+    ["a bit", flip, /orders, partition 0: offset 5\b/],
+    ["a header", zeroHeader, /orders, partition 0: offsets 0 to \d+, or some/],
+    ["the end of a file", cutShort, /orders, partition 0: offsets 0 to \d+, or some/],
+  ])("to %s is named by a backup, the status and `log verify`", async (_, change, named) => {
+    const directory = copyOf(filled());
+    damage(directory, "orders-5.", change);
+    await runVerify(directory, {});
+    expect(process.exitCode).toBe(1);
+    process.exitCode = 0;
+    expect(printed).toMatch(/What may be lost:.*orders, partition 0: offsets? 5\b.*--in-place/s);
+    const client = await clientOf(directory, address, FEATURE_LEVEL_MAX);
+    await client.listTopics();
+    const { message } = await backUp().then(
+      () => new Error("it has succeeded"),
+      (error) => error,
+    );
+    for (const text of [message, await troubleOf(client)]) {
+      expect(text).toMatch(named);
+      expect(text).toContain("--in-place");
+    }
+    expect(`${printed}${message}${await troubleOf(client)}`).not.toMatch(/peer|member/);
+  });
+
+  test("is no longer reported after a trim of those records", async () => {
+    const directory = copyOf(filled());
+    damage(directory, "orders-5.", flip);
+    const client = await clientOf(directory, address, FEATURE_LEVEL_MAX);
+    await expect(missingIn(client, "orders")).rejects.toMatchObject({ code: "damaged" });
+    expect(await troubleOf(client)).toContain("orders");
+    await client.topic("orders").trim(6, { partition: 0 });
+    expect(await troubleOf(client)).toBe("");
+    await vi.waitFor(backUp, { timeout: 30_000 });
+  });
 });
 
 describe("a backup", () => {

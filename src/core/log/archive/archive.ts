@@ -16,7 +16,7 @@ import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { tableFile } from "../format/file-names.ts";
 import type { Pace } from "../pace.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
-import { type ArchiveDamage, FileReader } from "./file-reader.ts";
+import { FileReader, rangeOf } from "./file-reader.ts";
 import { assertChange, type Removal } from "./invariants.ts";
 import {
   type ArchiveFile,
@@ -305,11 +305,6 @@ export function* ifRoom(flow: Flow<unknown>): Flow<boolean> {
     if (!isFull(thrown)) throw thrown;
     return false;
   }
-}
-
-export function rangeOf({ file, head }: ArchiveDamage): IndexRange {
-  if (head === null) return { after: file.after, last: file.last.index };
-  return { after: (head.index - 1) as LogIndex, last: head.index };
 }
 
 export function bytesOf(files: readonly ArchiveFile[]): number {

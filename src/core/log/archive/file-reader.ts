@@ -6,7 +6,13 @@ import type { FileRange } from "../../base/disk.ts";
 import { EMPTY_BYTES, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex, PartitionId, Position } from "../../base/ids.ts";
-import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
+import {
+  type Entry,
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  type PartitionSpan,
+  spanOf,
+} from "../../entries/entry.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
@@ -26,9 +32,11 @@ import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { type FoundFrame, framesIn, scanFrames } from "./runs.ts";
+import type { IndexRange } from "./summary.ts";
 import {
   BLOCK_SLOTS,
   blockBytesOf,
+  CLOCKS,
   EXTENT_SLOTS,
   type Extent,
   isBlockOf,
@@ -81,6 +89,17 @@ export interface ArchiveDamage {
   readonly head: EntryHead | null;
 }
 
+/** What one damage costs. */
+export interface ArchiveLoss {
+  readonly file: string;
+  readonly position: Position;
+  readonly range: IndexRange;
+  /** Empty for an entry without records, and for a file whose table was not read. */
+  readonly spans: readonly PartitionSpan[];
+  /** The spans are those of the whole file, and some of their records may be intact. */
+  readonly isWholeFile: boolean;
+}
+
 interface ReadRun {
   readonly id: number;
   readonly position: Position;
@@ -106,6 +125,8 @@ export class FileReader {
   /** Tables that were rebuilt or found no room, by id, until they are written. */
   readonly unsaved = new Map<number, Uint8Array>();
   #damage: readonly ArchiveDamage[] = [];
+  /** What the files hold that must be replaced. */
+  readonly #contents = new WeakMap<ArchiveFile, readonly PartitionSpan[]>();
   /** A run of which the last read took only a part. */
   #begun: ReadRun | null = null;
 
@@ -121,6 +142,25 @@ export class FileReader {
   /** Oldest finding first. */
   get damage(): readonly ArchiveDamage[] {
     return this.#damage;
+  }
+
+  get losses(): readonly ArchiveLoss[] {
+    return this.#damage.map((damage) => {
+      const { file, position, head } = damage;
+      const spans = head === null ? (this.#contents.get(file) ?? []) : [spanOf(head) ?? []].flat();
+      const place = { file: archiveFile(file.id), position, range: rangeOf(damage) };
+      return { ...place, spans, isWholeFile: head === null };
+    });
+  }
+
+  /** Reads which records a damaged file holds, unless peers will replace it without an operator. */
+  *readContents(file: ArchiveFile): Flow<void> {
+    if (this.#contents.has(file) || this.#options.mayRepairOnline?.()) return;
+    this.#contents.set(file, []);
+    const spans = ((yield* ifReadable(this.extents(file))) ?? [])
+      .filter(({ id }) => id < CLOCKS)
+      .map(({ id, offset, endOffset }) => ({ id, offset, count: endOffset - offset }));
+    this.#contents.set(file, spans);
   }
 
   forgetDamage(isGone: (damage: ArchiveDamage) => boolean): void {
@@ -300,6 +340,7 @@ export class FileReader {
       const frames = yield* framesIn(bytes, run, pace);
       if (frames !== null) return { id, position, bytes, frames };
     }
+    yield* this.readContents(file);
     throw this.noteDamage(file, position, null);
   }
 
@@ -313,8 +354,14 @@ export class FileReader {
     if (decoded.kind === "entry" && isEntryAt(decoded.entry, index, length)) return decoded.entry;
     const header = decodeHead(bytes, 0, FRAME_LIMITS);
     const isBodyOnly = header.kind === "head" && isEntryAt(header.head, index, bytes.length);
+    if (!isBodyOnly) yield* this.readContents(file);
     throw this.noteDamage(file, position, isBodyOnly ? header.head : null);
   }
+}
+
+export function rangeOf({ file, head }: ArchiveDamage): IndexRange {
+  if (head === null) return { after: file.after, last: file.last.index };
+  return { after: (head.index - 1) as LogIndex, last: head.index };
 }
 
 function blockKey({ id }: ArchiveFile, number: number): string {

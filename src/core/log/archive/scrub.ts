@@ -85,5 +85,6 @@ export class ArchiveScrub {
           reader.noteDamage(file, size.bytes, null);
       }
     }
+    for (const { file, head } of reader.damage) if (head === null) yield* reader.readContents(file);
   }
 }

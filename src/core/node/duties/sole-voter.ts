@@ -51,8 +51,10 @@ export class SoleVoterCheckpoints implements Duty {
   }
 
   onControlEntry({ kind, index }: EntryHead): void {
-    const isVital = kind === "membership" && this.#wasAlone;
-    if (isVital || (VITAL.includes(kind) && isSoleVoter(this.#replica))) this.#vitalIndex = index;
+    // A backup leaves out damaged records only once a checkpoint has their trim.
+    const isRemedy = kind === "trim" && this.#replica.log.archiveGaps.length > 0;
+    const isVital = (VITAL.includes(kind) || isRemedy) && isSoleVoter(this.#replica);
+    if (isVital || (kind === "membership" && this.#wasAlone)) this.#vitalIndex = index;
   }
 
   alarm(now: Instant): void {

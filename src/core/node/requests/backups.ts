@@ -36,6 +36,7 @@ import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts
 import type { BackupBase, BackupPart, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { OutputDraft } from "../output.ts";
+import { describeLostRecords } from "../repair/lost-records.ts";
 import type { Replica } from "../replica.ts";
 
 /**
@@ -242,7 +243,13 @@ export class Backups implements Duty {
   #hasRead(now: Instant, session: Session, asked: RequestId, read: LogRead): void {
     if (this.#session !== session || session.asked !== asked) return;
     if (read.kind === "failed") {
-      this.#end(read.fault, "entries-unreadable");
+      const { fault } = read;
+      const lost = fault.code === "damaged" ? describeLostRecords(this.#replica) : null;
+      const isNamed = fault.code === "damaged" && lost !== null;
+      this.#end(
+        isNamed ? { ...fault, what: `${fault.what}; ${lost}` } : fault,
+        "entries-unreadable",
+      );
       return;
     }
     const { entries, through } = read;

@@ -22,11 +22,9 @@ import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Links } from "../peers/links.ts";
 import type { PeerPayload } from "../peers/wire/wire.ts";
+import { describeLostRecords } from "../repair/lost-records.ts";
 import { Download, type DownloadOptions, type SendTransfer } from "./download.ts";
 import { PeerRotation } from "./peer-rotation.ts";
-
-const HAS_GAPS =
-  "archive files are lost or corrupt; their records cannot be read here until another member has sent them; if none has them, restore a backup, or trim them, which also deletes all earlier records of their partitions";
 
 export type DownloadEnded = (now: Instant, isDone: boolean) => void;
 
@@ -65,7 +63,7 @@ export class Downloads implements Duty {
   }
 
   get trouble(): string | null {
-    return this.#hasGaps ? HAS_GAPS : null;
+    return this.#hasGaps ? describeLostRecords(this.#context.replica) : null;
   }
 
   onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
@@ -159,7 +157,8 @@ export class Downloads implements Duty {
   #report(gaps: readonly IndexRange[]): void {
     const [first] = gaps;
     if (first !== undefined && !this.#hasGaps) {
-      const facts = { gaps: gaps.length, from: first.after + 1, to: first.last, why: HAS_GAPS };
+      const why = describeLostRecords(this.#context.replica) ?? "its records were trimmed";
+      const facts = { gaps: gaps.length, from: first.after + 1, to: first.last, why };
       this.#context.output.notice("error", "archive-damaged", facts);
     }
     if (first === undefined && this.#hasGaps)

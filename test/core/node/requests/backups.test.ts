@@ -44,6 +44,7 @@ beforeEach(() => {
       return { committed: pointAt(10), ...trimmed };
     },
     log: {
+      archiveLosses: [],
       status: () => ({ storeBytes: 5000 }),
       startsAfter: 4 as LogIndex,
       get room() {

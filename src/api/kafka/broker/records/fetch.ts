@@ -125,7 +125,7 @@ class LongPoll {
   /** A partition has failed, or has more records than fit: waiting is of no use. */
   #isComplete = false;
   /** Clients repeat a fetch at once after this error, so it waits like an empty response. */
-  #hasBadObject = false;
+  #hasUnreadable = false;
 
   constructor(
     request: RequestOf<typeof Fetch>,
@@ -240,7 +240,7 @@ class LongPoll {
   }
 
   get #wantsMore(): boolean {
-    if (this.#hasBadObject) return !this.#isComplete && this.#bytes === 0;
+    if (this.#hasUnreadable) return !this.#isComplete && this.#bytes === 0;
     const bytesMin = Math.min(this.#request.minBytes, this.#bytesMax);
     return !this.#isComplete && this.#bytes < bytesMin && this.#readings.length > 0;
   }
@@ -279,7 +279,7 @@ class LongPoll {
       .filter(({ found }) => typeof found !== "number")
       .sort((a, b) => idOf(a) - idOf(b));
     do {
-      if (this.#hasBadObject) readings = readings.filter(({ found }) => typeof found !== "number");
+      if (this.#hasUnreadable) readings = readings.filter(({ found }) => typeof found !== "number");
       if (readings.length === 0) {
         await new Promise<void>((resolve) => waiter.whenDisconnected(resolve));
         break;
@@ -305,7 +305,7 @@ class LongPoll {
     if (answer.kind === "fetched-partitions")
       for (const { nth, result } of answer.parts) this.#take(readings[nth] as Reading, result);
     else if (this.#bytes > 0 && faultOf(answer) === NO_MEMORY) this.#isComplete = true;
-    else for (const reading of readings) this.#fail(reading, errorOf("read", faultOf(answer)));
+    else for (const reading of readings) this.#failWith(reading, faultOf(answer));
     if (this.#bytes === 0) this.#call.responses.release();
   }
 
@@ -314,7 +314,7 @@ class LongPoll {
       "code" in result &&
       (result.code !== "offset-out-of-range" || result.offset < result.startOffset)
     ) {
-      this.#fail(reading, errorOf("read", result));
+      this.#failWith(reading, result);
       return;
     }
     const { startOffset, endOffset } = result;
@@ -400,9 +400,18 @@ class LongPoll {
     this.#short = [];
   }
 
+  /** Clients retry a storage error in silence, which helps only if another broker can serve them. */
+  #failWith(reading: Reading, fault: Fault): void {
+    const errorCode = errorOf("read", fault);
+    const isLost = fault.code === "damaged" && this.#call.service.status()?.members.length === 1;
+    if (isLost || (errorCode === ERROR.kafkaStorageError && isOffloaded(reading))) {
+      this.#hasUnreadable = true;
+      reading.found = isLost ? ERROR.corruptMessage : errorCode;
+    } else this.#fail(reading, errorCode);
+  }
+
   #fail(reading: Reading, errorCode: number): void {
-    if (errorCode === ERROR.kafkaStorageError && isOffloaded(reading)) this.#hasBadObject = true;
-    else this.#isComplete = true;
+    this.#isComplete = true;
     reading.found = errorCode;
   }
 }
