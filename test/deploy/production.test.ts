@@ -1,16 +1,13 @@
 // The commands of docs/operate/production.md and docs/operate/runbooks.md, on three machines and an operator's computer.
 
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { connect, createServer } from "node:net";
 import path from "node:path";
-import { pipeline } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
-import { serveS3 } from "../backup/s3-server.ts";
 import { repository, useProgram } from "../e2e/program.ts";
 import { requireDriver } from "../interop/kafka/cluster.ts";
 import { type Machine, Network, whyNoMachines } from "./machines.ts";
+import { serveBucketOn, type } from "./operator.ts";
 import { blocksOf } from "./page.ts";
 import { deployFolder, fetchTool } from "./tools.ts";
 
@@ -21,28 +18,6 @@ const unit = readFileSync(path.join(deployFolder, "systemd", "cairn.service"), "
 const command = /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "";
 /** In place of `npm install`, which needs a registry. */
 const INSTALL = `ln -sfn ${repository} "$(npm root --global)/cairnlog"`;
-
-/** It does not block this process, which serves the bucket. */
-async function type(machine: Machine, ...blocks: string[]): Promise<string> {
-  const shell = machine.start(`bash -e -o pipefail -c ${quoted(blocks.join("\n"))}`);
-  // After a failure, an agent in the background keeps the output open.
-  const [code] = await once(shell.child, "exit");
-  expect(code, shell.output).toBe(0);
-  return (await shell.ended).stdout;
-}
-
-/** Serves the test's bucket on port 9000 of a machine. Machines share only /dev with this process. */
-async function serveBucketOn(machine: Machine): Promise<void> {
-  const port = Number(new URL((await serveS3()).endpoint).port);
-  const socket = `/dev/shm/cairn-bucket-${process.pid}`;
-  const relay = createServer((from) =>
-    pipeline(from, connect(port, "127.0.0.1"), from, () => undefined),
-  );
-  await once(relay.listen(socket), "listening");
-  onTestFinished(() => void relay.close());
-  const script = `net.createServer((from) => stream.pipeline(from, net.connect("${socket}"), from, () => {}))`;
-  await machine.start(`node -e '${script}.listen(9000, () => console.log("open"))'`).says(/open/);
-}
 
 /** These machines have no data disk. test/machine runs all steps under systemd. */
 const [install = "", , unpack = "", start = ""] = blocksOf("On each machine", PAGE);
