@@ -21,7 +21,7 @@ import {
 import type { Server } from "../api/proto/generated/messages.ts";
 import { RPC } from "../api/proto/rpcs.ts";
 import { Channel } from "./connection/channel.ts";
-import { type CredentialsSource } from "./connection/credentials.ts";
+import type { CredentialsSource } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
 
 type Resolver = experimental.Resolver;

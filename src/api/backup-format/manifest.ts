@@ -2,6 +2,7 @@
 // This file has its format (docs/internals/formats.md), with a checksum of its own; the other
 // files are read by src/api/backup-format/files.ts.
 
+// biome-ignore lint/style/noRestrictedImports: zod is pure, and only checks this JSON
 import { z } from "zod";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../core/base/encoding/utf8.ts";

@@ -13,7 +13,7 @@ import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { certificateFiles, clientBase } from "../../../src/agent/security/certificate-files.ts";
 import { encodeProduceRequest } from "../../../src/api/proto/log-v1.ts";
 import { Channel } from "../../../src/client/connection/channel.ts";
-import { type ClientCredentials } from "../../../src/client/connection/credentials.ts";
+import type { ClientCredentials } from "../../../src/client/connection/credentials.ts";
 import { until } from "../../until.ts";
 import { cairn, type Running, start, useFolder, useProgram } from "../program.ts";
 import { END_HEADERS, END_STREAM, frame, headerBlock, PREFACE, refused } from "./http2-frames.ts";
