@@ -100,6 +100,8 @@ export async function freeDirectory(
   const into = path.resolve(directory);
   const refusal = (why: string) => new Failure(`${named}: ${why}`, "bad-input");
   const isFree = content === "log" ? await isVacant(into) : namesIn(into).length === 0;
+  if (!isFree && content === "log" && hasLogFiles(into))
+    throw refusal("the directory has a log; move its files away, or choose another one");
   if (!isFree) throw refusal("the directory is not empty, choose another one");
   if (existsSync(into) || lstatSync(into, { throwIfNoEntry: false }) === undefined) return into;
   throw refusal("the link's target does not exist; is its volume mounted?");

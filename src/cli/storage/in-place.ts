@@ -53,6 +53,7 @@ export function describeInPlace(directory: string, isSuspended: boolean): string
     ...(isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
     `- The old files are in ${oldFolders(directory).at(-1)}. When all is well, delete them with`,
     `  ${command}`,
+    "  Until then, you can recover from them again, with --into and another --backup.",
   ];
 }
 

@@ -99,6 +99,7 @@ function describeRecovery({ directory, lines }: Losses): string[] {
       ? ["No acknowledged record is lost."]
       : ["What may be lost:", ...lines.map((line) => `  ${line}`)]),
     `To keep every intact record, run: ${recoverCommand(directory)}`,
+    ...(lines.length > 0 ? ["Add --backup BACKUP if you have one."] : []),
   ];
 }
 

@@ -113,6 +113,8 @@ async function salvage(
     : await freeDirectory(named, `--into ${named}`, "log");
   const losses = describeLosses(plan);
   for (const line of describePlan(plan, losses, flags.inPlace ? null : into)) printNote(line);
+  if (backup === null && losses.length > 0)
+    printNote("If a backup may have these records, answer no, and give it with --backup.");
   if (flags.inPlace) await discardUnfinished(directory);
   await checkRoom(into, plan.bytes);
   await confirm("Write the new log?", "nothing was written", flags);
@@ -175,7 +177,7 @@ function describeLosses({ state, gaps, hidden, notes }: SalvagePlan): string[] {
     placeSpans(state, [gap]).map((span) => {
       const isEnd = span.endOffset === topics.committedRecords(gap.id).endOffset;
       if (isEnd && notes.length > 0 && gap.id !== DEFAULT_PARTITION)
-        return `${describeSpan(span)} are skipped, in case they were used; they count as lag`;
+        return `${describeSpan(span)} are skipped, in case they were used; they count as lag until the next record`;
       return describeSpan(span);
     }),
   );
@@ -204,11 +206,11 @@ function describePlan(plan: SalvagePlan, losses: readonly string[], into: string
   return [
     `The log of ${nameOf(self.id)} is damaged${damagedFiles.length > 0 ? ", in these files:" : "."}`,
     ...damagedFiles.map((name) => `  ${name}`),
-    ...(filledCount > 0 ? [`The backup supplies ${grouped(filledCount)} entries.`] : []),
+    ...(filledCount > 0 ? [`Entries that the backup supplies: ${grouped(filledCount)}.`] : []),
     ...(losses.length === 0
       ? ["No acknowledged record is lost."]
       : ["What may be lost:", ...losses.map((what) => `  ${what}`)]),
-    "All other records keep their offsets. Open transactions are aborted.",
+    "Records keep their offsets. Open transactions are aborted.",
     into === null
       ? "A new log with a new identity replaces this one, whose files are kept."
       : `A new log with a new identity is written to ${into}. The directory above is not changed.`,

@@ -241,7 +241,7 @@ describe("a directory", () => {
     const full = await directoryOf("n2", [1]);
     await expect(recover([one], { into: full, yes: true }, () => undefined)).rejects.toMatchObject({
       reason: "bad-input",
-      message: `--into ${full}: the directory is not empty, choose another one`,
+      message: `--into ${full}: the directory has a log; move its files away, or choose another one`,
     });
   });
 });

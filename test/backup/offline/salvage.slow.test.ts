@@ -202,6 +202,19 @@ describe("damage in the archive of a running node", () => {
   });
 });
 
+test("a deleted newest segment is named", async () => {
+  const node = filled();
+  while (node.node.disk.files.filter((name) => name.endsWith(".store")).length < 2)
+    node.put("orders", `k=${"x".repeat(900)}`);
+  node.node.wait(50);
+  const directory = copyOf(node);
+  const newest = namesIn(directory, /\.store$/).at(-1) ?? "";
+  fs.rmSync(path.join(directory, newest));
+  await expect(clientOf(directory, address, FEATURE_LEVEL_MAX)).rejects.toThrow(newest);
+  await runRecover([directory], { inPlace: true, yes: true });
+  expect(printed).toContain(`in these files:\n  ${newest}\n`);
+});
+
 describe("a backup", () => {
   async function backupOf(node: ArchivedNode): Promise<string> {
     await serveS3(node.store);

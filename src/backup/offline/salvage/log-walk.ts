@@ -176,8 +176,11 @@ export class LogWalk {
     const hadNext = [...files.sizes.keys()].some(
       (name) => (names.baseOfIndex(name) ?? 0) > base || (names.baseOfSeal(name) ?? 0) >= base,
     );
+    const next = (reached + 1) as LogIndex;
+    const hasLostNext = next > base && files.sizes.has(names.indexFile(next));
+    if (hasLostNext && reached < proven) this.damagedFiles.add(names.storeFile(next));
     // A start takes this for a torn write. But if the file was shortened, offsets would be used again.
-    if (scan.isCutShort) this.damagedFiles.add(file.name);
+    else if (scan.isCutShort) this.damagedFiles.add(file.name);
     if (reached < proven || scan.isCutShort || hadNext) return { lastIndex, lostBytes: Infinity };
     return { lastIndex, lostBytes: bytes - (torn?.bytesBefore ?? bytes) };
   }

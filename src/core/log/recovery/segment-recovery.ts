@@ -144,7 +144,8 @@ export function* readSegments(facts: RecoveryFacts): Flow<ReadSegments> {
   const last = chain.at(-1);
   const scan = last?.scan ?? null;
   if (last === undefined || scan === null) {
-    throw damaged(storeFile(1 as LogIndex), 0, "the first segment is missing");
+    const first = ((facts.archiveEnd?.index ?? 0) + 1) as LogIndex;
+    throw damaged(storeFile(first), 0, "the first segment is missing");
   }
   checkEvidence(facts, last, chain, start, termRuns);
   const corruptEntries = found.filter(({ head }) => head.index > start.index);
@@ -524,9 +525,12 @@ function checkEvidence(
   const cut = state.truncateFrom ?? Number.MAX_SAFE_INTEGER;
   const durable = Math.max(state.durableIndex, cleanStop?.endIndex ?? 0, checkpoint?.at.index ?? 0);
   if (Math.min(durable, cut - 1) > point.index) {
-    const what = `ends after entry ${point.index}, but entries up to ${durable} were durable`;
-    const { store, end } = last.segment;
-    throw lostEnd(store, end, what, (point.index + 1) as LogIndex, durable as LogIndex);
+    const next = (point.index + 1) as LogIndex;
+    const { store, end, baseIndex } = last.segment;
+    const hadNext = next > baseIndex && facts.files.has(indexFile(next));
+    const missing = hadNext ? `: ${storeFile(next)} is missing` : "";
+    const what = `ends after entry ${point.index}, but entries up to ${durable} were durable${missing}`;
+    throw lostEnd(store, end, what, next, durable as LogIndex);
   }
   const sequence = Math.max(...chain.map(({ hardSequence }) => hardSequence));
   if (sequence > state.sequence || point.term > state.hardState.term) {
