@@ -68,7 +68,7 @@ async function stop() {
   while (isRunning()) await sleep(200);
 }
 
-const words = process.argv.slice(2);
+const words = process.argv.slice(2).filter((word) => word !== "-T");
 const line = words.join(" ");
 if (words[0] === "run") {
   const at = words.indexOf("cairn");

@@ -60,7 +60,7 @@ test("one node survives damage and the loss of its disk, and grows to three unde
   expect(await on(n1, ...stepsOf("Check it"))).toContain("no faults");
 
   // The scheduled backup may be older than the record.
-  const backUp = `cairn backup --to "$(sed -n 's/^backup-to: //p' etc/cairn.yaml)" --key-file backup.key \
+  const backUp = `cairn backup --to "$(backups)" --key-file backup.key \
     --s3-endpoint http://10.0.0.9:9000 --s3-credentials-dir s3`;
   await on(n1, backUp);
   await produce("damaged");
@@ -74,7 +74,7 @@ test("one node survives damage and the loss of its disk, and grows to three unde
   expect(await on(n1, "docker compose logs")).not.toContain("other members");
   const [recover = "", deleteOld = ""] = stepsOf("Files are damaged");
   expect(await answeringYes(n1, recover)).toMatch(
-    /What may be lost:\s+orders, partition \d: offset \d\s+All/,
+    /What may be lost:\s+orders, partition \d: offset \d\s+Records/,
   );
   const startNewLog = () => on(n1, `{ ${stepsOf("Start the new log")} } 2>&1`);
   expect(await startNewLog()).not.toContain("access resume");
