@@ -188,6 +188,11 @@ export async function completeMoves(directory: string): Promise<boolean> {
   return true;
 }
 
+/** Whether some files of a log are in another folder, until `completeMoves` has run. */
+export function isHalfMoved(directory: string): boolean {
+  return [FINISHED, REPLACED].some((name) => existsSync(path.join(directory, name)));
+}
+
 /** Deletes what an interrupted restore or recovery has written. Call it after `completeMoves`. */
 export function discardUnfinished(directory: string): Promise<void> {
   return remove(path.join(directory, UNFINISHED));

@@ -6,7 +6,12 @@ import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
 import { DirectoryFiles } from "../../backup/offline/damaged-files.ts";
 import { mebibytes } from "../../backup/offline/log-files.ts";
-import { completeMoves, hasLogFiles, oldFolders } from "../../backup/offline/new-directory.ts";
+import {
+  completeMoves,
+  hasLogFiles,
+  isHalfMoved,
+  oldFolders,
+} from "../../backup/offline/new-directory.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { printResult } from "../../terminal/terminal.ts";
@@ -27,6 +32,15 @@ export async function completeRecovery(directory: string): Promise<boolean> {
   if (!hasLogFiles(directory)) return false;
   const lock = await lockDirectory(directory);
   return completeMoves(directory).finally(() => lock.release());
+}
+
+/** The files that were moved would count as lost. */
+export function refuseHalfMoved(directory: string): void {
+  if (!isHalfMoved(directory)) return;
+  throw new CommandError([
+    `${directory}: a recovery or restore was interrupted while it moved files`,
+    `complete it with \`${programName()} recover ${quoted(directory)} --in-place\``,
+  ]);
 }
 
 /** Throws unless a log of this size fits at `into`, and a node then has room to take appends. */

@@ -53,6 +53,7 @@ import {
   deleteOld,
   describeInPlace,
   lockDirectory,
+  refuseHalfMoved,
 } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
@@ -107,6 +108,7 @@ export async function runRecover(
     const facts = { directory: path.resolve(directory), damaged: false };
     return printResult(flags, facts, describeInPlace(directory, false));
   }
+  for (const each of directories) refuseHalfMoved(each);
   if (others.length === 0 && flags.part === undefined && (await runSalvage(directory, flags)))
     return;
   if (flags.backup !== undefined) {

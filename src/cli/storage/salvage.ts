@@ -255,15 +255,10 @@ async function write(
   const end = { term, address: self.address, record: short, checkpoint: null };
   const fill: Parameters<typeof makeCluster>[2] = async (log) => {
     await finish(plan.copy(log));
-    return { end: { ...end, resumesAccess: keepsAccess(plan) } };
+    return { end: { ...end, resumesAccess: plan.keepsAccess } };
   };
   await makeCluster(into, identity, fill, flags.inPlace);
   return record;
-}
-
-/** Users and rules stay in force unless a change of them may be lost. */
-function keepsAccess({ state, notes }: SalvagePlan): boolean {
-  return notes.length === 0 && state.access.latest.all().mode === "on";
 }
 
 async function print(
@@ -273,7 +268,7 @@ async function print(
   flags: RecoverFlags,
 ): Promise<void> {
   const { state, self } = plan;
-  const suspended = keepsAccess(plan) ? null : suspendedIn(state);
+  const suspended = plan.keepsAccess ? null : suspendedIn(state);
   if (suspended !== null) printNote(describeSuspended(suspended));
   const objects = objectsNeededBy(state);
   const borrowed = describeBorrowed(objects);

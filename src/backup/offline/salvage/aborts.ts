@@ -1,8 +1,9 @@
 // Replaces lost abort lists (src/core/entries/abort-list.ts). From a partition's first lost list on,
 // its aborted ranges return to the state, and a leader lists them again. Intact lists supply their
-// ranges. Elsewhere, a transaction counts as aborted unless its commit marker follows without a gap.
+// ranges. Elsewhere, a transaction counts as aborted unless its commit marker follows without a gap,
+// or compaction has kept it. Compaction removes aborted records first, and markers later.
 
-import type { LogIndex, Offset, PartitionId } from "../../../core/base/ids.ts";
+import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../../core/base/ids.ts";
 import {
   byProducerAndOffset,
   decodeAbortList,
@@ -11,6 +12,7 @@ import {
 } from "../../../core/entries/abort-list.ts";
 import { bodyOf, type PartitionSpan } from "../../../core/entries/entry.ts";
 import type { AbortedRange } from "../../../core/entries/transactions.ts";
+import type { CompactionMark } from "../../../core/log/archive/summary.ts";
 import type { State } from "../../../core/state/state.ts";
 import type { PartitionRanges } from "../../../core/state/transactions/ranges.ts";
 import type { Found } from "./log-walk.ts";
@@ -49,7 +51,10 @@ interface Unlisted {
   readonly aborted: AbortedRange[];
   /** By producer: its batches in a gap of the lists that no marker has followed yet. */
   readonly open: Map<number, AbortedRange>;
+  readonly compacted: Omit<CompactionMark, "id">;
+  /** The end of its last batch, and that entry. */
   end: number;
+  index: number;
 }
 
 export class RebuiltAborts {
@@ -57,10 +62,21 @@ export class RebuiltAborts {
   readonly hidden: PartitionSpan[] = [];
   readonly #partitions = new Map<PartitionId, Unlisted>();
 
-  constructor(gaps: readonly PartitionSpan[]) {
+  constructor(gaps: readonly PartitionSpan[], marks: readonly CompactionMark[]) {
     for (const id of new Set(gaps.map(({ id }) => id))) {
       const own = gaps.filter((gap) => gap.id === id);
-      this.#partitions.set(id, { gaps: own, aborted: [], open: new Map(), end: 0 });
+      const compacted = marks.find((mark) => mark.id === id) ?? {
+        cleanTo: NO_INDEX,
+        purgedTo: NO_INDEX,
+      };
+      this.#partitions.set(id, {
+        gaps: own,
+        aborted: [],
+        open: new Map(),
+        compacted,
+        end: 0,
+        index: 0,
+      });
     }
   }
 
@@ -70,7 +86,10 @@ export class RebuiltAborts {
     const { partition: span, producerId, transaction } = head;
     const own = span && this.#partitions.get(span.id);
     if (span === undefined || own === undefined) return;
+    // A pass keeps the last batch that it reads, even if that is aborted.
+    if (head.index <= own.compacted.cleanTo) own.open.clear();
     if (span.offset > own.end) this.#hideOpen(span.id, own);
+    own.index = head.index;
     own.end = span.offset + span.count;
     const open = own.open.get(producerId);
     if (transaction === "records") {
@@ -103,7 +122,9 @@ export class RebuiltAborts {
     return { partition, open, aborted, ...(listedTo > 0 && { listedTo }) };
   }
 
-  #hideOpen(id: PartitionId, { open, aborted }: Unlisted): void {
+  #hideOpen(id: PartitionId, { open, aborted, compacted, index }: Unlisted): void {
+    // A later entry was purged, so a pass has read beyond these batches.
+    if (index < Math.min(compacted.cleanTo, compacted.purgedTo)) open.clear();
     for (const range of open.values()) {
       aborted.push(range);
       const { firstOffset: offset, endOffset } = range;

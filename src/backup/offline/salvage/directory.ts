@@ -2,7 +2,7 @@
 // is known to go, which files have its frames, and its newest readable checkpoint.
 
 import type { FrozenBytes } from "../../../core/base/encoding/bytes.ts";
-import type { LogIndex } from "../../../core/base/ids.ts";
+import type { LogIndex, NodeId } from "../../../core/base/ids.ts";
 import { decodeCopy, type Stored } from "../../../core/log/archive/manifest.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../core/log/format/checkpoint.ts";
 import * as names from "../../../core/log/format/file-names.ts";
@@ -28,6 +28,8 @@ export interface Directory {
   readonly files: DamagedFiles;
   /** Null if neither the manifest nor a segment's header is left. */
   readonly owner: Pick<SegmentHeader, "clusterId" | "instanceId"> | null;
+  /** Null without the manifest. */
+  readonly nodeName: NodeId | null;
   readonly term: number;
   /** The last entry at a clean stop; null after a crash, or if that is not known. */
   readonly stoppedAt: LogIndex | null;
@@ -65,6 +67,7 @@ export function* readDirectory(files: DamagedFiles): Procedure<Directory | null>
   return {
     files,
     owner: known?.identity ?? (yield* newestHeader(files, stores)),
+    nodeName: known?.identity.nodeName ?? null,
     term: state?.hardState.term ?? 0,
     stoppedAt,
     durableIndex,

@@ -48,6 +48,8 @@ export interface SalvagePlan {
   readonly hidden: readonly PartitionSpan[];
   /** What the state may lack, as text for people. Empty if it is exact. */
   readonly notes: readonly string[];
+  /** Users and rules stay in force unless a change of them may be lost. */
+  readonly keepsAccess: boolean;
   /** The number of entries that the backup supplies. */
   readonly filledCount: number;
   /** About the size of the new log. */
@@ -87,14 +89,15 @@ export function* planSalvage(
   });
   if (!hasState) return "no-state";
   replay.finish(read.lostBytes, walk.end);
-  const self = soleMemberOf(state, directory);
+  const self = soleMemberOf(state, directory) ?? formerSelfIn(state, directory);
   if (self === null || replay.hasLostMembers) return "members";
   if (state.featureLevel < ARCHIVE_LEVEL) return "needs-all";
   const lost = gaps.finish(read.lostBytes + walk.end.lostBytes > 0);
   const unlisted = lists.finish(state);
-  const aborts = new RebuiltAborts(unlisted);
-  if (unlisted.length > 0) yield* frames.read(walk, (found) => aborts.take(found));
   const summary = summaryOf(directory, state, read.filled?.partitions ?? new Set());
+  const aborts = new RebuiltAborts(unlisted, summary.marks);
+  if (unlisted.length > 0) yield* frames.read(walk, (found) => aborts.take(found));
+
   const { isTableStale, ignored } = replay;
   const originIndex = summary.origin.index;
   const base = baseOf(state, { gaps: lost, aborts, isTableStale, originIndex });
@@ -108,6 +111,7 @@ export function* planSalvage(
     gaps: lost,
     hidden: [...replay.hidden, ...aborts.hidden],
     notes: [...replay.notes],
+    keepsAccess: replay.notes.size === 0 && final.access.latest.all().mode === "on",
     filledCount: read.filled?.count ?? 0,
     bytes: gaps.keptBytes + base.state.length,
     *copy(to: NewLog): Procedure {
@@ -196,6 +200,12 @@ function soleMemberOf({ membership }: State, { owner }: Directory): Member | nul
   const [self, ...others] = membership.members;
   if (self === undefined || others.length > 0) return null;
   return owner === null || self.id === memberId(nameOf(self.id), owner.instanceId) ? self : null;
+}
+
+/** A recovered log begins with the member's earlier instance, and the entry with the new one may be lost. */
+function formerSelfIn({ membership }: State, { nodeName }: Directory): Member | null {
+  const [self, ...others] = membership.members;
+  return self !== undefined && others.length === 0 && nameOf(self.id) === nodeName ? self : null;
 }
 
 /** Without the archive's manifest, any tombstone may have been purged. */
