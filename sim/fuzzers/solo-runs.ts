@@ -24,6 +24,7 @@ import { RetentionRun } from "./node/retention-run.ts";
 import { SnapshotsRun } from "./node/snapshots-run.ts";
 import { ConsensusRun } from "./raft/consensus-run.ts";
 import { LeaderRun } from "./raft/lone/leader-run.ts";
+import { SalvageRun } from "./salvage/salvage-run.ts";
 import { StateRun } from "./state/state-run.ts";
 import { TransactionsRun } from "./state/transactions-run.ts";
 
@@ -62,6 +63,7 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   clocks: ["the part that keeps time", several(10, ClocksRun)],
   serf: ["Serf", (prng) => new SerfRun(prng)],
   digests: ["the comparison of digests", several(5, DigestsRun)],
+  salvage: ["the salvage of a single node", (prng) => new SalvageRun(prng)],
 };
 
 /** Independent runs of a part whose steps are cheap. */

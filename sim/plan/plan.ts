@@ -747,6 +747,7 @@ export const FUZZER_NAMES = [
   "archive",
   "transactions",
   "serf",
+  "salvage",
 ] as const;
 export type FuzzerName = (typeof FUZZER_NAMES)[number];
 

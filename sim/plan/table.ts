@@ -204,6 +204,7 @@ export const WEIGHTS = {
   "fuzz-digests":               [    0,   48,   0,    0,      0,        0,        0,       0,   0,        0],
   "fuzz-serf":                  [    0,   20,   0,    0,      0,        0,       20,       0,   0,        0],
   "fuzz-archive":               [    0,   30,   0,    0,      0,        0,        0,       0,   0,        0],
+  "fuzz-salvage":               [    0,   30,   0,    0,      0,        0,        0,       0,   0,        0],
 } as const satisfies Record<string, { readonly length: 10 }>;
 export type RowName = keyof typeof WEIGHTS;
 

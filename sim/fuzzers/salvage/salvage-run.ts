@@ -1,0 +1,136 @@
+// The fuzzer of `cairn recover` for a single node (src/backup/offline/salvage). A real node serves a
+// workload, and stops or crashes. Its files are damaged and salvaged, and a new node must serve all
+// that was intact. That node then goes on with the workload, so later salvages get salvaged logs.
+
+import type { ArchivedFile } from "../../../src/api/backup-format/source.ts";
+import { millis, type WallMs } from "../../../src/core/base/ids.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import type { NodeOptions } from "../../../src/core/node/protocol.ts";
+import type { DiskImage } from "../../world/disk-view.ts";
+import { demand } from "../expectations.ts";
+import { Audit, type Report } from "./audit.ts";
+import { copyOf, fillingOf, isRefused, planFor } from "./command.ts";
+import { Damage, framesIn, type PlacedFrame } from "./damage.ts";
+import { Model } from "./model.ts";
+import type { Situation } from "./situations.ts";
+import { drawOptions, SoleNode } from "./sole-node.ts";
+import { Survivors, type Wreck } from "./survivors.ts";
+import { startWriters, Workload } from "./workload.ts";
+
+/** The mean number of steps between two recoveries, and between two backups. */
+const RECOVER_EVERY = 60;
+const BACK_UP_EVERY = 100;
+
+export class SalvageRun {
+  readonly #prng: Prng;
+  readonly #reached: Set<Situation>;
+  readonly #options: NodeOptions;
+  #model = new Model();
+  #node: SoleNode;
+  #workload: Workload;
+  #backup: readonly ArchivedFile[] | null = null;
+  /** Counts the starts of a node, and the recoveries of this log. */
+  #starts = 0;
+  #life = 0;
+  #baseIndex = 0;
+
+  /** The run adds its situations to `reached`. */
+  constructor(prng: Prng, reached: Set<Situation> = new Set()) {
+    this.#prng = prng;
+    this.#reached = reached;
+    this.#options = drawOptions(prng);
+    this.#node = this.#start();
+    this.#workload = new Workload(prng, this.#node, this.#model, 0);
+  }
+
+  step(): void {
+    if (this.#prng.chance(1, RECOVER_EVERY)) this.end();
+    else if (this.#prng.chance(1, BACK_UP_EVERY)) this.#backup = this.#node.backUp();
+    else this.#workload.step();
+  }
+
+  end(): void {
+    const prng = this.#prng;
+    const how = prng.pick(["clean", "process", "power"] as const);
+    if (this.#workload.hasOpenTransaction) this.#reached.add("a transaction is open at the stop");
+    if (how !== "clean" && prng.chance(1, 2)) this.#workload.produceUnanswered();
+    const before = this.#node.stop(how);
+    const frames = framesIn(before);
+    this.#findUnanswered(frames);
+    const { image: after, story } = new Damage(prng, before, frames, this.#reached);
+    try {
+      this.#recover({ before, after, frames, isCleanStop: how === "clean" });
+    } catch (error) {
+      const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
+      (error as Error).message += ` (recovery ${this.#life + 1}; ${[given, ...story].join("; ")})`;
+      throw error;
+    }
+    this.#backup = null;
+  }
+
+  #recover(wreck: Omit<Wreck, "backupIndex" | "baseIndex">): void {
+    const backup = this.#backup && fillingOf(this.#backup);
+    const backupIndex = backup?.state.end.index ?? 0;
+    const plan = planFor(wreck.after, backup);
+    const isSalvaged =
+      typeof plan === "string" || plan.damagedFiles.length > 0 || isRefused(wreck.after);
+    const survivors = new Survivors({
+      ...wreck,
+      backupIndex: isSalvaged ? backupIndex : 0,
+      baseIndex: this.#baseIndex,
+    });
+    this.#noteLosses(survivors);
+    if (typeof plan === "string") {
+      const hasState = survivors.doubtIndex > 1 && survivors.stateIndex > 0;
+      demand(!hasState, "a log with a checkpoint is salvaged", plan);
+      this.#beginAgain();
+      return;
+    }
+    const wallMs = (this.#node.now + 1000) as WallMs;
+    this.#node = this.#start(isSalvaged ? copyOf(plan, this.#starts, wallMs) : wreck.after, wallMs);
+    if (isSalvaged) this.#workload.checkFenced(this.#node);
+    else startWriters(this.#node, this.#prng);
+    // The markers of open transactions are still due.
+    this.#node.wait(millis(50));
+    const lastIndex = plan.base.at.index;
+    const silent = { gaps: [], hidden: [], notes: [], lastIndex };
+    const report: Report = isSalvaged ? { ...plan, lastIndex } : silent;
+    if (!isSalvaged) this.#reached.add("a node starts without a salvage");
+    else if (this.#baseIndex > 0) this.#reached.add("a salvaged log is salvaged again");
+    if (isSalvaged) this.#baseIndex = lastIndex;
+    new Audit(this.#node, survivors, report, this.#reached).run(this.#model);
+    this.#node.backUp();
+    this.#workload = new Workload(this.#prng, this.#node, this.#model, ++this.#life);
+  }
+
+  #start(image?: DiskImage, wallMs?: number): SoleNode {
+    return new SoleNode(this.#prng.fork(`start ${this.#starts++}`), this.#options, image, wallMs);
+  }
+
+  #beginAgain(): void {
+    [this.#model, this.#life, this.#baseIndex] = [new Model(), 0, 0];
+    this.#node = this.#start();
+    this.#workload = new Workload(this.#prng, this.#node, this.#model, 0);
+  }
+
+  /** A batch without an answer may be on the disk. */
+  #findUnanswered(frames: readonly PlacedFrame[]): void {
+    for (const partition of this.#model.partitions) {
+      const batch = partition.sent.at(-1);
+      if (batch?.first !== null) continue;
+      const { producerId, sequence } = batch.draft;
+      for (const { head } of frames) {
+        const isSame = head.producerId === producerId && head.sequence === sequence;
+        if (!isSame || head.partition?.id !== partition.id) continue;
+        const first = { index: head.index, offset: head.partition.offset, isUnanswered: true };
+        batch.first = partition.add(first, batch.records);
+      }
+    }
+  }
+
+  #noteLosses({ lost, doubtIndex, tornIndex }: Survivors): void {
+    if (lost.some(({ kind }) => kind === "abort-list")) this.#reached.add("an abort list is lost");
+    if (doubtIndex < tornIndex) this.#reached.add("an entry after the checkpoint is lost");
+    if (tornIndex < Infinity) this.#reached.add("the end looks torn");
+  }
+}

@@ -1,0 +1,210 @@
+// Decides what a recovery must keep, by comparing the bytes before and after the damage. It uses no
+// code of the salvage. All accepted limits (docs/reference/failure-model.md) that depend on files are here.
+
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import {
+  type EntryHead,
+  type EntryKind,
+  FRAME_HEADER_BYTES,
+  isMarker,
+  type PartitionSpan,
+} from "../../../src/core/entries/entry.ts";
+import { decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
+import * as names from "../../../src/core/log/format/file-names.ts";
+import { INDEX_SLOT_BYTES } from "../../../src/core/log/format/index-file.ts";
+import type { DiskImage } from "../../world/disk-view.ts";
+import type { PlacedFrame } from "./damage.ts";
+import type { Fact, StoredRecord } from "./model.ts";
+
+/** What is left of a frame, from the best to the worst. */
+const REMAINS = ["all", "header", "nothing"] as const;
+type Remains = (typeof REMAINS)[number];
+
+/** The effect of these entries is in their bodies. */
+const CHANGES: readonly EntryKind[] = [
+  "topic",
+  "access",
+  "group",
+  "transaction",
+  "trim",
+  "membership",
+  "feature-level",
+];
+
+export interface Wreck {
+  readonly before: DiskImage;
+  readonly after: DiskImage;
+  readonly frames: readonly PlacedFrame[];
+  readonly isCleanStop: boolean;
+  /** The last entry of the backup that the salvage gets; 0 without one. */
+  readonly backupIndex: number;
+  /** The entries up to here are from before the last recovery, which may have changed their effects. */
+  readonly baseIndex: number;
+}
+
+export class Survivors {
+  /** An intact checkpoint or the backup has the state after this entry. */
+  readonly stateIndex: number;
+  /** The files still show a clean stop. */
+  readonly knowsEnd: boolean;
+  /** From here on the log looks like a torn write, so its entries count as never acknowledged. */
+  readonly tornIndex: number;
+  /** The first entry after `stateIndex` whose effect on the state is not known. */
+  readonly doubtIndex: number;
+  /** The entries that are not whole. */
+  readonly lost: EntryHead[] = [];
+  readonly backupIndex: number;
+  readonly #wreck: Wreck;
+  /** The lost entries, and those whose write has lost the marker with which it begins. */
+  readonly #defects: number[] = [];
+  readonly #remains = new Map<number, Remains>();
+
+  constructor(wreck: Wreck) {
+    this.#wreck = wreck;
+    this.backupIndex = wreck.backupIndex;
+    const files = [...wreck.before.keys()];
+    // Damage that has needed no salvage may still be there.
+    const checkpoints = files
+      .filter((file) => file.endsWith(".checkpoint") && this.#isSame(file))
+      .map((file) => decodeCheckpoint(freeze(wreck.before.get(file) as Uint8Array))?.at.index);
+    this.stateIndex = Math.max(wreck.backupIndex, ...checkpoints.map((index) => index ?? 0));
+    const provenIndex = Math.max(this.stateIndex, this.#compareFrames());
+    this.knowsEnd =
+      wreck.isCleanStop && this.#isSame(names.MANIFEST_FILE) && this.#isSame(names.HARD_STATE_FILE);
+    const unproven = this.#defects.filter((index) => index > provenIndex && !this.knowsEnd);
+    this.tornIndex = Math.min(...unproven);
+    const heads = new Map(
+      wreck.frames.map(({ head }) => [head.kind === "marker" ? 0 : head.index, head]),
+    );
+    let index = this.stateIndex + 1;
+    const isKnown = (head: EntryHead | undefined): boolean =>
+      head !== undefined &&
+      (this.isWhole(index) ||
+        (this.#remains.get(index) === "header" && !CHANGES.includes(head.kind)));
+    while (index < this.tornIndex && isKnown(heads.get(index))) index++;
+    this.doubtIndex = index > Math.max(...heads.keys()) ? Infinity : index;
+  }
+
+  /** Also true for an entry that the node had removed before the damage. */
+  isWhole(index: number): boolean {
+    return (this.#remains.get(index) ?? "all") === "all" && index < this.tornIndex;
+  }
+
+  /** Whether the node had removed this entry before the damage. */
+  wasRemoved(index: number): boolean {
+    return !this.#remains.has(index);
+  }
+
+  /** Whether the archive's manifest says which records compaction has kept, and no backup adds any. */
+  get knowsCompaction(): boolean {
+    return this.backupIndex === 0 && names.ARCHIVE_MANIFESTS.every((file) => this.#isSame(file));
+  }
+
+  /** Whether the state must show what this entry has done. */
+  isSure(index: number): boolean {
+    if (index <= this.stateIndex) return true;
+    return index > this.#wreck.baseIndex && this.#remains.has(index) && this.isWhole(index);
+  }
+
+  /** The values that a recovery may arrive at: the last sure one, and all later ones. */
+  possible<Value>(
+    facts: readonly Fact<Value>[],
+    first: Value,
+    isSure = (fact: Fact<Value>) => this.isSure(fact.index),
+  ): Value[] {
+    return [first, ...facts.map(({ value }) => value)].slice(facts.findLastIndex(isSure) + 1);
+  }
+
+  /** Whether damage, now or earlier, has taken a header between a record and its commit marker. */
+  hasGapInTransaction(id: number, { index }: StoredRecord): boolean {
+    const heads = this.#wreck.frames
+      .map(({ head }) => head)
+      .filter((head) => head.kind === "topic-records" && head.partition?.id === id)
+      .filter((head) => head.index >= index)
+      .filter((head) => head.index === index || this.#remains.get(head.index) !== "nothing")
+      .sort((a, b) => a.index - b.index);
+    let end = heads[0]?.partition?.offset ?? 0;
+    for (const head of heads) {
+      const { offset, count } = head.partition as PartitionSpan;
+      if (offset > end || head.index >= this.tornIndex) return true;
+      if (isMarker(head) && head.producerId === heads[0]?.producerId) return false;
+      end = offset + count;
+    }
+    return true;
+  }
+
+  /** Whether the files had the marker of the transaction with this record before the damage. */
+  hadMarker({ index }: StoredRecord): boolean {
+    const heads = this.#wreck.frames
+      .map(({ head }) => head)
+      .filter(({ kind }) => kind === "topic-records");
+    const own = heads.find((head) => head.index === index);
+    const next = heads.filter(
+      (head) => head.index > index && head.partition?.id === own?.partition?.id,
+    );
+    return next.some((head) => isMarker(head) && head.producerId === own?.producerId);
+  }
+
+  /** Returns the last entry that an intact marker, or a later segment, shows to have been durable. */
+  #compareFrames(): number {
+    const { frames, after } = this.#wreck;
+    let provenIndex = Math.max(
+      0,
+      ...[...after.keys()].map((file) => (names.baseOfStore(file) ?? 0) - 1),
+    );
+    let afterHole: string | null = null;
+    for (const frame of frames) {
+      const { file, head } = frame;
+      let remains = this.#remainsOf(frame, afterHole === file);
+      const isFound: boolean =
+        remains !== "nothing" && (afterHole !== file || this.#isVouchedFor(frame));
+      if (!isFound) remains = "nothing";
+      afterHole = isFound ? null : file;
+      if (head.kind === "marker") {
+        if (isFound) provenIndex = Math.max(provenIndex, head.index);
+        else this.#defects.push(head.index + 1);
+        continue;
+      }
+      // After a crash during a merge two files have the frame, and either may count.
+      const other = this.#remains.get(head.index) ?? "all";
+      if (REMAINS.indexOf(remains) >= REMAINS.indexOf(other))
+        this.#remains.set(head.index, remains);
+      if (remains === "all") continue;
+      this.lost.push(head);
+      this.#defects.push(head.index);
+    }
+    return provenIndex;
+  }
+
+  /** One wrong bit of a header is corrected, but only where a frame is expected. */
+  #remainsOf({ file, position, head }: PlacedFrame, isAfterHole: boolean): Remains {
+    const body = position + FRAME_HEADER_BYTES;
+    if (this.#wrongBits(file, position, body) > (isAfterHole ? 0 : 1)) return "nothing";
+    return this.#wrongBits(file, body, body + head.bodyLength) > 0 ? "header" : "all";
+  }
+
+  /** After a destroyed header, only a marker, an index or a table says where a frame begins. */
+  #isVouchedFor({ file, head }: PlacedFrame): boolean {
+    if (head.kind === "marker") return true;
+    const base = names.baseOfStore(file);
+    if (base === null) return this.#isSame(names.tableFile(names.idOfArchived(file) ?? 0));
+    const [index, at] = [names.indexFile(base), (head.index - base) * INDEX_SLOT_BYTES];
+    const slot = this.#wreck.before.get(index)?.subarray(at, at + INDEX_SLOT_BYTES) ?? [];
+    const isWritten = slot.some((byte) => byte !== 0);
+    return isWritten && this.#wrongBits(index, at, at + INDEX_SLOT_BYTES) === 0;
+  }
+
+  #isSame(file: string): boolean {
+    const bytes = this.#wreck.before.get(file);
+    return bytes !== undefined && this.#wrongBits(file, 0, bytes.length) === 0;
+  }
+
+  #wrongBits(file: string, from: number, to: number): number {
+    const [before, after] = [this.#wreck.before.get(file), this.#wreck.after.get(file)];
+    if (before === undefined || after === undefined || after.length < to) return Infinity;
+    let bits = 0;
+    for (let at = from; at < to; at++)
+      for (let xor = (before[at] ?? 0) ^ (after[at] ?? 0); xor !== 0; xor &= xor - 1) bits++;
+    return bits;
+  }
+}

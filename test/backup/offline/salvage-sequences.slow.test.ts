@@ -1,0 +1,106 @@
+// Sequences of damage and recoveries that once cost intact records.
+
+import fs from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { readPartition } from "../../../sim/fuzzers/salvage/audit.ts";
+import { copyOf, planFor } from "../../../sim/fuzzers/salvage/command.ts";
+import { framesIn } from "../../../sim/fuzzers/salvage/damage.ts";
+import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
+import { appendOf, startWriters } from "../../../sim/fuzzers/salvage/workload.ts";
+import type { DiskImage } from "../../../sim/world/disk-view.ts";
+import { runRecover } from "../../../src/cli/storage/recover.ts";
+import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
+import { millis, type WallMs } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
+import type { Control, EntryKind } from "../../../src/core/entries/entry.ts";
+import { draftOf } from "../../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../../src/core/entries/topics.ts";
+
+const place = { name: "table", partition: 0 };
+const OPTIONS = {
+  ...drawOptions(new Prng("options")),
+  segmentBytesMax: 4096,
+  cleanAfter: millis(100),
+  logSizes: { compactRecordsMin: 1, abortedRangesMax: 0 },
+};
+
+const control = (node: SoleNode, what: Control) =>
+  node.get("appended", appendOf(controlDraft(what, node.now)));
+const batchOf = (node: SoleNode, key: string) =>
+  draftOf([{ key: encodeUtf8(key), value: new Uint8Array(200).fill(65) }], node.now);
+const keysIn = (node: SoleNode) => readPartition(node, { place }).records.map(({ key }) => key);
+
+function nodeWithTopic(given: Partial<TopicSettings> = {}): SoleNode {
+  const node = new SoleNode(new Prng("node"), OPTIONS);
+  const settings = { ...TOPIC_SETTINGS, ...given };
+  control(node, {
+    kind: "topic",
+    change: { kind: "create", name: "table", partitions: 1, settings },
+  });
+  return node;
+}
+
+/** Zeroes the header of the last entry of this kind. */
+function without(image: DiskImage, kind: EntryKind): DiskImage {
+  const frames = framesIn(image).filter(({ head }) => head.kind === kind);
+  const last = frames.sort((a, b) => a.head.index - b.head.index).at(-1);
+  if (last === undefined) throw new Error(`the log has no ${kind}`);
+  const bytes = Uint8Array.from(image.get(last.file) ?? []);
+  return new Map(image).set(last.file, bytes.fill(0, last.position, last.position + 96));
+}
+
+function salvaged(image: DiskImage, nth: number, wallMs: WallMs): DiskImage {
+  const plan = planFor(image, null);
+  if (typeof plan === "string") throw new Error(`no salvage: ${plan}`);
+  return copyOf(plan, nth, wallMs);
+}
+
+test("a lost abort list hides no committed transaction whose marker compaction has removed", () => {
+  const node = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
+  for (const [key, outcome] of [
+    ["first", "commit"],
+    ["second", "commit"],
+    ["aborted", "abort"],
+  ] as const) {
+    const [writer] = startWriters(node, new Prng(key));
+    if (writer === undefined) throw new Error("there is no writer");
+    const { id, by } = writer;
+    const draft = { ...batchOf(node, key), ...by, sequence: 0, transaction: "records" } as const;
+    node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
+    const change = { kind: "end", id, by, outcome, raisesEpoch: false, commits: [] } as const;
+    control(node, { kind: "transaction", change });
+  }
+  for (let left = 40; left > 0; left--) {
+    node.get("appended", appendOf(batchOf(node, "later"), place));
+    node.wait(millis(200));
+  }
+  const image = node.stop("clean");
+  expect(framesIn(image).filter(({ head }) => head.transaction === "commit")).toEqual([]);
+  const recovered = salvaged(without(image, "abort-list"), 1, node.now);
+  const keys = keysIn(new SoleNode(new Prng("again"), OPTIONS, recovered, node.now));
+  expect([...new Set(keys)]).toEqual(["first", "second", "later"]);
+});
+
+test("a recovered log that loses its new membership is salvaged again", () => {
+  const node = nodeWithTopic();
+  node.get("appended", appendOf(batchOf(node, "kept"), place));
+  const first = salvaged(node.stop("clean"), 1, node.now);
+  const second = salvaged(without(first, "membership"), 2, node.now);
+  expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, node.now))).toEqual(["kept"]);
+});
+
+test("a directory whose files are half moved is not recovered into another one", async () => {
+  const folder = fs.mkdtempSync(path.join(tmpdir(), "cairn-half-moved-"));
+  onTestFinished(() => fs.rmSync(folder, { recursive: true }));
+  const [data, into] = [path.join(folder, "data"), path.join(folder, "new")];
+  fs.mkdirSync(path.join(data, ".replaced"), { recursive: true });
+  const node = nodeWithTopic();
+  node.get("appended", appendOf(batchOf(node, "kept"), place));
+  for (const [name, bytes] of node.stop("clean"))
+    fs.writeFileSync(path.join(data, name.endsWith(".store") ? ".replaced" : "", name), bytes);
+  await expect(runRecover([data], { into, yes: true })).rejects.toThrow("--in-place");
+  expect(fs.existsSync(into)).toBe(false);
+});

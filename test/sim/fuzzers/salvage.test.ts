@@ -1,0 +1,80 @@
+// The salvage fuzzer reaches its situations, and its checker refuses losses that are nearly excused.
+
+import { describe, expect, test } from "vitest";
+import { Audit, type Report } from "../../../sim/fuzzers/salvage/audit.ts";
+import { framesIn } from "../../../sim/fuzzers/salvage/damage.ts";
+import { Model, type Partition } from "../../../sim/fuzzers/salvage/model.ts";
+import { SalvageRun } from "../../../sim/fuzzers/salvage/salvage-run.ts";
+import { SITUATIONS, type Situation } from "../../../sim/fuzzers/salvage/situations.ts";
+import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
+import { Survivors } from "../../../sim/fuzzers/salvage/survivors.ts";
+import { Workload } from "../../../sim/fuzzers/salvage/workload.ts";
+import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
+import { millis, type Offset } from "../../../src/core/base/ids.ts";
+import { Prng } from "../../../src/core/base/prng.ts";
+
+test("seeds pass, and reach every situation", () => {
+  const reached = new Set<Situation>();
+  for (let seed = 1; seed <= 40 && reached.size < SITUATIONS.length; seed++) {
+    const fuzzer = ["the salvage", (prng: Prng) => new SalvageRun(prng, reached)] as const;
+    expect(runSolo(`${seed}`, 400, [fuzzer]), `seed ${seed}`).toBeNull();
+  }
+  expect(SITUATIONS.filter((each) => !reached.has(each))).toEqual([]);
+}, 120_000);
+
+describe("the checker", () => {
+  type Harm = "body" | "header" | "header and index";
+
+  /** Damages the `nth` batch of a partition. `check` pretends that a node lacks the batches `lacking`. */
+  function damaged(how: "clean" | "process", nth: number, harm: Harm) {
+    const [prng, model] = [new Prng("checker"), new Model()];
+    const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
+    const node = new SoleNode(prng, options);
+    const workload = new Workload(prng, node, model, 0);
+    const partition = model.partitions[0] as Partition;
+    const indexes = () => [...new Set(partition.records.map(({ index }) => index))];
+    while (indexes().length < 5) workload.produce();
+    for (let left = 3; left > 0; left--) workload.commit();
+    const before = node.stop(how);
+    const frames = framesIn(before);
+    const frame = frames.find(({ head }) => head.index === indexes()[nth] && head.partition);
+    const { file = "", position = 0 } = frame ?? {};
+    const from = position + (harm === "body" ? 96 : 0);
+    const bytes = Uint8Array.from(before.get(file) ?? []).fill(0xee, from, from + 4);
+    const after = new Map(before).set(file, bytes);
+    if (harm === "header and index") after.delete(file.replace("store", "index"));
+    const wreck = { before, after, frames, isCleanStop: how === "clean" };
+    const survivors = new Survivors({ ...wreck, backupIndex: 0, baseIndex: 0 });
+    return (lacking: number[], { isListed = true, endOffset = partition.end } = {}) => {
+      const lost = partition.records.filter(({ index }) =>
+        lacking.includes(indexes().indexOf(index)),
+      );
+      const { id } = partition;
+      const gaps = lost.map(({ offset }) => ({ id, offset: offset as Offset, count: 1 }));
+      const report: Report = { gaps: isListed ? gaps : [], hidden: [], notes: [], lastIndex: 0 };
+      new Audit(node, survivors, report, new Set()).checkRecords(partition, {
+        startOffset: 0 as Offset,
+        endOffset: endOffset as Offset,
+        records: partition.records.filter((record) => !lost.includes(record)),
+      });
+    };
+  }
+
+  test.each(["body", "header", "header and index"] as const)(
+    "lets a damaged %s cost no later write",
+    (harm) => {
+      damaged("clean", 1, harm)([1]);
+      expect(() => damaged("clean", 1, harm)([1, 2])).toThrow("an intact record is kept");
+    },
+  );
+
+  test("demands that a loss is listed, also after a crash", () => {
+    const check = damaged("process", 4, "header");
+    expect(() => check([4], { isListed: false })).toThrow("a lost record is in a listed gap");
+  });
+
+  test("takes only the last write before a crash for torn", () => {
+    const check = damaged("process", 4, "header");
+    expect(() => check([4], { endOffset: 4 })).toThrow("no offset is used twice");
+  });
+});
