@@ -107,12 +107,7 @@ export function makeCommand(): Command {
     .option("--seeds <count>", "run the fuzzers, then this number of seeds", parseCount)
     .addOption(rare("--from <seed>", "the first seed of --seeds").argParser(parseWhole).default(1))
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
-    .option(
-      "--profile <name>",
-      `which faults: ${PROFILES.join(", ")}`,
-      parseProfile,
-      DEFAULT_PROFILE,
-    )
+    .option("--profile <name>", PROFILES.join(", "), parseProfile, DEFAULT_PROFILE)
     .option("--plan <file>", "run a plan file, such as scenarios/*/*.json")
     .option("--mutant <name>", "add this bug to the code, and find a seed that detects it")
     .addOption(rare("--replay <dir>", "replay the recordings of `cairn agent --record`"))
