@@ -88,7 +88,8 @@ export class Audit {
     const { id, place, records, isCompacted } = partition;
     const { startOffset, endOffset } = found;
     const read = new Set(found.records.map(({ offset }) => offset));
-    const stored = new Map(records.map((record) => [record.offset, record]));
+    const known = [...partition.trimmed, ...records];
+    const stored = new Map(known.map((record) => [record.offset, record]));
     for (const { offset, key, value } of found.records) {
       const own = stored.get(offset);
       demand(own?.key === key && own.value === value, "a record is at its offset", place, offset);
@@ -132,7 +133,8 @@ export class Audit {
     demand(endOffset >= used, "no offset is used twice", place, { used, endOffset });
     partition.ends = [{ index: this.#report.lastIndex, value: endOffset }];
     partition.hadGaps ||= this.#report.gaps.some((gap) => gap.id === id);
-    partition.records = records.filter(({ offset }) => read.has(offset));
+    partition.trimmed = known.filter(({ offset }) => offset < startOffset);
+    partition.records = known.filter(({ offset }) => read.has(offset));
   }
 
   /** Whether a missing record has a reason, and the operator was told. */
@@ -145,9 +147,16 @@ export class Audit {
     if (!survivors.isWhole(index) && (isCompacted || index > survivors.backupIndex)) {
       const isListed =
         isIn(this.#report.gaps, id, offset) || (id === 0 && index >= survivors.doubtIndex);
-      demand(isListed, "a lost record is in a listed gap", place, record, this.#report.gaps);
+      const isSupplied = transaction !== undefined && index <= survivors.backupIndex;
+      demand(
+        isListed || isSupplied,
+        "a lost record is in a listed gap",
+        place,
+        record,
+        this.#report.gaps,
+      );
       this.#reached.add("a record is lost");
-      return true;
+      if (isListed) return true;
     }
     // The trim or deletion that has removed it is lost.
     if (survivors.wasRemoved(index) && survivors.doubtIndex < Infinity)

@@ -41,6 +41,8 @@ export class Partition {
   hadGaps = false;
   /** Ascending. */
   records: StoredRecord[] = [];
+  /** Those before the start at the last recovery. They return if their trim is lost. */
+  trimmed: StoredRecord[] = [];
   starts: Fact<number>[] = [];
   /** No new record may get an offset below these. */
   ends: Fact<number>[] = [];

@@ -81,8 +81,7 @@ export class SalvageRun {
     });
     this.#noteLosses(survivors);
     if (typeof plan === "string") {
-      const hasState = survivors.doubtIndex > 1 && survivors.stateIndex > 0;
-      demand(!hasState, "a log with a checkpoint is salvaged", plan);
+      demand(!survivors.mustSalvage, "a log with a checkpoint is salvaged", plan);
       this.#beginAgain();
       return;
     }

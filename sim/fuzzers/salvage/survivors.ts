@@ -1,7 +1,7 @@
 // Decides what a recovery must keep, by comparing the bytes before and after the damage. It uses no
 // code of the salvage. All accepted limits (docs/reference/failure-model.md) that depend on files are here.
 
-import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { freeze, getU64, viewOf } from "../../../src/core/base/encoding/bytes.ts";
 import {
   type EntryHead,
   type EntryKind,
@@ -88,6 +88,12 @@ export class Survivors {
   /** Also true for an entry that the node had removed before the damage. */
   isWhole(index: number): boolean {
     return (this.#remains.get(index) ?? "all") === "all" && index < this.tornIndex;
+  }
+
+  /** Whether a checkpoint has the state, and the files show that it is that of this member. */
+  get mustSalvage(): boolean {
+    const isOfEarlierInstance = this.stateIndex <= this.#wreck.baseIndex;
+    return this.stateIndex > 0 && (!isOfEarlierInstance || this.#isSame(names.MANIFEST_FILE));
   }
 
   /** Whether the node had removed this entry before the damage. */
@@ -184,13 +190,14 @@ export class Survivors {
   }
 
   /** After a destroyed header, only a marker, an index or a table says where a frame begins. */
-  #isVouchedFor({ file, head }: PlacedFrame): boolean {
+  #isVouchedFor({ file, position, head }: PlacedFrame): boolean {
     if (head.kind === "marker") return true;
     const base = names.baseOfStore(file);
     if (base === null) return this.#isSame(names.tableFile(names.idOfArchived(file) ?? 0));
     const [index, at] = [names.indexFile(base), (head.index - base) * INDEX_SLOT_BYTES];
-    const slot = this.#wreck.before.get(index)?.subarray(at, at + INDEX_SLOT_BYTES) ?? [];
-    const isWritten = slot.some((byte) => byte !== 0);
+    // A power loss may have left anything in a slot.
+    const slot = this.#wreck.before.get(index)?.subarray(at, at + INDEX_SLOT_BYTES);
+    const isWritten = slot?.length === INDEX_SLOT_BYTES && getU64(viewOf(slot), 4) === position;
     return isWritten && this.#wrongBits(index, at, at + INDEX_SLOT_BYTES) === 0;
   }
 
