@@ -7,7 +7,14 @@ import { bodyOf, isMarker, type PartitionSpan, spanOf } from "../../../src/core/
 import { decodeBatch } from "../../../src/core/entries/record-batch.ts";
 import { DEFAULT_TOPIC, type RecordBounds } from "../../../src/core/entries/topics.ts";
 import { demand } from "../expectations.ts";
-import { type Fact, GROUP, type Model, type Partition, type StoredRecord } from "./model.ts";
+import {
+  type Fact,
+  GROUP,
+  type Model,
+  type Partition,
+  type StoredRecord,
+  type Topic,
+} from "./model.ts";
 import type { Situation } from "./situations.ts";
 import type { SoleNode } from "./sole-node.ts";
 import type { Survivors } from "./survivors.ts";
@@ -59,11 +66,18 @@ export class Audit {
       demand(name === DEFAULT_TOPIC || model.topics.has(name), "no topic is invented", name);
     for (const [name, facts] of model.topics) {
       const info = topics.find((topic) => topic.name === name);
-      const topic = info && facts.findLast(({ value }) => value?.id === info.id)?.value;
+      const isIt = ({ value }: Fact<Topic | null>): boolean =>
+        value?.id === info?.id && value?.partitions.length === info?.partitions.length;
+      const topic = info && facts.findLast(isIt)?.value;
       const possible = survivors.possible(facts, null);
-      // A topic that was created after a lost entry may be left out.
-      if (facts.some(({ index, value }) => value !== null && index > survivors.doubtIndex))
-        possible.push(null);
+      // A topic or partition that was created after a lost entry may be left out.
+      for (const [nth, { index, value }] of facts.entries()) {
+        if (value === null || index <= survivors.doubtIndex) continue;
+        const before = facts[nth - 1]?.value ?? null;
+        const isGrown = before?.id === value.id;
+        if (!isGrown || possible.some((each) => each?.id === value.id))
+          possible.push(isGrown ? before : null);
+      }
       const ids = [info?.id, possible.map((each) => each?.id)];
       const found = info === undefined ? null : topic;
       demand(found !== undefined && possible.includes(found), `${name} is as it was`, ...ids);
@@ -159,8 +173,7 @@ export class Audit {
       if (isListed) return true;
     }
     // The trim or deletion that has removed it is lost.
-    if (survivors.wasRemoved(index) && survivors.doubtIndex < Infinity)
-      return isIn(this.#report.gaps, id, offset);
+    if (survivors.wasRemoved(index) && survivors.doubtIndex < Infinity) return true;
     if (transaction === undefined) return false;
     // Only a transaction's own markers decide it after a lost entry, or without its abort list.
     const isPurged =

@@ -9,8 +9,10 @@ import {
   isMarker,
   type PartitionSpan,
 } from "../../../src/core/entries/entry.ts";
+import { SLOT_BYTES } from "../../../src/core/log/archive/table.ts";
 import { decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
 import * as names from "../../../src/core/log/format/file-names.ts";
+import { FRAME_ALIGNMENT } from "../../../src/core/log/format/frame.ts";
 import { INDEX_SLOT_BYTES } from "../../../src/core/log/format/index-file.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import type { PlacedFrame } from "./damage.ts";
@@ -193,7 +195,10 @@ export class Survivors {
   #isVouchedFor({ file, position, head }: PlacedFrame): boolean {
     if (head.kind === "marker") return true;
     const base = names.baseOfStore(file);
-    if (base === null) return this.#isSame(names.tableFile(names.idOfArchived(file) ?? 0));
+    if (base === null) {
+      const table = this.#wreck.after.get(names.tableFile(names.idOfArchived(file) ?? 0));
+      return table !== undefined && hasRow(table, head.index, position);
+    }
     const [index, at] = [names.indexFile(base), (head.index - base) * INDEX_SLOT_BYTES];
     // A power loss may have left anything in a slot.
     const slot = this.#wreck.before.get(index)?.subarray(at, at + INDEX_SLOT_BYTES);
@@ -214,4 +219,14 @@ export class Survivors {
       for (let xor = (before[at] ?? 0) ^ (after[at] ?? 0); xor !== 0; xor &= xor - 1) bits++;
     return bits;
   }
+}
+
+/** Searches the bytes, whose blocks and checksums do not matter here. */
+function hasRow(table: Uint8Array, index: number, position: number): boolean {
+  const view = viewOf(table);
+  for (let at = 0; at + SLOT_BYTES <= table.length; at += 4) {
+    const isThere = view.getUint32(at + 32) * FRAME_ALIGNMENT === position;
+    if (isThere && getU64(view, at + 8) === index) return true;
+  }
+  return false;
 }

@@ -17,6 +17,7 @@ import type { Request, SoleNode } from "./sole-node.ts";
 
 const TOPICS = ["orders", "clicks", "table", "scratch"];
 const COMPACTED = "table";
+const PARTITIONS_MAX = 3;
 const WEIGHTS = {
   append: 10,
   produce: 8,
@@ -25,6 +26,7 @@ const WEIGHTS = {
   commit: 3,
   trim: 1,
   changeTopic: 1,
+  addPartition: 1,
   changeUser: 1,
   churn: 1,
   rest: 2,
@@ -54,7 +56,7 @@ export class Workload {
     this.#model = model;
     this.#life = life;
     this.#usesDefault = prng.chance(1, 4);
-    const calm = { changeTopic: 0, changeUser: 0, churn: 0, rest: 0 };
+    const calm = { changeTopic: 0, addPartition: 0, changeUser: 0, churn: 0, rest: 0 };
     this.#weights = prng.chance(1, 4) ? { ...WEIGHTS, ...calm } : WEIGHTS;
     const { mode } = node.access;
     if (mode !== "on") this.#changeAccess({ act: mode === "off" ? "enable" : "resume" });
@@ -158,6 +160,14 @@ export class Workload {
     if (this.#model.topic(name) === null && this.#prng.chance(1, 2)) this.#create(name);
   }
 
+  addPartition(): void {
+    const name = this.#prng.pick(TOPICS);
+    const known = this.#model.topic(name)?.partitions ?? [];
+    if (known.length === 0 || known.length === PARTITIONS_MAX) return;
+    const change = { kind: "configure", name, partitions: known.length + 1, settings: {} } as const;
+    this.#noteTopic(name, this.#control({ kind: "topic", change }).index, known);
+  }
+
   changeUser(): void {
     const user = this.#prng.pick(["ann", "bob"]);
     const value = this.#model.users.get(user)?.at(-1)?.value !== true;
@@ -189,8 +199,7 @@ export class Workload {
 
   #create(name: string): Partition[] {
     if (this.#model.topic(name) !== null) this.#delete(name);
-    const isCompacted = name === COMPACTED;
-    const cleanup = isCompacted ? "compact" : "delete";
+    const cleanup = name === COMPACTED ? "compact" : "delete";
     const settings = { ...TOPIC_SETTINGS, retentionMs: null, cleanup, tombstoneMs: 100 } as const;
     const change = {
       kind: "create",
@@ -198,10 +207,14 @@ export class Workload {
       partitions: this.#prng.between(1, 2),
       settings,
     } as const;
-    const { index } = this.#control({ kind: "topic", change });
+    return this.#noteTopic(name, this.#control({ kind: "topic", change }).index, []);
+  }
+
+  #noteTopic(name: string, index: number, known: readonly Partition[]): Partition[] {
     const [info] = this.#node.get("topics", { kind: "read-topics", names: [name] }).topics;
     const partitions = (info?.partitions ?? []).map(
-      ({ id }, partition) => new Partition(id, { name, partition }, isCompacted),
+      ({ id }, partition) =>
+        known[partition] ?? new Partition(id, { name, partition }, name === COMPACTED),
     );
     note(this.#model.topics, name, { index, value: { id: info?.id ?? 0, partitions } });
     return partitions;
