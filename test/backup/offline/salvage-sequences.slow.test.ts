@@ -12,7 +12,7 @@ import { appendOf, startWriters } from "../../../sim/fuzzers/salvage/workload.ts
 import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { runRecover } from "../../../src/cli/storage/recover.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
-import { millis, type WallMs } from "../../../src/core/base/ids.ts";
+import { millis, type Offset, type WallMs } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import type { Control, EntryKind } from "../../../src/core/entries/entry.ts";
@@ -43,13 +43,14 @@ function nodeWithTopic(given: Partial<TopicSettings> = {}): SoleNode {
   return node;
 }
 
-/** Zeroes the header of the last entry of this kind. */
-function without(image: DiskImage, kind: EntryKind): DiskImage {
+/** Destroys the header or the body of the last entry of this kind. */
+function without(image: DiskImage, kind: EntryKind, part = "header"): DiskImage {
   const frames = framesIn(image).filter(({ head }) => head.kind === kind);
   const last = frames.sort((a, b) => a.head.index - b.head.index).at(-1);
   if (last === undefined) throw new Error(`the log has no ${kind}`);
   const bytes = Uint8Array.from(image.get(last.file) ?? []);
-  return new Map(image).set(last.file, bytes.fill(0, last.position, last.position + 96));
+  const from = last.position + (part === "header" ? 0 : 96);
+  return new Map(image).set(last.file, bytes.fill(0xee, from, from + 8));
 }
 
 function salvaged(image: DiskImage, nth: number, wallMs: WallMs): DiskImage {
@@ -84,12 +85,28 @@ test("a lost abort list hides no committed transaction whose marker compaction h
   expect([...new Set(keys)]).toEqual(["first", "second", "later"]);
 });
 
-test("a recovered log that loses its new membership is salvaged again", () => {
-  const node = nodeWithTopic();
-  node.get("appended", appendOf(batchOf(node, "kept"), place));
-  const first = salvaged(node.stop("clean"), 1, node.now);
-  const second = salvaged(without(first, "membership"), 2, node.now);
-  expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, node.now))).toEqual(["kept"]);
+test.each(["header", "body"])(
+  "a recovered log is salvaged without the %s of its membership",
+  (part) => {
+    const node = nodeWithTopic();
+    node.get("appended", appendOf(batchOf(node, "kept"), place));
+    const first = salvaged(node.stop("clean"), 1, node.now);
+    const second = salvaged(without(first, "membership", part), 2, node.now);
+    expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, node.now))).toEqual(["kept"]);
+  },
+);
+
+test("a damaged checkpoint that only backups need counts as damage", () => {
+  const node = new SoleNode(new Prng("node"), { ...OPTIONS, cleanAfter: millis(60_000) });
+  for (let left = 40; left > 0; left--) node.get("appended", appendOf(batchOf(node, "trimmed")));
+  control(node, { kind: "trim", startOffset: 39 as Offset });
+  node.wait(millis(1000));
+  const image = node.stop("clean");
+  expect(planFor(image, null)).toMatchObject({ damagedFiles: [] });
+  const [start = ""] = [...image.keys()].filter((name) => name.endsWith(".checkpoint")).sort();
+  const damaged = new Map(image).set(start, new Uint8Array(100));
+  expect(planFor(damaged, null)).toMatchObject({ damagedFiles: [start], gaps: [] });
+  new SoleNode(new Prng("again"), OPTIONS, salvaged(damaged, 1, node.now), node.now).backUp();
 });
 
 test("a directory whose files are half moved is not recovered into another one", async () => {

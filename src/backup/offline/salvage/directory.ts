@@ -77,6 +77,22 @@ export function* readDirectory(files: DamagedFiles): Procedure<Directory | null>
   };
 }
 
+/**
+ * Without an archive, a trimmed log needs the checkpoint at its start for backups, although it opens
+ * without it. Returns that file if it is lost.
+ */
+export function* lostStart({ files, archive, bases, stoppedAt }: Directory): Procedure<string[]> {
+  const fileBefore = (base: number): string => names.checkpointFile((base - 1) as LogIndex);
+  const [first = 1] = bases;
+  if (first === 1 || (archive?.files.length ?? 0) > 0) return [];
+  const file = fileBefore(first);
+  if (files.sizes.has(file)) return decodeCheckpoint(yield* readWhole(files, file)) ? [] : [file];
+  // A crash may have interrupted the deletion of the segments before a later start.
+  const mayStartLater =
+    stoppedAt === null && bases.some((base) => files.sizes.has(fileBefore(base)));
+  return mayStartLater || archive !== null ? [] : [file];
+}
+
 /** No bytes if the file is missing. */
 export function* readWhole(files: DamagedFiles, file: string): Procedure<FrozenBytes> {
   const bytes = files.sizes.get(file) ?? 0;

@@ -47,6 +47,7 @@ export class Replay {
   readonly #state: State;
   /** The last lost entry that may have changed the state; 0 if there is none. */
   #lostIndex = 0;
+  #recoveredIndex = -1;
   /** The kinds of the lost entries. "unknown" stands for any. */
   readonly #lostKinds = new Set<EntryKind>();
   /** For each partition without a record since a loss: how many offsets that may have had. */
@@ -65,10 +66,12 @@ export class Replay {
   }
 
   take({ head, entry, lostBytes }: Found): void {
+    if (head.kind === "recovered") this.#recoveredIndex = head.index;
     if (head.index <= this.#state.end.index) return;
     if (head.index > this.#state.end.index + 1) this.#skip(head.index - 1, lostBytes, head);
     if (entry === null && !BODILESS.includes(head.kind)) {
-      this.hasLostMembers ||= head.kind === "membership";
+      // The membership that follows a recovery has one member.
+      this.hasLostMembers ||= head.kind === "membership" && head.index !== this.#recoveredIndex + 1;
       this.#lose(head.index, head.kind, `entry ${head.index}: a change of the kind "${head.kind}"`);
     }
     if (this.isTableStale) this.#takeAfterLoss(head);

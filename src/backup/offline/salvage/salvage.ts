@@ -20,7 +20,7 @@ import type { Procedure } from "../procedure.ts";
 import { ListGaps, RebuiltAborts } from "./aborts.ts";
 import { BackupFill } from "./backup-fill.ts";
 import { baseOf } from "./base.ts";
-import { type DamagedFiles, type Directory, readDirectory } from "./directory.ts";
+import { type DamagedFiles, type Directory, lostStart, readDirectory } from "./directory.ts";
 import { Gaps } from "./gaps.ts";
 import { type Found, LogWalk, type TakeFound } from "./log-walk.ts";
 import { Replay } from "./replay.ts";
@@ -40,7 +40,7 @@ export interface SalvagePlan {
   /** The state with which the new log begins, and its checkpoint. */
   readonly state: State;
   readonly base: Checkpoint;
-  /** Empty if every durable frame is intact. */
+  /** Empty if every durable frame is intact, and backups have their checkpoint. */
   readonly damagedFiles: readonly string[];
   /** The lost offsets. In a compacted topic, and at the end of a partition, some may have had no record. */
   readonly gaps: readonly PartitionSpan[];
@@ -107,7 +107,7 @@ export function* planSalvage(
     self,
     state: final,
     base,
-    damagedFiles: [...walk.damagedFiles],
+    damagedFiles: [...walk.damagedFiles, ...(yield* lostStart(directory))],
     gaps: lost,
     hidden: [...replay.hidden, ...aborts.hidden],
     notes: [...replay.notes],
