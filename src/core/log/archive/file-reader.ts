@@ -254,7 +254,7 @@ export class FileReader {
     const length = Math.min(blockBytes, tableBytesOf(file, this.blockSlots) - position);
     for (let looks = 0; looks < 2 && !this.unsaved.has(file.id); looks++) {
       const block = yield* readOrNone(tableFile(file.id), position, length);
-      if (isBlockOf(block, file, number)) return block;
+      if (isBlockOf(block, file, number, this.blockSlots)) return block;
     }
     const table = this.unsaved.get(file.id) ?? (yield* this.#rebuild(file));
     return table.slice(position, position + length);
@@ -378,7 +378,7 @@ function blocksOf(file: ArchiveFile, blockSlots: number): BlockFile {
         position,
         Math.min(length, tableBytesOf(file, blockSlots) - position),
       ),
-    isIntact: (block, number) => isBlockOf(block, file, number),
+    isIntact: (block, number) => isBlockOf(block, file, number, blockSlots),
   };
 }
 

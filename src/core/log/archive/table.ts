@@ -113,8 +113,16 @@ function blockCrc(block: Uint8Array, { id, digest }: ArchiveFile, number: number
   return crc32c(block, (digest ^ (id << 16) ^ number) >>> 0, CRC_BYTES);
 }
 
-export function isBlockOf(block: Uint8Array, file: ArchiveFile, number: number): boolean {
-  return block.length > CRC_BYTES && readU32(block, 0) === blockCrc(block, file, number);
+export function isBlockOf(
+  block: Uint8Array,
+  file: ArchiveFile,
+  number: number,
+  blockSlots: number,
+): boolean {
+  const blockBytes = blockBytesOf(blockSlots);
+  const length = Math.min(blockBytes, tableBytesOf(file, blockSlots) - number * blockBytes);
+  const isWhole = block.length > CRC_BYTES && block.length === length;
+  return isWhole && readU32(block, 0) === blockCrc(block, file, number);
 }
 
 /** Adds the frame that begins at `at` to a digest. The order of frames does not matter. */
