@@ -13,27 +13,31 @@ const UNREADABLE = 0xff;
 /** How Linux reports a bad sector, or a checksum of the file system that does not match. */
 const DAMAGE_CODES = ["EIO", "EBADMSG", "EUCLEAN"];
 
+type ReadFully = typeof readFully;
+
 export class DirectoryFiles implements DamagedFiles {
   readonly sizes: ReadonlyMap<string, number>;
   /** Called with the number of bytes after each read. */
   onRead: (bytes: number) => void = () => undefined;
   readonly #directory: string;
+  readonly #readFully: ReadFully;
   /** One file is open at a time. */
   #open: { readonly name: string; readonly handle: FileHandle } | null = null;
 
-  private constructor(directory: string, sizes: ReadonlyMap<string, number>) {
+  private constructor(directory: string, sizes: ReadonlyMap<string, number>, read: ReadFully) {
+    this.#readFully = read;
     this.#directory = directory;
     this.sizes = sizes;
   }
 
   /** The caller holds the directory's lock. */
-  static async open(directory: string): Promise<DirectoryFiles> {
+  static async open(directory: string, read: ReadFully = readFully): Promise<DirectoryFiles> {
     const sizes = new Map<string, number>();
     for (const name of (await readdir(directory)).sort()) {
       const found = name.startsWith(".") ? null : await stat(path.join(directory, name));
       if (found?.isFile()) sizes.set(name, found.size);
     }
-    return new DirectoryFiles(directory, sizes);
+    return new DirectoryFiles(directory, sizes, read);
   }
 
   get bytes(): number {
@@ -55,12 +59,12 @@ export class DirectoryFiles implements DamagedFiles {
     this.#open ??= { name, handle: await open(path.join(this.#directory, name), "r") };
     const { fd } = this.#open.handle;
     this.onRead(length);
-    const whole = await readFully(fd, position, length).catch(nullIfDamaged);
+    const whole = await this.#readFully(fd, position, length).catch(nullIfDamaged);
     if (whole !== null) return freeze(whole);
     const bytes = new Uint8Array(length).fill(UNREADABLE);
     for (let at = 0; at < length; ) {
       const part = Math.min(length - at, BLOCK_BYTES - ((position + at) % BLOCK_BYTES));
-      bytes.set((await readFully(fd, position + at, part).catch(nullIfDamaged)) ?? [], at);
+      bytes.set((await this.#readFully(fd, position + at, part).catch(nullIfDamaged)) ?? [], at);
       at += part;
     }
     return freeze(bytes);
