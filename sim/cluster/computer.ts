@@ -122,6 +122,7 @@ export class SimComputer extends SimServer implements Computer {
   retentionMs: number | undefined = undefined;
   /** The settings of the cluster in its configuration, from the next start on. */
   firstSettings: SettingChanges | undefined = undefined;
+  followsSettings = false;
   declaredTopics: NodeOptions["declaredTopics"] = undefined;
   /** From the next start on, its hellos report commits that no other node has. */
   overstatesCommits = false;
@@ -613,6 +614,7 @@ function nodeOptionsOf(
     clusterId,
     retentionMs,
     firstSettings,
+    followsSettings,
     declaredTopics,
     isRolledBack,
     place,
@@ -637,6 +639,7 @@ function nodeOptionsOf(
     ...bounds,
     ...(retentionMs === undefined ? {} : { retentionMs }),
     ...(firstSettings && { firstSettings }),
+    ...(followsSettings && { followsSettings }),
     ...(declaredTopics && { declaredTopics }),
     isCopy: isRolledBack,
     name,

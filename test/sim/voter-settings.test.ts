@@ -97,6 +97,41 @@ describe.each(SEEDS)("seed %s", (seed) => {
     });
   });
 
+  test("a lone voter that follows its settings raises a retention before it deletes", async () => {
+    await runScript({ seed, options, nodes: 1 }, async (tools) => {
+      const { cluster, node, send } = tools;
+      const n0 = node("n0") as SimComputer;
+      /** Starts it after all records have become older than five seconds. */
+      const startWith = async (firstSettings: SimComputer["firstSettings"]) => {
+        await cluster.kill("n0");
+        await sleep(8000);
+        Object.assign(n0, { firstSettings, followsSettings: true });
+        await cluster.restart("n0");
+        await sleep(2000);
+      };
+      const stateOf = () => n0.host?.survey?.()?.settings;
+      const trims = () => n0.host?.status().recordsTrimmed;
+      await startWith({ "topic-retention-ms": 5000, "topic-partitions": 2 });
+      await send(
+        { kind: "append" },
+        { kind: "create-topic", topic: 0, retentionMs: 0 },
+        { kind: "topic-append", topic: 0, partition: 0, times: 20, bytes: 1000 },
+      );
+      await startWith(HOUR);
+      expect(stateOf()).toMatchObject({ ...HOUR, "topic-partitions": null });
+      expect(trims()).toBe(0);
+
+      // A value that stays the same does not undo what an operator has set.
+      await send({ kind: "change-settings", changes: { "topic-retention-ms": 7_200_000 } });
+      await startWith(HOUR);
+      expect(stateOf()).toMatchObject({ "topic-retention-ms": 7_200_000 });
+      expect(tools.logged("setting-ignored")).toHaveLength(1);
+
+      await startWith({ "topic-retention-ms": 5000 });
+      expect(trims()).toBe(20);
+    });
+  });
+
   test("the retention of default needs a majority, and then applies under any leader", async () => {
     const shorten = (node: number, atMs: number) =>
       ({ kind: "shorten-retention", node, atMs, retentionMs: 300, downMs: 10 }) as const;

@@ -22,7 +22,7 @@ import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { sizeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { messageShortfall } from "../config/memory-shares.ts";
-import { batchBytesMax } from "../config/node-options.ts";
+import { reservedBatchBytes } from "../config/node-options.ts";
 import { fieldName, SETTINGS } from "../config/settings.ts";
 import type { AgentSecurity } from "../security/agent-security.ts";
 import type { AgentUsers } from "../security/agent-users.ts";
@@ -223,7 +223,7 @@ export class Checkup {
   /** The settings of this agent that do not fit the cluster's topics. */
   *#topicProblems({ settings, unlimitedTopics, messageBytesMax }: Survey): Generator<Warning> {
     const { config, host } = this.#parts;
-    if (messageBytesMax >= batchBytesMax(config))
+    if (messageBytesMax >= reservedBatchBytes(config))
       yield { what: "reserve-too-small", detail: `up to ${sizeText(messageBytesMax)}` };
     const isDoubtful = unlimitedTopics.length > 0 || host.status().endOffset === 0;
     if (isDoubtful && this.#next.retentionMs !== null && !("topic-retention-ms" in settings))

@@ -36,6 +36,11 @@ export function batchBytesMax({ recordBytesMax }: AgentConfig): number {
   return Math.max(4 * MIB, recordBytesMax + MIB);
 }
 
+/** The largest batch for which the reserve has room. */
+export function reservedBatchBytes(config: AgentConfig): number {
+  return Math.max(batchBytesMax(config), (config.topicMessageBytes ?? 0) + MIB);
+}
+
 /** A peer frame holds a full append, or one larger entry on its own. */
 export const PEER_FRAME_BYTES_MAX: number = BATCH_BYTES_MAX + 64 * KIB;
 
@@ -66,7 +71,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     indexEntriesMax: Math.max(1024, Math.floor(config.segmentBytes / KIB)),
     preallocateBytes: Math.min(MIB, config.segmentBytes),
     // Room for two of the largest batches, so that pending entries can be written to a full disk.
-    reserveEntriesBytes: 2 * batchBytesMax(config),
+    reserveEntriesBytes: 2 * reservedBatchBytes(config),
     workBytes: 8 * MIB,
     cacheBytesMax: config.memory.entryCacheBytes,
     logSizes: {

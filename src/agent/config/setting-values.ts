@@ -254,10 +254,9 @@ export function clusterValue(name: ClusterSettingName): Kind<number> {
     const value = parseSetting(name, given);
     return typeof value === "number" ? value : refuse(context, value);
   });
-  return kind(
-    { ms: "TIME", bytes: "SIZE", count: "N", switch: "on|off" }[CLUSTER_SETTINGS[name].unit],
-    schema,
-  );
+  const { unit, words = [] } = CLUSTER_SETTINGS[name];
+  const word = words.join("|");
+  return kind({ ms: "TIME", bytes: "SIZE", count: "N", switch: "on|off", word }[unit], schema);
 }
 
 /** A text that matches `pattern`. */

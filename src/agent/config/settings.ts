@@ -216,7 +216,11 @@ const TABLE = {
   "s3-storage-class": setting(S3_NAME, "of uploads, such as STANDARD_IA [the bucket's]", {
     option: "offload.storageClass",
   }),
-  "record-bytes-max": setting(amount("BYTES", 1, 16 * MIB), "largest record", { standard: MIB }),
+  "record-bytes-max": setting(
+    amount("BYTES", 1, 16 * MIB),
+    "largest record, unless topic-message-bytes is set",
+    { standard: MIB },
+  ),
   "stop-timeout-ms": setting(amount("MS", 100, 600_000), "longest time for a clean stop", {
     standard: 10_000,
   }),

@@ -201,7 +201,7 @@ export class LogService implements Clients {
     };
     this.cursors = new CursorRequests(node, this.#access);
     this.topics = new TopicRequests(node, this.#access, this.limits);
-    this.settings = new SettingRequests(node, this.#access);
+    this.settings = new SettingRequests(node, this.#access, this.limits);
     this.rights = new RightRequests(node, this.#access, lease);
     this.groups = new GroupRequests(node, this.#access);
     this.transactions = new TransactionRequests(node, this.#access, this.groups);

@@ -228,8 +228,8 @@ export const AGENT_PROBLEMS = {
     "give every member the same setting topics, and compare it with `cairn topics list`",
   ),
   "reserve-too-small": warning(
-    "topics allow larger records than its record-bytes-max, so one could block deletions on a full disk",
-    "raise record-bytes-max on every member (at most 16M), or let no other program write to the disks",
+    "topics allow larger records than its reserve holds, so one could block deletions on a full disk",
+    "let no other program write to the disks, or start every member with that size as topic-message-bytes, which also allows it in all topics",
   ),
   "versions-differ": warning(
     "members run different versions",

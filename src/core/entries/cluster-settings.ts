@@ -23,8 +23,9 @@ import {
 import { TRANSACTION_MS_MAX } from "./transactions.ts";
 
 export interface ClusterSetting {
-  /** A switch is 0 or 1. */
-  readonly unit: "ms" | "bytes" | "count" | "switch";
+  /** A switch is 0 or 1. A word is its index in `words`. */
+  readonly unit: "ms" | "bytes" | "count" | "switch" | "word";
+  readonly words?: readonly string[];
   /** The value while it is not set. */
   readonly standard: number;
   readonly low: number;
@@ -36,9 +37,14 @@ export interface ClusterSetting {
   readonly kafka?: string;
   /** Kafka's value counts in units of this size. Absent: 1. */
   readonly kafkaUnit?: number;
+  /** How Kafka writes "unlimited". Absent: -1. */
+  readonly kafkaUnlimited?: string;
 }
 
-const DAY_MS = 86_400_000;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+/** The largest of Kafka's numbers. */
+export const LONG_MAX = "9223372036854775807";
 
 const ROWS = {
   "topic-partitions": {
@@ -74,6 +80,43 @@ const ROWS = {
     high: MESSAGE_BYTES_MAX,
     help: "largest message; 0: record-bytes-max",
     kafka: "message.max.bytes",
+  },
+  // Only the member that takes a request reads the next four, so they need no feature level.
+  "topic-cleanup": {
+    unit: "word",
+    words: ["delete", "compact", "compact,delete"],
+    standard: 0,
+    low: 0,
+    high: 2,
+    help: "cleanup of new topics of Kafka's clients",
+    kafka: "log.cleanup.policy",
+  },
+  "topic-timestamp-type": {
+    unit: "word",
+    words: ["CreateTime", "LogAppendTime"],
+    standard: 0,
+    low: 0,
+    high: 1,
+    help: "the time that Kafka's records get",
+    kafka: "log.message.timestamp.type",
+  },
+  "topic-timestamp-ahead-ms": {
+    unit: "ms",
+    standard: HOUR_MS,
+    low: 0,
+    high: UNLIMITED,
+    help: "how far a Kafka record's time may be ahead",
+    kafka: "log.message.timestamp.after.max.ms",
+    kafkaUnlimited: LONG_MAX,
+  },
+  "topic-timestamp-behind-ms": {
+    unit: "ms",
+    standard: UNLIMITED,
+    low: 0,
+    high: UNLIMITED,
+    help: "how far a Kafka record's time may be behind",
+    kafka: "log.message.timestamp.before.max.ms",
+    kafkaUnlimited: LONG_MAX,
   },
   "topic-offload": {
     unit: "switch",
@@ -215,13 +258,15 @@ export function withStandards(changes: SettingChanges): ClusterSettings {
   return Object.fromEntries(values);
 }
 
-const UNITS = { ms: TIME_UNITS, bytes: SIZE_UNITS, count: {}, switch: {} } as const;
+const UNITS = { ms: TIME_UNITS, bytes: SIZE_UNITS, count: {}, switch: {}, word: {} } as const;
 
 const SWITCH: Readonly<Record<string, number>> = { off: 0, false: 0, 0: 0, on: 1, true: 1, 1: 1 };
 
 /** A value in the largest unit that divides it, as `parseSetting` reads it. */
 export function formatSetting(name: ClusterSettingName, value: number): string {
   if (value === UNLIMITED) return "unlimited";
+  const { words } = CLUSTER_SETTINGS[name];
+  if (words !== undefined) return words[value] ?? `${value}`;
   if (ROWS[name].unit === "switch") return value === 0 ? "off" : "on";
   const units = Object.entries<number>(UNITS[ROWS[name].unit]);
   const [suffix, size] = units.find(([, one]) => value > 0 && value % one === 0) ?? ["", 1];
@@ -230,8 +275,9 @@ export function formatSetting(name: ClusterSettingName, value: number): string {
 
 /** Reads 604800000, 7d, 10G or unlimited. A string says what was expected instead. */
 export function parseSetting(name: ClusterSettingName, given: unknown): number | string {
-  const { unit, low, high } = CLUSTER_SETTINGS[name];
+  const { unit, low, high, words = [] } = CLUSTER_SETTINGS[name];
   const text = String(given).trim();
+  if (unit === "word") return parseWord(words, text);
   if (unit === "switch")
     return Object.hasOwn(SWITCH, text) ? Number(SWITCH[text]) : "expected on or off";
   const isUnlimited = text === "unlimited" || text === "-1" || given === Number.POSITIVE_INFINITY;
@@ -240,6 +286,18 @@ export function parseSetting(name: ClusterSettingName, given: unknown): number |
   if (value >= low && value <= high) return value;
   const example = { ms: "a time such as 7d", bytes: "a size such as 10M", count: "a number" }[unit];
   return `expected ${example}, from ${formatSetting(name, low)} to ${formatSetting(name, high)}`;
+}
+
+/** Takes a word or its index. Neither case nor the order within a list matters. */
+function parseWord(words: readonly string[], text: string): number | string {
+  const plain = (list: string) =>
+    list
+      .toLowerCase()
+      .split(/\s*,\s*/)
+      .sort()
+      .join();
+  const index = words.findIndex((word, at) => plain(word) === plain(text) || `${at}` === text);
+  return index >= 0 ? index : `expected ${words.join(" or ")}`;
 }
 
 /** Reads the settings that a client or an operator gave. A string says what is wrong. */

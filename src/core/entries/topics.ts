@@ -153,11 +153,16 @@ export function kafkaBytesMaxOf(settings: TopicSettings): number | null {
   return text === null ? null : Number(text);
 }
 
+/** The topic's own limit on a message, through whichever API it was set; null if it has none. */
+export function messageLimitOf(settings: TopicSettings): number | null {
+  const kafka = kafkaBytesMaxOf(settings);
+  return settings.recordBytesMax ?? (kafka === null ? null : Math.max(1, kafka));
+}
+
 /** The highest limit on a message that one of these topics has of its own; 0 if none has one. */
 export function largestLimitOf(topics: readonly { readonly settings: TopicSettings }[]): number {
   let largest = 0;
-  for (const { settings } of topics)
-    largest = Math.max(largest, settings.recordBytesMax ?? kafkaBytesMaxOf(settings) ?? 0);
+  for (const { settings } of topics) largest = Math.max(largest, messageLimitOf(settings) ?? 0);
   return largest;
 }
 

@@ -166,7 +166,13 @@ function buildSettings(context: NodeContext, links: Links) {
   const voters = new VoterSettings(context, links);
   const firstSettings = new FirstSettings(context, voters);
   const notice = output.notice.bind(output);
-  const retention = new Retention(() => voters.retention, replica, clocks, notice);
+  const retention = new Retention(
+    () => voters.retention,
+    replica,
+    clocks,
+    notice,
+    () => firstSettings.isChanging,
+  );
   return {
     settingDuties: [voters, firstSettings],
     setups: new Setups(context, links, firstSettings, voters, retention),

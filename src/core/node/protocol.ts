@@ -120,6 +120,8 @@ export interface NodeOptions
   readonly resumeDelayMs?: number | undefined;
   /** Settings of the cluster. As leader, this node sets those that no entry has named yet. */
   readonly firstSettings?: SettingChanges;
+  /** A sole voter also sets those of `firstSettings` that differ from its last start. */
+  readonly followsSettings?: boolean;
   /** See duties/declared-topics.ts. */
   readonly declaredTopics?: readonly DeclaredTopic[];
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */

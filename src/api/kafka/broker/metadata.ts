@@ -3,7 +3,6 @@
 
 import {
   CLUSTER_DEFAULT,
-  NEW_TOPIC_SETTINGS,
   type TopicInfo,
   validateTopicName,
 } from "../../../core/entries/topics.ts";
@@ -20,6 +19,7 @@ import {
   type ResponseOf,
 } from "../protocol/schema.ts";
 import { changeTopic, serveWithTopics } from "./admin/results.ts";
+import { newSettingsIn } from "./admin/topic-configs.ts";
 import { isInternal, isReserved } from "./built-in-topics.ts";
 import { mayBeKafkajs } from "./client-kinds.ts";
 import {
@@ -161,7 +161,7 @@ async function createMissing(
           kind: "create",
           name,
           partitions: CLUSTER_DEFAULT,
-          settings: NEW_TOPIC_SETTINGS,
+          settings: newSettingsIn(call.service.settings.known),
           isCaseSensitive: true,
         },
         call,

@@ -1,12 +1,15 @@
 // How large an append may be. A topic's own limit comes first, then the cluster's, then the node's.
 // Cairn's API counts the bytes of each record. Kafka's counts those of a batch, after compression.
+// The cluster's settings are cached here for all checks of an append.
 
 import { AGEING_LEVEL } from "../../../core/base/features.ts";
 import { after, type Instant, type Micros, millis } from "../../../core/base/ids.ts";
+import { type ClusterSettings, withStandards } from "../../../core/entries/cluster-settings.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../../core/entries/entry.ts";
 import {
   kafkaBytesMaxOf,
   MESSAGE_BYTES_MAX,
+  messageLimitOf,
   type TopicSettings,
 } from "../../../core/entries/topics.ts";
 import type { NodeStatus } from "../../../core/ports/client-requests.ts";
@@ -46,6 +49,7 @@ export class MessageLimits {
   readonly #clock: Pick<Clock, "now">;
   #usual: BatchBounds;
   #raisedBytesMax: number;
+  #cluster = withStandards({});
   #clusterBytes = 0;
   #until = 0 as Instant;
 
@@ -63,27 +67,33 @@ export class MessageLimits {
     const { batchBytesMax, raisedBytesMax = batchBytesMax } = this.#own;
     // COMPAT 0.1c: it would close its link to a leader that sends a larger entry.
     this.#raisedBytesMax = featureLevel < AGEING_LEVEL ? batchBytesMax : raisedBytesMax;
-    this.#clusterBytes = settings?.["topic-message-bytes"] ?? 0;
+    this.#cluster = withStandards(settings ?? {});
+    this.#clusterBytes = this.#cluster["topic-message-bytes"];
     this.#usual = this.#clusterBytes === 0 ? this.#own : this.#boundsFor(this.#clusterBytes);
     this.#until = after(this.#clock.now(), CACHED);
+  }
+
+  get cluster(): ClusterSettings {
+    if (this.#clock.now() >= this.#until) this.refresh();
+    return this.#cluster;
   }
 
   /** The limits in Cairn's API. */
   of(settings: TopicSettings | undefined): BatchBounds {
     if (this.#clock.now() >= this.#until) this.refresh();
-    if (settings === undefined) return this.#usual;
-    if (settings.recordBytesMax !== null) return this.#boundsFor(settings.recordBytesMax);
-    const kafka = kafkaBytesMaxOf(settings) ?? 0;
-    return kafka > this.#usual.recordBytesMax ? this.#boundsFor(kafka) : this.#usual;
+    const own = settings === undefined ? null : messageLimitOf(settings);
+    return own === null ? this.#usual : this.#boundsFor(own);
   }
 
   /** The largest batch of a Kafka producer, as it is sent. */
   kafkaBytesMax(settings: TopicSettings | undefined): number {
     if (this.#clock.now() >= this.#until) this.refresh();
     const usual = this.#clusterBytes || this.#own.recordBytesMax + LOG_OVERHEAD_BYTES;
-    const raised = (settings?.recordBytesMax ?? 0) + KAFKA_FRAMING_BYTES;
-    const given = settings && kafkaBytesMaxOf(settings);
-    return given ?? (settings?.recordBytesMax ? Math.max(usual, raised) : usual);
+    if (settings === undefined) return usual;
+    const given = kafkaBytesMaxOf(settings) ?? usual;
+    // The node applies `recordBytesMax` to each record. COMPAT 0.5: it let a topic have both limits.
+    const { recordBytesMax } = settings;
+    return recordBytesMax === null ? given : Math.max(given, recordBytesMax + KAFKA_FRAMING_BYTES);
   }
 
   /** The most that such a batch may decompress to. Compression cannot make that too large for a frame. */

@@ -8,14 +8,17 @@ import {
 } from "../../../core/entries/cluster-settings.ts";
 import type { Setting } from "../../proto/generated/messages.ts";
 import { type Access, clusterNeed, DESCRIBE } from "../access.ts";
+import type { MessageLimits } from "../appends/message-limits.ts";
 import type { Caller } from "../caller.ts";
 import type { AppendConditions, Done, Faulted, NodeRequests } from "../node-requests.ts";
 
 export class SettingRequests {
   readonly #node: NodeRequests;
   readonly #access: Access;
+  readonly #limits: MessageLimits;
 
-  constructor(node: NodeRequests, access: Access) {
+  constructor(node: NodeRequests, access: Access, limits: MessageLimits) {
+    this.#limits = limits;
     this.#node = node;
     this.#access = access;
   }
@@ -49,6 +52,8 @@ export class SettingRequests {
     if (typeof changes === "string")
       return { kind: "fault", fault: { code: "malformed", what: changes } };
     if (Object.keys(changes).length === 0) return { kind: "done" };
-    return this.#node.change(caller, { kind: "settings", changes }, conditions);
+    const done = await this.#node.change(caller, { kind: "settings", changes }, conditions);
+    this.#limits.refresh();
+    return done;
   }
 }

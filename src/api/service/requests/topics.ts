@@ -5,6 +5,8 @@ import type { Fault } from "../../../core/base/faults.ts";
 import type { Offset, WallMs } from "../../../core/base/ids.ts";
 import { shownSettingsOf, withImpliedOffload } from "../../../core/entries/offload-settings.ts";
 import {
+  kafkaBytesMaxOf,
+  messageLimitOf,
   NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
   type PartitionInfo,
@@ -52,7 +54,8 @@ export function shownTopic(topic: TopicInfo) {
   const partitions = topic.partitions.map(({ offloaded, ...bounds }) =>
     offloaded ? { ...bounds, localStartOffset: offloaded.localStart } : bounds,
   );
-  return { ...rest, partitions, settings: shownSettingsOf(topic), createdMs };
+  const settings = { ...shownSettingsOf(topic), recordBytesMax: messageLimitOf(topic.settings) };
+  return { ...rest, partitions, settings, createdMs };
 }
 
 /** Calls `work` for one slice of topics after another, with a pause between them. */
@@ -108,12 +111,16 @@ export class TopicRequests {
 
   async configure(caller: Caller, request: TopicRequest): Promise<Configured | Faulted> {
     const { name, partitions } = request;
-    const settings = withImpliedOffload(withUnlimited(request.settings));
-    const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
     const listed = await this.#node.ask(caller, { kind: "read-topics", names: [name] });
+    const [before] = listed.kind === "topics" ? listed.topics : [];
+    const given = withImpliedOffload(withUnlimited(request.settings));
+    // A topic has one limit on a message, so this one replaces a limit that a Kafka client gave.
+    const replaces =
+      "recordBytesMax" in given && before && kafkaBytesMaxOf(before.settings) !== null;
+    const settings = replaces ? { ...given, "kafka.max.message.bytes": null } : given;
+    const change = { kind: "configure", name, partitions: partitions || null, settings } as const;
     const done = await this.change(caller, change);
     if (done.kind === "fault") return done;
-    const [before] = listed.kind === "topics" ? listed.topics : [];
     const after = { ...(before?.stored ?? before?.settings ?? TOPIC_SETTINGS), ...settings };
     const warnings = this.#warningsOf(after);
     const movesKeys =

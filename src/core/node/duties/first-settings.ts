@@ -3,6 +3,10 @@
 //
 // An election must not decide a setting, so the leader waits until all voters have its value. Only
 // the bootstrap takes the values of one member, and only those that delete nothing.
+//
+// Kafka instead takes a changed configuration at each start. With `followsSettings` a sole voter does
+// that too. Each entry then also notes what the node was given, under `given:NAME`, so an unchanged
+// value still never undoes an operator's change. All builds keep names that they do not know.
 
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, NEVER, type WallMs } from "../../base/ids.ts";
@@ -19,6 +23,9 @@ import type { VoterSettings } from "../health/voter-settings.ts";
 import type { Duty } from "./duties.ts";
 
 type Setting = readonly [name: ClusterSettingName, value: number];
+type Change = readonly [name: ClusterSettingName, value: number | null];
+
+const givenName = (name: ClusterSettingName): string => `given:${name}`;
 
 /** The settings that the first entries of a new cluster get; null if there are none. */
 export function bootstrapSettings(
@@ -50,16 +57,41 @@ export class FirstSettings implements Duty {
   advance(now: Instant): void {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
     const { replica, options, output } = this.#context;
-    if (this.#given.length === 0) return;
+    if (this.#given.length === 0 && options.followsSettings !== true) return;
     this.#warnOfIgnored();
     if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
     replica.settleEvents();
-    const due = this.#missing.filter((setting) => this.#obstacleTo(setting) === null);
+    const due = this.#follows
+      ? this.#changed
+      : this.#missing.filter((setting) => this.#obstacleTo(setting) === null);
     if (due.length === 0 || replica.state.latestFeatureLevel < AGEING_LEVEL) return;
     this.#retryAt = after(now, options.electionTimeoutMax);
     output.notice("info", "settings-proposed", { settings: due.map(describe).join(" ") });
-    const changes = Object.fromEntries(due);
+    const notes = this.#follows ? due.map(([name, value]) => [givenName(name), value]) : [];
+    const changes = Object.fromEntries([...due, ...notes]);
     replica.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs), () => undefined);
+  }
+
+  /** Whether a changed value is not in the log yet. Retention waits, because it may be longer. */
+  get isChanging(): boolean {
+    return this.#follows && this.#changed.length > 0;
+  }
+
+  get #follows(): boolean {
+    const { options, replica } = this.#context;
+    const { membership, latestFeatureLevel } = replica.state;
+    const isAble = membership.voters.length === 1 && latestFeatureLevel >= AGEING_LEVEL;
+    return options.followsSettings === true && isAble;
+  }
+
+  /** The values that differ from those of the last start. Null for one that is no longer given. */
+  get #changed(): Change[] {
+    const { options, replica } = this.#context;
+    const known: Readonly<Record<string, number | null>> = replica.state.settings.changesAt();
+    return CLUSTER_SETTING_NAMES.flatMap((name) => {
+      const value = options.firstSettings?.[name] ?? null;
+      return value === (known[givenName(name)] ?? null) ? [] : [[name, value] as const];
+    });
   }
 
   /** Says of each value that is not in the log what it waits for, and what it would delete. */
@@ -93,6 +125,7 @@ export class FirstSettings implements Duty {
     const { replica, output } = this.#context;
     const { committed, settings } = replica.state;
     if (this.#hasCompared || !replica.raft?.leader || committed.term !== replica.raft.term) return;
+    if (this.isChanging || (this.#follows && settings.latest !== settings.committed)) return;
     this.#hasCompared = true;
     const known = settings.changesAt(committed.index);
     for (const [setting, given] of this.#given) {
@@ -113,6 +146,6 @@ function listOf(settings: SettingChanges = {}): Setting[] {
   });
 }
 
-function describe([name, value]: Setting): string {
-  return `${name}=${formatSetting(name, value)}`;
+function describe([name, value]: Change): string {
+  return `${name}=${value === null ? "default" : formatSetting(name, value)}`;
 }

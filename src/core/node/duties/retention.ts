@@ -38,6 +38,7 @@ export class Retention implements Duty {
   #limits: RetentionLimits;
   readonly #replica: Replica;
   readonly #clocks: Clocks;
+  readonly #awaitsSettings: () => boolean;
   readonly #ages: AgeGuard;
   readonly #sweep: TopicRetention;
   /** When to check the node's own limits next. */
@@ -55,7 +56,9 @@ export class Retention implements Duty {
     replica: Replica,
     clocks: Clocks,
     notice: ReportNotice,
+    awaitsSettings: () => boolean = () => false,
   ) {
+    this.#awaitsSettings = awaitsSettings;
     this.#agreedLimits = agreedLimits;
     this.#limits = agreedLimits();
     this.#replica = replica;
@@ -136,7 +139,7 @@ export class Retention implements Duty {
 
   advance(now: Instant): void {
     const { raft, state } = this.#replica;
-    const isLeader = raft?.role === "leader";
+    const isLeader = raft?.role === "leader" && !this.#awaitsSettings();
     if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
     this.#followLimits(now);
     // Limits may begin to apply only after a leap of the clocks.

@@ -23,13 +23,22 @@ const BY_KAFKA_NAME: ReadonlyMap<string, ClusterSettingName> = new Map(
 );
 
 function settingOf(name: ClusterSettingName, { service }: Call): Omit<Described, "name"> {
-  const { standard, high, help, kafkaUnit = 1 } = CLUSTER_SETTINGS[name];
+  const {
+    standard,
+    high,
+    help,
+    words,
+    kafkaUnit = 1,
+    kafkaUnlimited = "-1",
+  } = CLUSTER_SETTINGS[name];
   const set = service.settings.known[name] ?? null;
   let value = set ?? standard;
   if (name === "topic-message-bytes") value ||= service.limits.kafkaBytesMax(undefined);
+  const wordType = words?.some((word) => word.includes(",")) ? TYPE.list : TYPE.string;
+  const number = value === UNLIMITED ? kafkaUnlimited : `${Math.ceil(value / kafkaUnit)}`;
   return {
-    value: value === UNLIMITED ? "-1" : `${Math.ceil(value / kafkaUnit)}`,
-    configType: high > 0x7fff_ffff ? TYPE.long : TYPE.int,
+    value: words?.[value] ?? number,
+    configType: words ? wordType : high > 0x7fff_ffff ? TYPE.long : TYPE.int,
     configSource: set === null ? SOURCE.default : SOURCE.cluster,
     readOnly: false,
     documentation: `The cluster's setting ${name}: ${help}.`,
@@ -44,6 +53,10 @@ export function defaultsOf(call: Call, isOffloading = false): Defaults {
     "retention.ms": settingOf("topic-retention-ms", call),
     "retention.bytes": settingOf("topic-retention-bytes", call),
     "max.message.bytes": settingOf("topic-message-bytes", call),
+    "cleanup.policy": settingOf("topic-cleanup", call),
+    "message.timestamp.type": settingOf("topic-timestamp-type", call),
+    "message.timestamp.after.max.ms": settingOf("topic-timestamp-ahead-ms", call),
+    "message.timestamp.before.max.ms": settingOf("topic-timestamp-behind-ms", call),
     "min.insync.replicas": { value: `${(voters >> 1) + 1}`, configSource: SOURCE.default },
     ...(isOffloading && {
       "remote.storage.enable": { value: "true", configSource: SOURCE.cluster },
@@ -67,8 +80,6 @@ export function brokerConfigsOf(id: string, cluster: Cluster, call: Call): Descr
     ["broker.id", TYPE.int, id],
     ["default.replication.factor", TYPE.int, cluster.replicas.length],
     ["delete.topic.enable", TYPE.boolean, true],
-    ["log.cleanup.policy", TYPE.list, "delete"],
-    ["log.message.timestamp.type", TYPE.string, "CreateTime"],
     ["min.insync.replicas", TYPE.int, defaultsOf(call)["min.insync.replicas"]?.value],
     ["node.id", TYPE.int, id],
     ["remote.log.storage.system.enable", TYPE.boolean, call.service.offload.hasStore],

@@ -26,7 +26,7 @@ import { changeSettings } from "./topic-changes.ts";
 import {
   type ConfigValues,
   type Described,
-  overrideOf,
+  newSettingsIn,
   settingsOf,
   TOPIC_CONFIGS,
   TYPE,
@@ -156,7 +156,10 @@ async function alterConfigs(
       if ("errorCode" in topic) return topic;
       const values = valuesAfter(configs, topic.settings);
       if ("errorCode" in values) return values;
-      const settings = settingsOf([...resets, ...values]);
+      const settings = settingsOf(
+        [...resets, ...values],
+        newSettingsIn(call.service.settings.known),
+      );
       if (typeof settings === "string") return refused(ERROR.invalidConfig, settings);
       return changeSettings(
         { kind: "configure", name, partitions: null, settings },
@@ -185,7 +188,8 @@ function valuesAfter(
     else if (config?.type !== TYPE.list)
       return refused(ERROR.invalidConfig, `${name} is not a list`);
     else {
-      const items = new Set(itemsOf(overrideOf(settings, name) ?? config.standard));
+      const present = topicConfigsOf(settings, {}).find((each) => each.name === name);
+      const items = new Set(itemsOf(present?.value ?? ""));
       for (const item of itemsOf(value)) items[operation === APPEND ? "add" : "delete"](item);
       values.set(name, [...items].join());
     }

@@ -2,6 +2,12 @@
 // so that tools read back what they wrote. Where Cairn has the same setting, that is set too.
 
 import {
+  formatSetting,
+  LONG_MAX,
+  type SettingChanges,
+} from "../../../../core/entries/cluster-settings.ts";
+import {
+  type Cleanup,
   MESSAGE_BYTES_MAX,
   NEW_TOPIC_SETTINGS,
   TOPIC_SETTINGS,
@@ -13,7 +19,6 @@ import {
 export const TYPE = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 export const SOURCE = { topic: 1, cluster: 3, broker: 4, default: 5 } as const;
 
-const LONG_MAX = "9223372036854775807";
 const VALUE_LENGTH_MAX = 255;
 
 type Native = Exclude<keyof TopicSettings, "recordBytesMax" | `kafka.${string}`>;
@@ -219,8 +224,20 @@ const RETIRED = ["message.format.version", "message.downconversion.enable"];
 /** Null returns a setting to its default. */
 export type ConfigValues = readonly { readonly name: string; readonly value: string | null }[];
 
+/**
+ * What a topic gets unless its Kafka client says otherwise. Cairn's own clients do not get the
+ * cluster's cleanup, because compaction would delete their dead letters and retries.
+ */
+export function newSettingsIn(cluster: SettingChanges): TopicSettings {
+  const cleanup = formatSetting("topic-cleanup", cluster["topic-cleanup"] ?? 0) as Cleanup;
+  return { ...NEW_TOPIC_SETTINGS, cleanup };
+}
+
 /** The settings that these values change, or what is wrong with one. */
-export function settingsOf(values: ConfigValues): Partial<TopicSettings> | string {
+export function settingsOf(
+  values: ConfigValues,
+  standard: TopicSettings,
+): Partial<TopicSettings> | string {
   const settings: Record<string, unknown> = {};
   for (const { name, value } of values) {
     if (RETIRED.includes(name)) continue;
@@ -233,8 +250,9 @@ export function settingsOf(values: ConfigValues): Partial<TopicSettings> | strin
     settings[`kafka.${name}`] = text;
     const { native } = config;
     if (native)
-      settings[native.name] =
-        text === null ? (NEW_TOPIC_SETTINGS[native.name] ?? null) : native.of(text);
+      settings[native.name] = text === null ? (standard[native.name] ?? null) : native.of(text);
+    // A topic has one limit on a message.
+    if (name === "max.message.bytes") settings["recordBytesMax"] = null;
   }
   return settings as Partial<TopicSettings>;
 }
@@ -249,13 +267,15 @@ export function unkeptIn(settings: Partial<TopicSettings>): string[] {
 }
 
 /** The value that the topic has in place of the default; null if it has none. */
-export function overrideOf(settings: TopicSettings, name: string): string | null {
+function overrideOf(settings: TopicSettings, name: string, inherited: string): string | null {
   const text = settings[`kafka.${name}`] ?? null;
+  if (name === "max.message.bytes") return settings.recordBytesMax?.toString() ?? text;
   const native = TOPIC_CONFIGS.get(name)?.native;
   if (native === undefined) return text;
   const value = settings[native.name];
   if (value === undefined || (text !== null && native.of(text) === value)) return text;
-  // It was set through Cairn's own API.
+  // It was set through Cairn's own API, or the cluster had another default then.
+  if (native.name === "cleanup") return value === inherited ? null : String(value);
   if (value === UNLIMITED && native.name.startsWith("local")) return "-1";
   return value === null || value === NEW_TOPIC_SETTINGS[native.name] ? null : String(value);
 }
@@ -269,7 +289,7 @@ export function topicConfigsOf(settings: TopicSettings, defaults: Defaults): Des
       native &&
       settings[native.name] === null &&
       inherited.value !== "-1";
-    const own = overrideOf(settings, name) ?? (isUnlimited ? "-1" : null);
+    const own = overrideOf(settings, name, inherited.value) ?? (isUnlimited ? "-1" : null);
     const { value, configSource } =
       own === null ? inherited : { value: own, configSource: SOURCE.topic };
     return { name, value, configSource, configType: type, readOnly: false, documentation: effect };

@@ -6,7 +6,6 @@ import { offloadOf } from "../../../../core/entries/offload-settings.ts";
 import {
   CLUSTER_DEFAULT,
   isPartitionCount,
-  NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
 } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
@@ -26,7 +25,7 @@ import {
   topicToChange,
 } from "./results.ts";
 import { changeSettings } from "./topic-changes.ts";
-import { settingsOf, topicConfigsOf } from "./topic-configs.ts";
+import { newSettingsIn, settingsOf, topicConfigsOf } from "./topic-configs.ts";
 
 type NewTopic = Item<RequestOf<typeof CreateTopics>["topics"]>;
 
@@ -90,6 +89,7 @@ async function createTopics(
   const { cluster } = known;
   const [plain, offloading] = [defaultsOf(call), defaultsOf(call, true)];
   const clusterSettings = withStandards(call.service.settings.known);
+  const standard = newSettingsIn(clusterSettings);
   const results = await resultsOf(topics, byName, async (topic) => {
     const { name } = topic;
     if (topics.length > CREATIONS_MAX)
@@ -100,11 +100,11 @@ async function createTopics(
       return resultOfChange({ code: "topic-exists", topic: name, existing: name });
     const given = topic.configs.some(({ value }) => value === null)
       ? "a value is null"
-      : settingsOf(topic.configs);
+      : settingsOf(topic.configs, standard);
     if (typeof given === "string") return refused(ERROR.invalidConfig, given);
     const partitions = partitionsOf(topic, cluster);
     if (typeof partitions !== "number") return partitions;
-    const settings = { ...NEW_TOPIC_SETTINGS, ...given };
+    const settings = { ...standard, ...given };
     const result = await changeSettings(
       { kind: "create", name, partitions, settings, isCaseSensitive: true },
       call,

@@ -31,8 +31,3 @@ export function partitionFinder(
 export async function isCurrentLeader({ service, caller }: Call): Promise<boolean> {
   return (await service.node.ask(caller, { kind: "check-tail" })).kind === "tail";
 }
-
-/** How far the time of a record may be ahead of the broker's clock. */
-export function aheadMsMax(partition: FoundPartition): number {
-  return Number(partition.settings["kafka.message.timestamp.after.max.ms"] ?? 3_600_000);
-}

@@ -26,7 +26,13 @@ import { fillsRoomyFrame } from "../frames.ts";
 import { type Call, Disconnect, type Handler, type Reply, serve } from "../handler.ts";
 import { both, denialOfTopic, denialOfTransaction, forEach, forRequest } from "../rights.ts";
 import { type CheckedBatches, UNPACKED_BATCHES_MAX, unpackedBytesOf } from "./batch-checks.ts";
-import { aheadMsMax } from "./partitions.ts";
+import {
+  areTimely,
+  explainUntimely,
+  isTimely,
+  type TimeRules,
+  timeRulesOf,
+} from "./record-times.ts";
 import { type BatchConditions, mayReuseSequences, verifyRetry } from "./reused-sequences.ts";
 
 /** The response for one partition. It is filled in when the node answers. */
@@ -44,9 +50,7 @@ interface Result {
 interface Rules {
   readonly settings: FoundPartition["settings"] | undefined;
   readonly bytesMax: number;
-  readonly isStamped: boolean;
-  readonly earliest: number;
-  readonly latest: number;
+  readonly times: TimeRules;
 }
 
 type Refusal = readonly [errorCode: number, message: string | null];
@@ -158,12 +162,13 @@ class BatchAppends {
     // Only the node can say for sure that a partition does not exist.
     const partition = "code" in found ? null : found;
     const rules = this.#rulesOf(partition, records.length);
-    const { isStamped } = rules;
     const batch = this.#check(records, rules);
     if ("head" in batch || batch[0] === ERROR.invalidRecord)
       result.logStartOffset = partition?.startOffset ?? -1;
     if (!("head" in batch)) return this.#certain(batch, partition, name, result);
-    const refusal = partition && this.#checkRecords(batch, rules, result);
+    const times = this.#timesFor(batch, rules);
+    const { isStamped } = times;
+    const refusal = partition && this.#checkRecords(name, batch, rules, times, result);
     if (refusal !== null) return this.#certain(refusal, partition, name, result);
     const plain = kafkaDraft(batch, this.#now, this.#isSingle && fillsRoomyFrame(records));
     const draft = limits.marked(isStamped ? stamped(plain, batch.head) : plain);
@@ -240,11 +245,17 @@ class BatchAppends {
     this.#rules = {
       settings,
       bytesMax: limits.kafkaBytesMax(settings),
-      isStamped: settings?.["kafka.message.timestamp.type"] === "LogAppendTime",
-      earliest: this.#now - Number(settings?.["kafka.message.timestamp.before.max.ms"] ?? Infinity),
-      latest: this.#now + (partition === null ? 0 : aheadMsMax(partition)),
+      times: timeRulesOf(settings, limits.cluster, this.#now),
     };
     return this.#rules;
+  }
+
+  /** A refusal must not rest on cached settings of the cluster. */
+  #timesFor(batch: CheckedKafkaBatch, { settings, times }: Rules): TimeRules {
+    if (areTimely(batch, times)) return times;
+    const { limits } = this.#call.service;
+    limits.refresh();
+    return timeRulesOf(settings, limits.cluster, this.#now);
   }
 
   #check(records: Uint8Array, { bytesMax }: Rules): CheckedKafkaBatch | Refusal {
@@ -274,25 +285,30 @@ class BatchAppends {
 
   /** Applies the topic's rules for keys and times. Only a refusal looks at single records. */
   #checkRecords(
+    topic: string,
     batch: CheckedKafkaBatch,
-    { settings, isStamped, earliest, latest }: Rules,
+    { settings }: Rules,
+    times: TimeRules,
     result: Result,
   ): Refusal | null {
-    // -1 stands for no time.
-    const isTimely = (time: number) =>
-      isStamped || time === -1 || (time >= earliest && time <= latest);
-    const areTimely = isTimely(batch.minTimestamp) && isTimely(batch.maxTimestamp);
+    const isInTime = areTimely(batch, times);
     const needsKeys = settings?.cleanup !== "delete";
-    if (areTimely && (batch.isKeyed || !needsKeys)) return null;
+    if (isInTime && (batch.isKeyed || !needsKeys)) return null;
     const isShort = batch.count <= RECORD_ERRORS_MAX;
     const records = isShort
       ? readKafkaRecords(batch.body, 0, this.#call.packing, batch.rawLength)
       : null;
     result.recordErrors = (records ?? [])
-      .filter(({ key, timestampDelta }) => (needsKeys && key === null) || !isTimely(timestampDelta))
+      .filter(
+        ({ key, timestampDelta }) =>
+          (needsKeys && key === null) || !isTimely(timestampDelta, times),
+      )
       .map(({ offsetDelta }) => ({ batchIndex: offsetDelta }));
-    if (areTimely) return [ERROR.invalidRecord, "each record of a compacted topic needs a key"];
-    return [ERROR.invalidTimestamp, "the time of a record is too far from the broker's clock"];
+    if (isInTime) return [ERROR.invalidRecord, "each record of a compacted topic needs a key"];
+    const why = explainUntimely(batch, times, this.#now);
+    const { telemetry } = this.#call.service;
+    telemetry.notice({ level: "warn", what: "timestamp-refused", facts: { topic, why } });
+    return [ERROR.invalidTimestamp, why];
   }
 }
 
