@@ -107,7 +107,7 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the released charts come from the history
       - name: Install what the tests take from the system
-        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini default-jdk-headless maven postgresql python3-pip
+        run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini default-jdk-headless maven postgresql redis-server python3-pip
       - uses: actions/setup-go@v5
         with:
           go-version-file: test/interop/kafka/drivers/franz/go.mod

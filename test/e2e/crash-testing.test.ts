@@ -3,8 +3,9 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test, vi } from "vitest";
+import { startListStore } from "../testing/list-store.ts";
 import { until } from "../until.ts";
-import { start, useFolder, useProgram } from "./program.ts";
+import { cairn, start, useFolder, useProgram } from "./program.ts";
 
 vi.setConfig({ maxConcurrency: 3, testTimeout: 300_000 });
 useProgram();
@@ -51,7 +52,7 @@ function stateOf(pid: string): "frozen" | "running" | "gone" {
 
 test.concurrent("a failure has its story, the program's output, and a flag that repeats it", async () => {
   const service = `${SHOP} careless`;
-  const { code, stdout, stderr } = await startTest({ service }).ended;
+  const { code, stdout, stderr } = await startTest({ service }, "--kinds", "crash").ended;
   expect(code, stderr).toBe(1);
   expect(stderr).toMatch(/3 marks \(charged\).*cairn: run 1 has failed/s);
   expect(stdout).toMatch(
@@ -92,6 +93,30 @@ test.concurrent("a second instance takes over from a frozen one, whose commit th
   expect(code).toBe(0);
 });
 
+test.concurrent("an outage of a backend shows a failure that is only logged", async (context) => {
+  const { url, close } = await startListStore();
+  context.onTestFinished(close);
+  const flags = ["--backend", `STORE=${url}`, "--kinds", "disconnected", "--outage", "0.3"];
+  const report = await reportOf({ service: `${SHOP} remote` }, ...flags, "--topic", "receipt");
+  expect(report).toMatchObject({
+    code: 1,
+    failures: [{ faults: ["disconnected@before-call:STORE#1"] }],
+    warnings: [
+      expect.stringContaining("to receipts with acks=1"),
+      expect.stringContaining("Nobody has used receipt of --topic"),
+    ],
+  });
+});
+
+test.concurrent.each([
+  [["--servce", "a", "--check", "b"], "Did you mean --service?"],
+  [["--service", "python", "shop.py", "--check", "b"], "Put a command in quotes"],
+  [["--check", "b"], "--service is required"],
+])("%j gets a hint", async (words, hint) => {
+  const stderr = expect.stringContaining(hint);
+  expect(await cairn(["test", ...words])).toMatchObject({ code: 64, stderr });
+});
+
 test.concurrent("a slow check does not hide that there is too little work", async () => {
   const service = `touch $CAIRN_RUN_DIR/begun; ${SHOP} seed`;
   const commands = { setup: "true", service, check: "sleep 1; [ -e $CAIRN_RUN_DIR/begun ]" };
@@ -103,12 +128,15 @@ test.concurrent("a crash loop fails, although the check passes", async () => {
   const report = await reportOf({ service: `${SHOP} brittle` }, "--fault", "crash@mark:charged#3");
   expect(report).toMatchObject({ code: 1, verdict: "failed" });
   expect(report.failures[0].story.at(-1)).toContain("does not stay up, and the check passes");
-  expect(report.failures[0].output.at(-1).lines).toEqual(["duplicate key c"]);
+  expect(report.failures[0].output.at(-1).lines.at(-1)).toBe("duplicate key c");
 });
 
 test.concurrent.each([
   ["setup-failed", { setup: "echo no database; exit 2" }, [], "no database"],
   ["check-broken", { check: "./missing" }, [], "exited with 127"],
+  ["not-connected", { service: "./missing" }, [], "was not found"],
+  ["not-served", { service: `${SHOP} old` }, [], "sends OffsetCommit 1"],
+  ["bad-backend", {}, ["--backend", "STORE=1"], "without a call through --backend STORE"],
   ["proves-nothing", { check: "true" }, [], "passes before the program has run"],
   ["proves-nothing", {}, ["--fault", "crash@mark:other", "--tries", "1"], "mark:charged#3"],
   ["not-connected", { service: "cd $CAIRN_RUN_DIR/charges; touch a b c" }, [], "exited with 0"],

@@ -13,10 +13,12 @@ export function addTest(root: Command): void {
         "The commands get KAFKA_BOOTSTRAP_SERVERS, and an empty folder in CAIRN_RUN_DIR. " +
         "See docs/test/crash-testing.md.",
     )
-    .requiredOption("--service <COMMAND>", "the program")
-    .requiredOption("--check <COMMAND>", "exits with 0 if the work is complete and correct")
+    // Commander would report a missing flag before the mistyped one that it could correct.
+    .option("--service <COMMAND>", "the program (required)")
+    .option("--check <COMMAND>", "exits with 0 if the work is correct (required)")
     .option("--setup <COMMAND>", "resets the program's state, and appends its input")
     .option("--topic <NAME:N...>", "topics to create, with their partitions")
+    .option("--backend <VAR=ADDR...>", "a database or service whose calls get faults")
     .option("--fault <FAULT...>", "repeat only the run with these faults")
     .option("--jobs <N>", "runs at once, if they share no state [1]")
     .option("--patience <SECONDS>", "the longest start or silence of the program [10]")
@@ -24,6 +26,7 @@ export function addTest(root: Command): void {
     .addOption(rare("--kinds <KIND...>", "only faults of these kinds").conflicts("fault"))
     .addOption(rare("--tries <N>", "the most runs of --fault [5]"))
     .addOption(rare("--keep-going", "do not stop at the first failure"))
+    .addOption(rare("--time-limit <SECONDS>", "begin no further run after this time"))
     .addOption(rare("--nodes <N>", "the nodes of each cluster [1]"))
     .addOption(rare("--outage <SECONDS>", "how long the network or a node is away [4]"))
     .addOption(rare("--quiet <SECONDS>", "the silence in which the check must pass [0.5]"))
@@ -31,8 +34,9 @@ export function addTest(root: Command): void {
     .notes(`Example:
   cairn test --topic orders:2 --setup "python seed.py" \\
     --service "python shop.py" --check "python check.py"`)
-    .action(async (flags: TestFlags) => {
+    .allowExcessArguments()
+    .action(async (flags: TestFlags, { args }: Command) => {
       const { runTest } = await import("../test/test.ts");
-      await runTest(flags);
+      await runTest(flags, args);
     });
 }

@@ -4,13 +4,15 @@ import { PARTITIONS_MAX, validateTopicName } from "../../core/entries/topics.ts"
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Fault, isKind, KINDS, type Kind, parseFault } from "../../testing/programs/faults.ts";
 import type { TestOptions } from "../../testing/programs/options.ts";
+import { type Backend, parseBackend } from "../../testing/proxy/backend-proxy.ts";
 
 export interface TestFlags {
-  readonly service: string;
-  readonly check: string;
+  readonly service?: string;
+  readonly check?: string;
   readonly setup?: string;
   readonly topic?: readonly string[];
   readonly ignoreTopic?: readonly string[];
+  readonly backend?: readonly string[];
   readonly fault?: readonly string[];
   readonly kinds?: readonly string[];
   readonly tries?: string;
@@ -19,22 +21,27 @@ export interface TestFlags {
   readonly outage?: string;
   readonly patience?: string;
   readonly quiet?: string;
+  readonly timeLimit?: string;
   readonly keepGoing?: boolean;
   readonly json?: boolean;
 }
 
 const SECONDS_MAX = 3600;
 
-export function testOptionsOf(flags: TestFlags): TestOptions {
+/** `words` are those of the command line that belong to no flag. */
+export function testOptionsOf(flags: TestFlags, words: readonly string[] = []): TestOptions {
+  if (words.length > 0)
+    refuse(`"${words[0]}" belongs to no flag. Put a command in quotes: --service "python shop.py"`);
   for (const name of ["setup", "service", "check"] as const)
     if (flags[name]?.trim() === "") refuse(`--${name}: expected a command`);
   if (flags.tries !== undefined && flags.fault === undefined) refuse("--tries: needs --fault");
   return {
     setup: flags.setup ?? null,
-    service: flags.service,
-    check: flags.check,
+    service: flags.service ?? refuse("--service is required"),
+    check: flags.check ?? refuse("--check is required"),
     topics: topicsOf(itemsOf(flags.topic)),
     ignoredTopics: itemsOf(flags.ignoreTopic).map((name) => topicNameOf("--ignore-topic", name)),
+    backends: backendsOf(flags.backend ?? []),
     nodes: countOf("--nodes", flags.nodes ?? "1", 7),
     outageMs: millisOf("--outage", flags.outage ?? "4"),
     patienceMs: millisOf("--patience", flags.patience ?? "10"),
@@ -44,6 +51,10 @@ export function testOptionsOf(flags: TestFlags): TestOptions {
     kinds: itemsOf(flags.kinds ?? KINDS).map(kindOf),
     jobs: countOf("--jobs", flags.jobs ?? "1", 64),
     keepsGoing: flags.keepGoing === true,
+    timeLimitMs:
+      flags.timeLimit === undefined
+        ? Number.POSITIVE_INFINITY
+        : millisOf("--time-limit", flags.timeLimit),
   };
 }
 
@@ -69,6 +80,23 @@ function topicsOf(items: readonly string[]): Record<string, number> {
 function topicNameOf(flag: string, name: string): string {
   const problem = validateTopicName(name);
   return problem === null ? name : refuse(`${flag}: ${problem}`);
+}
+
+/** The messages leave the address out, because it may hold a password. */
+function backendsOf(texts: readonly string[]): Backend[] {
+  const backends = new Map<string, Backend>();
+  for (const text of texts) {
+    const backend =
+      parseBackend(text) ??
+      refuse(
+        "--backend: expected a variable and a port, HOST:PORT or URL with a port, such as PGPORT=5432 or CACHE=redis://127.0.0.1:6379",
+      );
+    const { name } = backend;
+    if (backends.has(name)) refuse(`--backend: ${name} is given twice`);
+    if (/^(KAFKA_BOOTSTRAP_SERVERS$|CAIRN_)/.test(name)) refuse(`--backend: ${name} is reserved`);
+    backends.set(name, backend);
+  }
+  return [...backends.values()];
 }
 
 function faultOf(text: string): Fault {

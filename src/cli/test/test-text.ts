@@ -7,15 +7,16 @@ import {
   type RunReport,
   warningsAboutWork,
 } from "../../testing/programs/report.ts";
+import type { RunResult } from "../../testing/programs/run.ts";
 import { seconds } from "../../testing/programs/waiting.ts";
 
 const MISSED_SHOWN = 3;
 const VERDICTS = ["ok", "missed", "unsettled", "failed"] as const;
 
-export function recordingLines(habits: Habits, ms: number): string[] {
+export function recordingLines(habits: Habits, { ms, warnings }: RunResult): string[] {
   const { points, workMs, start, hasOffsets, isJob } = habits;
   const visits = points
-    .filter(({ at }) => at !== "after-append" && at !== "after-commit")
+    .filter(({ at }) => at === "after-fetch" || !at.startsWith("after-"))
     .map(({ at, site, visits }) => `${counted(visits, at.replace(/^\w+-/, ""))} (${site})`);
   const lines = [
     `Without faults, the program passes in ${seconds(ms)}, with ${workMs} ms of work: ${visits.join(", ")}.`,
@@ -24,7 +25,7 @@ export function recordingLines(habits: Habits, ms: number): string[] {
     lines.push(
       "Its committed offsets do not reach the end, so only a silence shows that it is done.",
     );
-  return [...lines, ...warningsAboutWork(habits).map(warningLine)];
+  return [...lines, ...[...warningsAboutWork(habits), ...new Set(warnings)].map(warningLine)];
 }
 
 export function runLine({ number, verdict, ms, faults }: RunReport, planned: number): string {

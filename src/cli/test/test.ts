@@ -16,8 +16,8 @@ const BAR_EVERY_MS = 500;
 /** With --keep-going, only this many failures get their story. */
 const STORIES_MAX = 3;
 
-export async function runTest(flags: TestFlags): Promise<void> {
-  const options = testOptionsOf(flags);
+export async function runTest(flags: TestFlags, words: readonly string[]): Promise<void> {
+  const options = testOptionsOf(flags, words);
   if (process.platform === "win32")
     throw new CommandError("cairn test needs POSIX signals; use WSL 2", EXIT.usage);
   const stopping = new AbortController();
@@ -30,7 +30,7 @@ export async function runTest(flags: TestFlags): Promise<void> {
     const { plans } = search;
     progress.stop();
     progress = new Progress("testing", plans.length, process.stderr.isTTY ? 0 : options.patienceMs);
-    if (result.habits !== null) printNote(recordingLines(result.habits, result.ms).join("\n"));
+    if (result.habits !== null) printNote(recordingLines(result.habits, result).join("\n"));
     else printNote(runLine(runReportOf(result), plans.length));
   });
   printNote("Running the program without faults.");

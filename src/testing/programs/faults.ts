@@ -1,12 +1,16 @@
-// The faults of `cairn test`, and how `--fault` writes them. Kinds and points have the names that
-// they have in the simulator.
+// The faults of `cairn test`, and how `--fault` writes them. Kinds and points that the simulator
+// also has bear the same names there.
 
+import type { CallPoint } from "../proxy/backend-proxy.ts";
 import { type ProxyPoint, TRANSACTION } from "../proxy/points.ts";
 
 export const KINDS = [
   "crash",
+  "stall",
   "deploy",
   "pause",
+  "long-pause",
+  "transaction-timeout",
   "cut-off",
   "disconnected",
   "no-answers",
@@ -16,8 +20,8 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 export interface Point {
-  readonly at: ProxyPoint | "mark";
-  /** The topic, "transaction", or the name of the mark. */
+  readonly at: ProxyPoint | CallPoint | "mark";
+  /** The topic, "transaction", or the name of the mark or backend. */
   readonly site: string;
 }
 
@@ -40,11 +44,20 @@ const POINTS: Readonly<Record<Point["at"], string>> = {
   "before-commit": "just before a commit of",
   "after-commit": "just after a commit of",
   "after-fetch": "just after a fetch from",
+  "before-call": "just before a call to",
+  "after-call": "just after a call to",
   mark: "at the mark",
 };
 
+/** A stall outlasts the usual interval of automatic commits, which is at most 5 s. */
+export const STALL_MS = 6000;
+
 const NOTATION =
   /^([a-z-]+)(?:\/(\d{1,8})ms)?@([a-z-]+):([^#+]+)(?:#([1-9]\d{0,8}))?(?:\+(\d{1,8})ms)?$/;
+
+export function isCall({ at }: Point): boolean {
+  return at === "before-call" || at === "after-call";
+}
 
 export function describePoint({ at, site }: Point): string {
   if (at === "mark") return `${POINTS.mark} "${site}"`;
@@ -78,6 +91,8 @@ export function parseFault(text: string): Fault | string {
     return `${at} is none of the points ${Object.keys(POINTS).join(", ")}`;
   if (kind === "no-answers" && (!at.startsWith("after-") || afterMs !== undefined))
     return "no-answers needs a response to lose: use an after- point, without a delay";
+  if (kind === "stall" && afterMs !== undefined)
+    return "stall needs a message or a mark to hold: leave out the delay";
   return {
     kind,
     at: at as Point["at"],

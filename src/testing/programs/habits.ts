@@ -1,7 +1,7 @@
 // What a run without faults shows about a program. The sweep aims by it, and later runs use it to
 // tell when the program is done.
 
-import { describePoint, type Point } from "./faults.ts";
+import { describePoint, isCall, type Point } from "./faults.ts";
 
 export interface VisitedPoint extends Point {
   visits: number;
@@ -25,6 +25,12 @@ export interface Habits {
   readonly groups: number;
   /** Whether its committed offsets reach the ends of its topics. */
   readonly hasOffsets: boolean;
+  /** It reads these topics without committing them, as a framework reads its changelog. */
+  readonly uncommittedTopics: readonly string[];
+  /** "long": by the program's timeouts, a transaction outlasts the session. */
+  readonly transactions: "none" | "short" | "long";
+  /** The number of records in the topic where the work begins. */
+  readonly records: number;
   /** No more work is expected after a silence of this length. */
   readonly quietMs: number;
 }
@@ -34,7 +40,10 @@ const SILENCE_FACTOR = 3;
 
 /** Counts the points that the instances of one run reach. */
 export class Visits {
+  /** The last point that was no call. */
   last: Point | null = null;
+  /** Calls after the work are only polls and pings, and are not counted. */
+  isWorkDone = false;
   readonly #points = new Map<string, VisitedPoint>();
   readonly #startedAt = performance.now();
   #lastAt = this.#startedAt;
@@ -46,12 +55,20 @@ export class Visits {
     return [...this.#points.values()];
   }
 
+  /** The point where the work begins. Needs at least one visit. */
+  get start(): VisitedPoint {
+    const { points } = this;
+    return points.find(({ at }) => at === "after-fetch") ?? (points[0] as VisitedPoint);
+  }
+
   add(point: Point): void {
+    if (isCall(point) && this.isWorkDone) return;
     const now = performance.now();
     const name = describePoint(point);
     const visited = this.#points.get(name) ?? { ...point, visits: 0, firstAt: now };
     visited.visits++;
     this.#points.set(name, visited);
+    if (isCall(point)) return;
     this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#lastAt);
     if (this.last !== null && (point.at === "before-append" || point.at === "mark"))
       this.#longestWorkGapMs = Math.max(this.#longestWorkGapMs, now - this.#lastAt);
@@ -62,10 +79,9 @@ export class Visits {
   /** Needs at least one visit. The check began to pass at about `doneAt`. */
   habits(
     doneAt: number,
-    shape: Pick<Habits, "isJob" | "groups" | "hasOffsets" | "isWorkTimed">,
+    shape: Omit<Habits, "points" | "start" | "workMs" | "runMs" | "quietMs">,
   ): Habits {
-    const { points } = this;
-    const start = points.find(({ at }) => at === "after-fetch") ?? (points[0] as VisitedPoint);
+    const { points, start } = this;
     // Offsets show that a fetch or a commit is still to come, however long it takes.
     const gapMs = shape.hasOffsets ? this.#longestWorkGapMs : this.#longestGapMs;
     const silenceMs = Math.max(doneAt - this.#lastAt, gapMs);

@@ -1,6 +1,7 @@
 // What `cairn test` is asked to do, and the error for a test that cannot give a verdict.
 
 import { Failure } from "../../core/base/failure.ts";
+import type { Backend } from "../proxy/backend-proxy.ts";
 import type { Kind, Plan } from "./faults.ts";
 
 export interface TestOptions {
@@ -11,6 +12,8 @@ export interface TestOptions {
   readonly topics: Readonly<Record<string, number>>;
   /** Traffic on these topics is neither a point nor a sign of work. */
   readonly ignoredTopics: readonly string[];
+  /** The program reaches these through a proxy, so that its calls are points. */
+  readonly backends: readonly Backend[];
   readonly nodes: number;
   readonly outageMs: number;
   /** The longest silence of a program that still has work. */
@@ -23,6 +26,8 @@ export interface TestOptions {
   readonly kinds: readonly Kind[];
   readonly jobs: number;
   readonly keepsGoing: boolean;
+  /** No further plan is begun after this time. */
+  readonly timeLimitMs: number;
 }
 
 /** The time that the setup, the check or a run without faults may take. */
@@ -38,6 +43,8 @@ export type InvalidCode =
   | "state-left"
   | "never-rests"
   | "bad-mark"
+  | "bad-backend"
+  | "not-served"
   | "single-instance"
   | "escaped";
 

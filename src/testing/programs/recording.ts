@@ -1,11 +1,20 @@
 // The extra duties of the first run, which has no faults. It makes sure that the program uses this
 // cluster and can be killed, and it learns the program's habits.
 
+import type { ClientView } from "../proxy/client-view.ts";
 import { describePoint, type Point } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import type { Judgement } from "./judge.ts";
 import { checkMarks } from "./marks.ts";
+import {
+  checkBackendsAreCalled,
+  checkBackendsAreUp,
+  explainIdleness,
+  warningsAboutGroups,
+  warningsAboutTopics,
+} from "./mistakes.ts";
 import { InvalidTest, limitMsOf } from "./options.ts";
+import { NOT_RUNNABLE } from "./shell-command.ts";
 import type { Stage } from "./stage.ts";
 import type { Instance, Supervisor } from "./supervisor.ts";
 import { seconds, until } from "./waiting.ts";
@@ -26,9 +35,15 @@ export async function awaitWork(
   const waitFor = async (condition: () => boolean): Promise<boolean> =>
     (await until(patienceMs, () => condition() || hasEnded(), stage.signal)) && condition();
   if (!(await waitFor(() => proxy.view.hasConnected))) {
+    checkBackendsAreUp(instance);
+    const code = hasEnded() ? await command.exited : null;
+    if (code !== null && NOT_RUNNABLE.includes(code)) {
+      const line = `--service has exited with ${code}: its command was not found, or is not executable`;
+      throw new InvalidTest("not-connected", [line], command.lastLines());
+    }
     const lines = [
-      hasEnded()
-        ? `the program has exited with ${await command.exited}, and has not connected to the test's cluster`
+      code !== null
+        ? `the program has exited with ${code}, and has not connected to the test's cluster`
         : `the program has not connected to the test's cluster in ${seconds(patienceMs)}; if it only starts slowly, raise --patience`,
       "It must use $KAFKA_BOOTSTRAP_SERVERS, without TLS or a password.",
       "Unless its output shows another cause, it may have used its usual cluster. So it is not run again.",
@@ -37,11 +52,8 @@ export async function awaitWork(
   }
   const hasRecords = (): boolean => supervisor.visits.points.some(({ at }) => at !== "mark");
   if ((await waitFor(hasRecords)) || supervisor.hasGivenUp) return;
-  const lines = [
-    "the program has connected, but has neither received nor sent a record",
-    "--setup must append its input through $KAFKA_BOOTSTRAP_SERVERS.",
-    "The program must not log in with SASL. If it is only slow, raise --patience.",
-  ];
+  checkBackendsAreUp(instance);
+  const lines = await explainIdleness(stage, proxy.view);
   throw new InvalidTest("proves-nothing", lines, command.lastLines());
 }
 
@@ -60,13 +72,13 @@ export async function timeWork(stage: Stage, instance: Instance): Promise<WorkEn
   }
 }
 
-/** Ends the program after a run that has passed, and returns its habits. */
+/** Ends the program after a run that has passed, and returns its habits and what to warn of. */
 export async function learnHabits(
   stage: Stage,
   supervisor: Supervisor,
   { program }: Judgement,
   { doneAt, isWorkTimed }: WorkEnd,
-): Promise<Habits> {
+): Promise<{ habits: Habits; warnings: string[] }> {
   const { visits, live, instances } = supervisor;
   checkMarks(visits.points);
   if (program === "restless") {
@@ -78,14 +90,38 @@ export async function learnHabits(
         : `If that is only a sign of life, add: --ignore-topic ${last.site}`,
     ]);
   }
-  const { joined, consumed } = (instances[0] as Instance).proxy.view;
-  const hasOffsets = consumed.size > 0 && !(await stage.cluster.hasLag(consumed));
+  const first = instances[0] as Instance;
+  checkBackendsAreCalled(first, supervisor);
+  const { view } = first.proxy;
+  const counts = await stage.cluster.countRecords();
+  const hasTransactions = view.transactionalIds.size > 0;
   const habits = visits.habits(doneAt, {
     isJob: live.length === 0,
-    groups: joined.size,
+    groups: view.joined.size,
     isWorkTimed,
-    hasOffsets,
+    ...(await learnOffsets(stage, view, counts)),
+    transactions: hasTransactions ? (view.hasLongTransactions ? "long" : "short") : "none",
+    records: counts.get(visits.start.site) ?? 0,
   });
   for (const instance of live) await supervisor.end(instance);
-  return habits;
+  const warnings = [
+    ...warningsAboutGroups(view, counts),
+    ...warningsAboutTopics(stage, view, counts),
+  ];
+  return { habits, warnings };
+}
+
+async function learnOffsets(
+  { cluster }: Stage,
+  { consumed, committed }: ClientView,
+  counts: ReadonlyMap<string, number>,
+): Promise<Pick<Habits, "hasOffsets" | "uncommittedTopics">> {
+  const topicsIn = (groups: ClientView["consumed"]): string[] =>
+    [...groups.values()].flatMap((topics) => [...topics]);
+  // An empty topic, such as one for retries, may still get records and commits after a fault.
+  const uncommittedTopics = topicsIn(consumed).filter(
+    (topic) => counts.get(topic) && !topicsIn(committed).includes(topic),
+  );
+  const hasOffsets = consumed.size > 0 && committed.size > 0 && !(await cluster.hasLag(committed));
+  return { hasOffsets, uncommittedTopics };
 }

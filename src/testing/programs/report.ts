@@ -1,9 +1,10 @@
 // The result of a search, as `--json` prints it. Its coverage has the fields of the simulator's.
 
-import { describePoint, type Fault, formatFault, type Kind } from "./faults.ts";
+import { describePoint, type Fault, formatFault, isCall, type Kind } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import type { RunResult } from "./run.ts";
 import type { Search } from "./search.ts";
+import { LONG_OUTAGE_FACTOR } from "./sweep.ts";
 import { seconds } from "./waiting.ts";
 
 export interface Report {
@@ -58,7 +59,7 @@ export function reportOf(search: Search): Report {
       missed: [...due].filter((goal) => !met.has(goal)),
     },
     failures: failures.map((failure) => failureReportOf(failure, search.options.jobs)),
-    warnings: habits ? [...warningsAboutWork(habits), ...warningsAboutRuns(results)] : [],
+    warnings: habits ? warningsOf(search, habits) : [],
     unseen: habits ? unseenBy(search, habits) : [],
   };
 }
@@ -83,12 +84,27 @@ function goalOf(fault: Fault): string {
   return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
 }
 
+function warningsOf({ recording, results, plans, failures }: Search, habits: Habits): string[] {
+  const ofRuns = [recording ?? [], results].flat().flatMap(({ warnings }) => warnings);
+  const warnings = [
+    ...warningsAboutWork(habits),
+    ...new Set(ofRuns),
+    ...warningsAboutRuns(results),
+  ];
+  const left = plans.length - results.length;
+  if (left > 0 && failures.length === 0)
+    warnings.push(`The test has ended before ${left} of its ${plans.length} planned runs.`);
+  return warnings;
+}
+
 export function warningsAboutWork({ workMs, isWorkTimed, points }: Habits): string[] {
-  const hasMarks = points.some(({ at, visits }) => at === "mark" && visits >= MARK_VISITS_MIN);
-  if (hasMarks || (isWorkTimed && workMs >= WORK_MS_MIN)) return [];
+  const hasAims = points.some(
+    (point) => (point.at === "mark" || isCall(point)) && point.visits >= MARK_VISITS_MIN,
+  );
+  if (hasAims || (isWorkTimed && workMs >= WORK_MS_MIN)) return [];
   const time = isWorkTimed ? `${workMs} ms` : "less time than one check";
   return [
-    `There is too little work to aim at: it takes ${time}. Give the program more input, or add marks.`,
+    `There is too little work to aim at: it takes ${time}. Give the program more input, or add --backend or marks.`,
   ];
 }
 
@@ -102,11 +118,15 @@ function warningsAboutRuns(results: readonly RunResult[]): string[] {
 
 function unseenBy({ options }: Search, { points, groups, quietMs, isJob }: Habits): string[] {
   const unseen = [
-    points.some(({ at }) => at === "mark")
-      ? "moments without a mark, such as other calls to a database; they were only sampled by time"
-      : "calls to a database or a service; they were only sampled by time, so add marks there",
-    `timeouts of the client above ${seconds(options.outageMs)} (--outage)`,
+    points.some((point) => point.at === "mark" || isCall(point))
+      ? "effects that have neither a --backend nor a mark; they were only sampled by time"
+      : "calls to a database or a service; they were only sampled by time, so add --backend",
+    `timeouts of the Kafka client above ${seconds(options.outageMs)} (--outage)`,
   ];
+  if (points.some(isCall)) {
+    const longest = seconds(LONG_OUTAGE_FACTOR * options.outageMs);
+    unseen.push(`a backend that is away for more than ${longest} (--outage), or returns an error`);
+  }
   if (!isJob)
     unseen.push(
       `effects after a silence of ${seconds(Math.max(quietMs, options.quietMs))} (--quiet)`,

@@ -29,11 +29,11 @@ export class RunCluster {
     this.#signal = signal;
   }
 
-  /** Whether a transaction is open, or one of these groups has records left. */
-  hasLag(consumed: ClientView["consumed"]): Promise<boolean> {
+  /** Whether one of these groups has records left, or a transaction is open that is not excused. */
+  hasLag(consumed: ClientView["consumed"], excused: readonly string[] = []): Promise<boolean> {
     const { client } = this.nodes;
     return this.#inTurn(async () => {
-      if ((await client.listTransactions()).length > 0) return true;
+      if ((await client.listTransactions()).some(({ id }) => !excused.includes(id))) return true;
       const existing = new Set((await client.listTopics()).map(({ name }) => name));
       for (const [group, topics] of consumed) {
         for (const topic of topics) {
@@ -64,14 +64,26 @@ export class RunCluster {
     });
   }
 
-  /** Does now what the timeouts of a client's sessions and transactions would do later. */
-  evict({ transactionalIds, groupsByMember }: ClientView): Promise<void> {
+  /** Returns the number of committed records in each topic. */
+  async countRecords(): Promise<Map<string, number>> {
+    const texts = [...(await this.exportTopics())];
+    return new Map(texts.map(([topic, text]) => [topic, text.split("\n").length - 1]));
+  }
+
+  /** Does now what the timeout of a client's transactions would do later. */
+  expireTransactions({ transactionalIds }: ClientView): Promise<void> {
     const { client } = this.nodes;
     return this.#inTurn(async () => {
       for (const { id } of transactionalIds.size > 0 ? await client.listTransactions() : []) {
         // The transaction may have ended meanwhile.
         if (transactionalIds.has(id)) await client.abortTransaction(id).catch(() => undefined);
       }
+    });
+  }
+
+  /** Does now what the timeout of a client's sessions would do later. */
+  expireSessions({ groupsByMember }: ClientView): Promise<void> {
+    return this.#inTurn(async () => {
       for (const [member, group] of groupsByMember)
         await until(EVICTION_MS, () => this.#leave(group, member).catch(() => false), this.#signal);
       groupsByMember.clear();

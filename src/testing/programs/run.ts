@@ -8,6 +8,7 @@ import { startCluster } from "../test-cluster.ts";
 import type { Plan, Point } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import { type Judgement, judge } from "./judge.ts";
+import { checkBackendsAreUp, checkScript, warningsAboutAcks } from "./mistakes.ts";
 import { InvalidTest } from "./options.ts";
 import { awaitWork, learnHabits, timeWork } from "./recording.ts";
 import { type RunInput, Stage } from "./stage.ts";
@@ -31,6 +32,7 @@ export interface RunResult {
   readonly check: readonly string[];
   readonly output: readonly { readonly process: string; readonly lines: readonly string[] }[];
   readonly hints: readonly string[];
+  readonly warnings: readonly string[];
   /** $CAIRN_RUN_DIR. It is kept only after a failure. */
   readonly folder: string;
   /** Set by a first run that has passed. */
@@ -55,8 +57,10 @@ export async function run(input: RunInput, plan: Plan, signal: AbortSignal): Pro
     signal.addEventListener("abort", abort);
     try {
       signal.throwIfAborted();
-      await prepare(stage, input.number);
-      result = { ...(await perform(stage, plan)), number: input.number, folder };
+      const firstComplaint = await prepare(stage, input.number);
+      const performed = await perform(stage, plan);
+      if (input.number === 0) checkScript(firstComplaint, performed.check);
+      result = { ...performed, number: input.number, folder };
       return result;
     } catch (error) {
       throw stage.signal.aborted ? stage.signal.reason : error;
@@ -73,10 +77,14 @@ export function removeFolder(folder: string): Promise<void> {
   return rm(folder, { recursive: true, force: true, maxRetries: 3 });
 }
 
-/** Runs the setup. A check that passes right after it would pass whatever the program does. */
-async function prepare(stage: Stage, number: number): Promise<void> {
+/**
+ * Runs the setup, and in the first two runs the check, whose complaint it returns. A check that
+ * passes already would pass whatever the program does.
+ */
+async function prepare(stage: Stage, number: number): Promise<string[]> {
   await stage.setUp();
-  if (number > 1 || (await stage.check()) !== null) return;
+  const complaint = number > 1 ? [] : await stage.check();
+  if (complaint !== null) return complaint;
   if (number === 0) {
     throw new InvalidTest("proves-nothing", [
       "--check passes before the program has run",
@@ -96,17 +104,19 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
   const isRecording = stage.habits === null;
   if (isRecording) await awaitWork(stage, supervisor, first);
   const workEnd = isRecording ? await timeWork(stage, first) : null;
+  supervisor.visits.isWorkDone = isRecording;
   const judgement = await judge(stage, supervisor);
   const { program, complaint } = judgement;
   story.add(`${ENDINGS[program]}the check ${complaint === null ? "passes" : "fails"}`);
   const { instances, faults, visits } = supervisor;
   const verdict = verdictOf(judgement, faults.struck < plan.length);
   const hasFailed = verdict === "failed";
+  if (isRecording) checkBackendsAreUp(first);
   if (hasFailed) {
     for (const [nth, { number, command }] of instances.entries())
       await stage.write("output", `${nth + 1}-instance-${number}.log`, command.output);
   }
-  return {
+  const result = {
     plan,
     verdict,
     struck: faults.struck,
@@ -116,11 +126,11 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
     check: complaint ?? [],
     output: lastOutputOf(instances, story.begunAt),
     hints: hintsFor(judgement, supervisor),
-    habits:
-      workEnd !== null && !hasFailed
-        ? await learnHabits(stage, supervisor, judgement, workEnd)
-        : null,
+    warnings: warningsAboutAcks(supervisor),
   };
+  if (workEnd === null || hasFailed) return { ...result, habits: null };
+  const { habits, warnings } = await learnHabits(stage, supervisor, judgement, workEnd);
+  return { ...result, habits, warnings: [...result.warnings, ...warnings] };
 }
 
 function verdictOf({ program, complaint }: Judgement, hasMissed: boolean): RunResult["verdict"] {

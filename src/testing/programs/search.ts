@@ -20,6 +20,7 @@ export class Search {
   readonly #signal: AbortSignal;
   readonly #onResult: (result: RunResult) => void;
   readonly #latePoints = new Set<string>();
+  readonly #begunAt = performance.now();
   #runs = 0;
 
   constructor(options: TestOptions, signal: AbortSignal, onResult: (result: RunResult) => void) {
@@ -54,9 +55,11 @@ export class Search {
   }
 
   #plansFor(habits: Habits): Plan[] {
-    const { plan, tries, kinds } = this.options;
+    const { plan, tries, kinds, outageMs } = this.options;
     if (plan !== null) return Array.from({ length: tries }, () => plan);
-    return planSweep(habits).filter((each) => each.every(({ kind }) => kinds.includes(kind)));
+    return planSweep(habits, outageMs).filter((each) =>
+      each.every(({ kind }) => kinds.includes(kind)),
+    );
   }
 
   async #runPlans(habits: Habits): Promise<void> {
@@ -65,8 +68,10 @@ export class Search {
     setMaxListeners(0, signal);
     const errors: unknown[] = [];
     let next = 0;
+    const hasTime = (): boolean =>
+      next === 0 || performance.now() - this.#begunAt < this.options.timeLimitMs;
     const work = async (): Promise<void> => {
-      while (next < this.plans.length && !signal.aborted) {
+      while (next < this.plans.length && hasTime() && !signal.aborted) {
         const result = await this.#run(habits, this.plans[next++] as Plan, signal);
         if (signal.aborted) return removeFolder(result.folder);
         this.results.push(result);

@@ -13,6 +13,11 @@ const LINE_CHARACTERS = 300;
 /** The wait for output after an exit. A child that goes on running keeps the pipes open. */
 const OUTPUT_WAIT_MS = 200;
 const KILL_WAIT_MS = 3000;
+/** A frame of a stack trace. Java and Node print one line for it, and Go prints two. */
+const STACK_FRAME = /^[ \t]+at .*|^goroutine \d+ .*|^.*\n\t\S+\.(go|s):\d+.*/gm;
+
+/** The shell's exit codes for a command that it cannot execute or find. */
+export const NOT_RUNNABLE = [126, 127];
 
 export class ShellCommand {
   /** The shell's exit code, or 128 plus the number of its signal. */
@@ -58,11 +63,12 @@ export class ShellCommand {
     return this.#output.slice(-OUTPUT_CHARACTERS);
   }
 
-  /** Leaves out the frames of Java's and Node's stack traces, which would hide the error above them. */
+  /** Leaves out the frames of stack traces, which would hide the error above them. */
   lastLines(count = 8): string[] {
     return stripVTControlCharacters(this.output)
+      .replace(STACK_FRAME, "")
       .split(/[\r\n]+/)
-      .filter((line) => !/^\s*$|^\s+at /.test(line))
+      .filter((line) => line.trim() !== "")
       .slice(-count)
       .map((line) => line.slice(0, LINE_CHARACTERS));
   }

@@ -10,7 +10,7 @@ import type { TestCluster } from "../test-cluster.ts";
 import type { Habits } from "./habits.ts";
 import { InvalidTest, limitMsOf, type TestOptions } from "./options.ts";
 import { RunCluster } from "./run-cluster.ts";
-import { ShellCommand } from "./shell-command.ts";
+import { NOT_RUNNABLE, ShellCommand } from "./shell-command.ts";
 import { Story } from "./story.ts";
 import { seconds, within } from "./waiting.ts";
 
@@ -21,9 +21,6 @@ export interface RunInput {
   /** The first run has 0. */
   readonly number: number;
 }
-
-/** The shell's exit codes for a command that it cannot execute or find. */
-const NOT_RUNNABLE = [126, 127];
 
 export class Stage {
   readonly options: TestOptions;
@@ -44,6 +41,7 @@ export class Stage {
     this.cluster = new RunCluster(nodes, options, this.signal);
     this.#folder = folder;
     this.#variables = {
+      ...Object.fromEntries(options.backends.map(({ name, value }) => [name, value])),
       KAFKA_BOOTSTRAP_SERVERS: nodes.kafkaBrokers.join(),
       CAIRN_RUN_DIR: folder,
       CAIRN_RUN: `${number}`,

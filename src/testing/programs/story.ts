@@ -33,9 +33,14 @@ export class Story {
   /** Repetitions of an action share one line, which shows the last of them. */
   addRoutine(action: string, detail = ""): void {
     this.touch();
+    this.addQuietly(action, detail);
+  }
+
+  /** Like `addRoutine`, but the silence goes on. */
+  addQuietly(action: string, detail = ""): void {
     const count = (this.#routine.get(action)?.count ?? 0) + 1;
     this.#routine.delete(action);
-    this.#routine.set(action, { at: this.activeAt, text: `${action} ${detail}`.trim(), count });
+    this.#routine.set(action, { at: performance.now(), text: `${action} ${detail}`.trim(), count });
   }
 
   lines(): string[] {

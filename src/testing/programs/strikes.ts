@@ -1,7 +1,7 @@
 // Carries out the plan of one run: it counts the visits of the next fault's point, and strikes the
 // instance that makes the chosen one.
 
-import { describeMoment, type Fault, type Plan, type Point } from "./faults.ts";
+import { describeMoment, type Fault, isCall, type Plan, type Point, STALL_MS } from "./faults.ts";
 import type { Stage } from "./stage.ts";
 import type { Faults, Instance, Supervisor } from "./supervisor.ts";
 import { seconds, until, within } from "./waiting.ts";
@@ -85,14 +85,20 @@ export class Strikes implements Faults {
     switch (kind) {
       case "crash":
         return this.#crash(strike);
+      case "stall":
+        return this.#stall(strike);
       case "deploy":
         return this.#deploy(strike);
       case "pause":
         return at === "mark" && forMs && !afterMs ? this.#delay(strike) : this.#freeze(strike);
+      case "long-pause":
+        return this.#freeze(strike);
+      case "transaction-timeout":
+        return this.#expireTransaction(strike);
       case "cut-off":
         return this.#cutOff(strike);
       case "disconnected":
-        return this.#disconnect(strike);
+        return isCall(strike.fault) ? this.#removeBackend(strike) : this.#disconnect(strike);
       case "no-answers":
         return this.#loseAnswer(strike);
       case "leader-crash":
@@ -109,6 +115,19 @@ export class Strikes implements Faults {
     await ended;
     // An instance that was taking over stays down, so that the first one gets its partitions back.
     if (!isStandIn) await this.#restart(instance, fault);
+  }
+
+  /** Holds one message or mark while the other threads go on, and may commit. A crash then loses it. */
+  async #stall({ instance, fault, narrate, drop }: Strike): Promise<void> {
+    narrate(`${instance.name} is kept waiting`);
+    await until(fault.forMs ?? STALL_MS, () => instance.state !== "running", this.#stage.signal);
+    // An instance that has given up and exited is restarted by the supervisor.
+    if (instance.state !== "running") return drop();
+    const ended = this.#supervisor.end(instance);
+    this.#stage.story.add(`${instance.name} crashes while it still waits there`);
+    drop();
+    await ended;
+    await this.#supervisor.start(instance.number);
   }
 
   async #deploy({ instance, fault, narrate, release }: Strike): Promise<void> {
@@ -151,6 +170,13 @@ export class Strikes implements Faults {
     release();
   }
 
+  /** The session lives on, as when a handler is slow while another thread sends heartbeats. */
+  async #expireTransaction({ instance, narrate, release }: Strike): Promise<void> {
+    narrate(`the transaction of ${instance.name} expires`);
+    await this.#stage.cluster.expireTransactions(instance.proxy.view);
+    release();
+  }
+
   async #cutOff({ instance, fault, narrate, release }: Strike): Promise<void> {
     narrate(`${instance.name} is cut off`);
     instance.cutOff = this.#stayAway(instance, fault);
@@ -166,6 +192,15 @@ export class Strikes implements Faults {
     await this.#outage(fault);
     instance.proxy.heal();
     this.#stage.story.add(`${instance.name} can connect again`);
+  }
+
+  async #removeBackend({ fault, narrate, drop }: Strike): Promise<void> {
+    await this.#supervisor.withoutBackend(fault.site, () => {
+      narrate(`${fault.site} goes away`);
+      drop();
+      return this.#outage(fault);
+    });
+    this.#stage.story.add(`${fault.site} is back`);
   }
 
   async #loseAnswer({ instance, fault, narrate, drop }: Strike): Promise<void> {
@@ -191,26 +226,36 @@ export class Strikes implements Faults {
   async #stayAway(instance: Instance, fault: Fault): Promise<void> {
     this.#away.add(instance);
     if (fault.forMs || !this.#stage.habits?.groups) await this.#outage(fault);
-    else await this.#takeOver(instance);
+    else await this.#takeOver(instance, fault);
     this.#away.delete(instance);
   }
 
   /** Ends when a second instance has done the work, has ended, or is stuck, as behind a lock. */
-  async #takeOver({ name, proxy }: Instance): Promise<void> {
+  async #takeOver({ name, proxy }: Instance, { kind }: Fault): Promise<void> {
     const { cluster, story, options, habits, signal } = this.#stage;
     const supervisor = this.#supervisor;
-    await cluster.evict(proxy.view);
-    story.add(`the session of ${name} expires`);
+    const { view } = proxy;
+    // Until its transaction expires too, nothing fences a client that commits without a generation.
+    const endsBoth =
+      view.transactionalIds.size > 0 && (kind === "long-pause" || !view.hasLongTransactions);
+    if (endsBoth) await cluster.expireTransactions(view);
+    await cluster.expireSessions(view);
+    story.add(
+      endsBoth
+        ? `the session and the transaction of ${name} expire`
+        : `the session of ${name} expires`,
+    );
     const second = await supervisor.start(
       Math.max(...supervisor.instances.map(({ number }) => number)) + 1,
     );
     const quietMs = Math.max(TAKEOVER_QUIET_MS, habits?.quietMs ?? 0);
     const isOver = async (): Promise<boolean> =>
       second.state === "ended" ||
+      (!endsBoth && second.proxy.view.awaitsTransaction) ||
       (story.silenceMs > quietMs && (await supervisor.haveCaughtUp([second])));
     await until(options.patienceMs + 2 * (habits?.runMs ?? 0), isOver, signal);
-    proxy.view.joined.clear();
-    proxy.view.hasFetched = false;
+    view.joined.clear();
+    view.hasFetched = false;
   }
 }
 

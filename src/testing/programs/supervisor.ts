@@ -1,6 +1,7 @@
 // Starts the instances of the program, each with a proxy of its own, and restarts those that exit,
 // as systemd would. It also knows whether they have work left, as far as the cluster can tell.
 
+import { BackendProxy, type CallPoint } from "../proxy/backend-proxy.ts";
 import type { ClientEvent } from "../proxy/client-view.ts";
 import type { Passage } from "../proxy/points.ts";
 import { ProxyServer } from "../proxy/proxy-server.ts";
@@ -19,6 +20,10 @@ export interface Instance {
   readonly startedAt: number;
   readonly command: ShellCommand;
   readonly proxy: ProxyServer;
+  /** By the names of their variables. */
+  readonly backends: ReadonlyMap<string, BackendProxy>;
+  /** Whether it has met a record. Calls before that, such as migrations, are no points. */
+  isAtWork: boolean;
   /** "ending": a fault or an exit is ending it, and will restart it. */
   state: "running" | "ending" | "ended";
   /** While it is cut off, its messages wait for this promise. */
@@ -42,6 +47,7 @@ const EXITS_MAX = 3;
 const RESTART_MS = { first: 100, max: 2000 };
 const HANG_UP_MS = 3000;
 const LAG_AGE_MS_MAX = 2000;
+const PORT_IN_USE = /address already in use|EADDRINUSE|port \d+ (is|was) already in use/i;
 
 export class Supervisor {
   readonly visits = new Visits();
@@ -53,6 +59,7 @@ export class Supervisor {
   readonly #stage: Stage;
   /** The times of the failed exits that no fault explains. */
   readonly #failures: number[] = [];
+  readonly #absentBackends = new Set<string>();
   #restarts = 0;
   #lag = { at: 0, hasLag: true };
 
@@ -79,6 +86,7 @@ export class Supervisor {
     };
     const proxy = new ProxyServer((passages) => this.#passes(instance, passages), {
       onEvent,
+      onUnserved: (request) => stage.abort(notServed(request)),
       beginsAtZero: true,
     });
     const marks = new MarkServer(async (site) => {
@@ -87,8 +95,17 @@ export class Supervisor {
     });
     stage.servers.push(proxy, marks);
     await proxy.listen(stage.cluster.nodes.kafkaBrokers);
+    const variables = await marks.listen();
+    const backends = new Map<string, BackendProxy>();
+    for (const backend of stage.options.backends) {
+      const link = new BackendProxy(backend, (at) => this.#calls(instance, at, backend.name));
+      stage.servers.push(link);
+      backends.set(backend.name, link);
+      variables[backend.name] = await link.listen();
+    }
+    for (const absent of this.#absentBackends) backends.get(absent)?.disconnect();
     const command = stage.spawn(stage.options.service, {
-      ...(await marks.listen()),
+      ...variables,
       KAFKA_BOOTSTRAP_SERVERS: proxy.addresses.join(),
       CAIRN_INSTANCE: `${number}`,
     });
@@ -97,6 +114,8 @@ export class Supervisor {
       name,
       command,
       proxy,
+      backends,
+      isAtWork: false,
       startedAt: performance.now(),
       state: "running",
       cutOff: null,
@@ -127,8 +146,19 @@ export class Supervisor {
     }
     await until(options.patienceMs, () => !proxy.isStoring, signal);
     proxy.disconnect();
-    await cluster.evict(proxy.view);
+    for (const backend of instance.backends.values()) backend.close();
+    await cluster.expireTransactions(proxy.view);
+    await cluster.expireSessions(proxy.view);
     instance.state = "ended";
+  }
+
+  /** Takes a backend away from all instances, also from those that start during `meanwhile`. */
+  async withoutBackend(name: string, meanwhile: () => Promise<void>): Promise<void> {
+    this.#absentBackends.add(name);
+    for (const { backends } of this.live) backends.get(name)?.disconnect();
+    await meanwhile();
+    this.#absentBackends.delete(name);
+    for (const { backends } of this.live) backends.get(name)?.heal();
   }
 
   /** Whether these instances have joined their groups, and nothing lags or is open. */
@@ -147,7 +177,11 @@ export class Supervisor {
       // An instance that has just joined may not have asked for its offsets yet.
       const isInUse = (group: string): boolean =>
         views.some(({ joined, consumed }) => joined.has(group) || consumed.has(group));
-      this.#lag = { at: now, hasLag: await cluster.hasLag(this.#consumed(isInUse)) };
+      // The open transaction of a frozen instance is no work of these.
+      const excused = this.live
+        .flatMap(({ proxy }) => [...proxy.view.transactionalIds])
+        .filter((id) => !views.some(({ transactionalIds }) => transactionalIds.has(id)));
+      this.#lag = { at: now, hasLag: await cluster.hasLag(this.#consumed(isInUse), excused) };
     }
     return !this.#lag.hasLag;
   }
@@ -157,6 +191,8 @@ export class Supervisor {
     const all = new Map<string, Set<string>>();
     for (const [group, topics] of this.instances.flatMap(({ proxy }) => [...proxy.view.consumed]))
       if (isInUse(group)) all.set(group, new Set([...topics, ...(all.get(group) ?? [])]));
+    for (const topic of this.#stage.habits?.uncommittedTopics ?? [])
+      for (const topics of all.values()) topics.delete(topic);
     return all;
   }
 
@@ -164,14 +200,22 @@ export class Supervisor {
     await instance.cutOff;
     for (const { at, topic: site } of passages) {
       if (this.#stage.options.ignoredTopics.includes(site)) continue;
+      this.#stage.story.touch();
+      instance.isAtWork = true;
       if (at === "before-append") instance.owesAppend = false;
       if (!(await this.#reached(instance, { at, site }))) return false;
     }
     return true;
   }
 
+  /** A call does not end a silence, because a program that polls its database would never rest. */
+  #calls(instance: Instance, at: CallPoint, site: string): Promise<boolean> | boolean {
+    if (!instance.isAtWork) return true;
+    if (at === "before-call") this.#stage.story.addQuietly(`${instance.name} calls ${site}`);
+    return this.#reached(instance, { at, site });
+  }
+
   #reached(instance: Instance, point: Point): Promise<boolean> | boolean {
-    this.#stage.story.touch();
     this.visits.add(point);
     return this.faults.reached(instance, point);
   }
@@ -183,6 +227,7 @@ export class Supervisor {
     await this.end(instance);
     if (code === 0 && (await this.#isJobDone())) return;
     if (isUnprovoked) this.#checkSecondStart(instance);
+    if (code !== 0 && habits !== null && options.jobs > 1) checkPorts(instance);
     if (code !== 0 && isUnprovoked) {
       const count = this.#failures.push(performance.now());
       const failingMs = performance.now() - (this.#failures[0] as number);
@@ -207,8 +252,24 @@ export class Supervisor {
     if (number === 1 || lives.some(({ proxy }) => proxy.view.joined.size > 0)) return;
     const lines = [
       "a second instance of the program cannot start",
-      "Choose its ports and locks by $CAIRN_INSTANCE, or leave pause and cut-off out of --kinds.",
+      "Choose its ports and locks by $CAIRN_INSTANCE, or leave pause, long-pause and cut-off out of --kinds.",
     ];
     throw new InvalidTest("single-instance", lines, command.lastLines());
   }
+}
+
+function checkPorts({ command }: Instance): void {
+  if (!PORT_IN_USE.test(command.output)) return;
+  const lines = [
+    "the program cannot start, because its port is in use",
+    "Choose its ports by $CAIRN_RUN and $CAIRN_INSTANCE, or leave out --jobs.",
+  ];
+  throw new InvalidTest("single-instance", lines, command.lastLines());
+}
+
+function notServed(request: string): InvalidTest {
+  return new InvalidTest("not-served", [
+    `the program sends ${request}`,
+    "Upgrade its client library, or raise the Kafka version in the client's settings.",
+  ]);
 }

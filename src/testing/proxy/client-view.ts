@@ -18,9 +18,10 @@ import {
 } from "../../api/kafka/protocol/messages.ts";
 import { Fetch, InitProducerId, Produce } from "../../api/kafka/protocol/record-apis.ts";
 import type { Api, DecodedOf, RequestOf, ResponseOf } from "../../api/kafka/protocol/schema.ts";
-import { EndTxn } from "../../api/kafka/protocol/transaction-apis.ts";
+import { EndTxn, TxnOffsetCommit } from "../../api/kafka/protocol/transaction-apis.ts";
 import { Reader } from "../../api/kafka/protocol/wire.ts";
 import { type Passage, type ProxyPoint, TRANSACTION } from "./points.ts";
+import { describeUnserved } from "./served-requests.ts";
 
 /** Something that the client has done, in words. */
 export interface ClientEvent {
@@ -33,6 +34,8 @@ export interface ClientEvent {
 
 export interface ViewOptions {
   readonly onEvent?: (event: ClientEvent) => void;
+  /** Gets the description of a request that the broker will hang up on. */
+  readonly onUnserved?: (request: string) => void;
   /** Reports offset 0 for a group without offsets, as if it were older than the records. */
   readonly beginsAtZero?: boolean;
 }
@@ -68,20 +71,32 @@ interface Watch {
 /** Positions in a record batch. */
 const BATCH = { length: 8, counted: 12, attributes: 21, lastOffsetDelta: 23, headerEnd: 61 };
 const CONTROL_BATCH = 0x20;
+const ACKS_ALL = -1;
+/** With KIP-848 the broker sets the session's timeout. This is Kafka's default. */
+const BROKER_SESSION_MS = 45_000;
 
 export class ClientView {
   hasConnected = false;
   hasFetched = false;
+  /** Whether its last request for offsets was put off, because an open transaction holds some. */
+  awaitsTransaction = false;
   /** The name that the client library gives itself, if any. */
   software = "";
   /** The groups that the client has asked to join. */
   readonly joined = new Set<string>();
   /** The topics whose committed offsets it has asked for, by group. */
   readonly consumed = new Map<string, Set<string>>();
+  /** The topics whose offsets it has committed, by group. */
+  readonly committed = new Map<string, Set<string>>();
+  /** The topics that it has tried to fetch from. */
+  readonly fetchedTopics = new Set<string>();
+  /** The `acks` of its appends by topic, if that is not "all". */
+  readonly weakAcks = new Map<string, number>();
   readonly groupsByMember = new Map<string, string>();
   readonly transactionalIds = new Set<string>();
   /** The offsets that it knows to be committed. An idle Java consumer commits them again and again. */
   readonly knownOffsets = new Map<string, number>();
+  readonly #timeoutsMs = { session: BROKER_SESSION_MS, transaction: 0 };
   readonly #topicNames = new Map<string, string>();
   readonly #watches = new Map<number, Watch>();
   readonly #options: ViewOptions;
@@ -92,10 +107,19 @@ export class ClientView {
     this.#watchAddresses(ports);
     this.#watchSessions();
     this.#watch(Produce, (request) => this.#produce(request));
-    this.#watch(Fetch, () => this.#fetch());
+    this.#watch(Fetch, (request) => this.#fetch(request));
     this.#watch(OffsetFetch, (request) => this.#fetchOffsets(request));
     this.#watch(OffsetCommit, (request) => this.#commit(request));
+    this.#watch(TxnOffsetCommit, ({ groupId, topics }) => {
+      for (const { name } of topics) addTo(this.committed, groupId, name);
+      return {};
+    });
     this.#watch(EndTxn, (request) => this.#endTransaction(request));
+  }
+
+  /** Whether the client has asked for timeouts by which its session expires before its transaction. */
+  get hasLongTransactions(): boolean {
+    return this.#timeoutsMs.transaction > this.#timeoutsMs.session;
   }
 
   /** Throws if the request is malformed. */
@@ -103,6 +127,8 @@ export class ClientView {
     const reader = new Reader(frame);
     const { key, version, correlationId } = readRequestHeader(reader);
     this.hasConnected = true;
+    const unserved = describeUnserved(key, version);
+    if (unserved !== null) this.#options.onUnserved?.(unserved);
     const watch = this.#watches.get(key);
     if (watch === undefined || version < watch.api.versions[0] || version > watch.api.versions[1])
       return { correlationId, before: [], read: null };
@@ -156,13 +182,18 @@ export class ClientView {
       };
       return { after };
     };
-    this.#watch(JoinGroup, ({ groupId }) => join(groupId));
+    this.#watch(JoinGroup, ({ groupId, sessionTimeoutMs }) => {
+      this.#timeoutsMs.session = sessionTimeoutMs;
+      return join(groupId);
+    });
     this.#watch(ConsumerGroupHeartbeat, ({ groupId, memberId, memberEpoch }) => {
       if (memberId) this.groupsByMember.set(memberId, groupId);
       return memberEpoch === 0 ? join(groupId) : {};
     });
-    this.#watch(InitProducerId, ({ transactionalId }) => {
-      if (transactionalId) this.transactionalIds.add(transactionalId);
+    this.#watch(InitProducerId, ({ transactionalId, transactionTimeoutMs }) => {
+      if (!transactionalId) return {};
+      this.transactionalIds.add(transactionalId);
+      this.#timeoutsMs.transaction = transactionTimeoutMs;
       return {};
     });
     this.#watch(ApiVersions, ({ clientSoftwareName }) => {
@@ -176,6 +207,7 @@ export class ClientView {
       "before-append",
       topicData.map(({ name }) => name),
     );
+    if (acks !== ACKS_ALL) for (const { name } of topicData) this.weakAcks.set(name, acks);
     if (acks === 0) return { before };
     const after = ({ responses }: Decoded<typeof Produce>): Passage[] => {
       const stored: string[] = [];
@@ -192,13 +224,16 @@ export class ClientView {
     return { before, after };
   }
 
-  #fetch(): Reading<typeof Fetch> {
+  #fetch({ topics }: RequestOf<typeof Fetch>): Reading<typeof Fetch> {
+    const nameOf = ({ topic, topicId }: { topic: string; topicId: string }): string =>
+      topic || (this.#topicNames.get(topicId) ?? topicId);
     this.hasFetched = true;
+    for (const topic of topics) this.fetchedTopics.add(nameOf(topic));
     const after = ({ responses }: Decoded<typeof Fetch>): Passage[] => {
       const delivered: string[] = [];
-      for (const { topic: name, topicId, partitions } of responses) {
-        const topic = name || (this.#topicNames.get(topicId) ?? topicId);
-        for (const { partitionIndex, records } of partitions) {
+      for (const response of responses) {
+        const topic = nameOf(response);
+        for (const { partitionIndex, records } of response.partitions) {
           const last = records && lastOffsetIn(records);
           if (last === null) continue;
           const action = `fetches ${topic}/${partitionIndex}`;
@@ -214,8 +249,9 @@ export class ClientView {
   #fetchOffsets({ groupId }: RequestOf<typeof OffsetFetch>): Reading<typeof OffsetFetch> {
     const learn = (group: string, topics: FetchedOffsets): FetchedOffsets =>
       topics.map((topic) => {
-        this.consumed.set(group, (this.consumed.get(group) ?? new Set<string>()).add(topic.name));
+        addTo(this.consumed, group, topic.name);
         const partitions = topic.partitions.map((partition) => {
+          this.awaitsTransaction ||= partition.errorCode === ERROR.unstableOffsetCommit;
           const isNew = partition.committedOffset < 0 && partition.errorCode === ERROR.none;
           const offset = isNew && this.#options.beginsAtZero ? 0 : partition.committedOffset;
           this.knownOffsets.set(`${group} ${topic.name}/${partition.partitionIndex}`, offset);
@@ -224,14 +260,17 @@ export class ClientView {
         return { ...topic, partitions };
       });
     return {
-      rewrite: (response) => ({
-        ...response,
-        topics: learn(groupId, response.topics),
-        groups: response.groups.map((each) => ({
-          ...each,
-          topics: learn(each.groupId, each.topics),
-        })),
-      }),
+      rewrite: (response) => {
+        this.awaitsTransaction = false;
+        return {
+          ...response,
+          topics: learn(groupId, response.topics),
+          groups: response.groups.map((each) => ({
+            ...each,
+            topics: learn(each.groupId, each.topics),
+          })),
+        };
+      },
     };
   }
 
@@ -250,6 +289,7 @@ export class ClientView {
       if (results.some(({ errorCode }) => this.#isRefused(errorCode, "commit"))) return [];
       for (const { topic, place, offset } of changes) {
         this.knownOffsets.set(`${groupId} ${place}`, offset);
+        addTo(this.committed, groupId, topic);
         const detail = `with the next offset ${offset}`;
         this.#options.onEvent?.({ action: `commits ${place}`, detail, topic });
       }
@@ -277,6 +317,10 @@ export class ClientView {
     this.#options.onEvent?.({ action: `fails to ${attempt}`, detail });
     return true;
   }
+}
+
+function addTo(topicsByGroup: Map<string, Set<string>>, group: string, topic: string): void {
+  topicsByGroup.set(group, (topicsByGroup.get(group) ?? new Set<string>()).add(topic));
 }
 
 function passages(at: ProxyPoint, topics: readonly string[]): Passage[] {

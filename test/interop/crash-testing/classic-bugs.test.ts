@@ -7,8 +7,6 @@ import { requireDriver } from "../kafka/cluster.ts";
 import { type Commands, PASSED, useShop } from "./shop.ts";
 
 const sweep = useShop();
-/** Faults that go by time can miss a bug on a busy machine. A correction gets no second chance. */
-const FINDING = { retry: 2 };
 
 async function expectFound(
   context: TestContext,
@@ -42,7 +40,7 @@ describe.each([
     check: `./run check.py ${rules}`,
   });
 
-  test("fails", FINDING, (context) => expectFound(context, commandsOf(context), complaint));
+  test("fails", (context) => expectFound(context, commandsOf(context), complaint));
 
   test("passes when corrected", async (context) => {
     expect(await sweep(context, commandsOf(context, "--fixed"))).toMatchObject(PASSED);
@@ -57,7 +55,7 @@ describe("the README's plain loop", () => {
     check: python("check.py"),
   });
 
-  test("fails", FINDING, (context) => expectFound(context, commandsOf("shop.py"), "never charged"));
+  test("fails", (context) => expectFound(context, commandsOf("shop.py"), "never charged"));
 
   test("passes when corrected", async (context) => {
     expect(await sweep(context, commandsOf("shop_fixed.py"))).toMatchObject(PASSED);

@@ -36,6 +36,28 @@ test.for([
     "proves-nothing",
     "before the program has run",
   ],
+  ["has a mistyped check", { check: "./run chek.py" }, [], "check-broken", "chek.py"],
+  [
+    "starts at the end",
+    { service: "./run no-commits.py --from-end" },
+    [],
+    "proves-nothing",
+    "starts at the end of orders",
+  ],
+  [
+    "has a backend that is down",
+    { service: "./run backend.py right" },
+    ["--backend", "STORE=http://127.0.0.1:1"],
+    "bad-backend",
+    "nothing answers at 127.0.0.1:1",
+  ],
+  [
+    "has one port for all runs",
+    { service: "./run one-port.py" },
+    ["--kinds", "crash"],
+    "single-instance",
+    "leave out --jobs",
+  ],
   [
     "leaves its state",
     {
@@ -126,6 +148,14 @@ test.for([
     verdict: "failed",
     failures,
   });
+});
+
+test("a pass warns of a group that never commits, and of runs that had no time", async (context) => {
+  const commands = { service: "./run no-commits.py", check };
+  const result = await sweep(context, commands, "--kinds", "crash", "--time-limit", "1");
+  const warnings = [/The group shop has committed no offset/, /has ended before \d+ of its/];
+  expect(result).toMatchObject({ ...PASSED, runs: [{ number: 1 }] });
+  for (const warning of warnings) expect(result.warnings.join()).toMatch(warning);
 });
 
 test("it waits for a timer that it has seen in the first run", async (context) => {

@@ -1,49 +1,16 @@
 // Debezium, in a worker of Kafka Connect, copies the changes of a PostgreSQL table exactly once.
 
-import { execFileSync } from "node:child_process";
-import { chownSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
-import { systemProgram } from "../../../deploy/tools.ts";
-import { Running } from "../../../e2e/program.ts";
+import { pgConfig, startPostgres } from "../../postgres.ts";
 import { requireDriver } from "../cluster.ts";
 import { startWorker } from "./connect-worker.ts";
 import { eventually, read, usePrograms } from "./programs.ts";
 
 const cluster = await usePrograms("java", "debezium");
-const pgConfig = systemProgram("pg_config");
-const NOBODY = 65_534;
 const TOPIC = "shop.public.notes";
 const LARGE_BYTES = 1_800_000;
-
-/** Returns a function that runs SQL. */
-async function startPostgres(port: number): Promise<(sql: string) => void> {
-  const programs = execFileSync(pgConfig ?? "", ["--bindir"], { encoding: "utf8" }).trim();
-  const data = mkdtempSync(path.join(tmpdir(), "cairn-postgres-"));
-  // PostgreSQL must not run as root.
-  const isRoot = process.getuid?.() === 0;
-  if (isRoot) chownSync(data, NOBODY, NOBODY);
-  const asUser = isRoot
-    ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"]
-    : [];
-  const commandOf = (name: string, ...words: string[]): [string, string[]] => [
-    "env",
-    [`--chdir=${data}`, ...asUser, path.join(programs, name), ...words],
-  ];
-  execFileSync(...commandOf("initdb", "--no-sync", "--auth=trust", "--username=postgres", data));
-  const settings = ["--wal_level=logical", "--fsync=off", "-h127.0.0.1", `-p${port}`, `-k${data}`];
-  const server = new Running(...commandOf("postgres", `-D${data}`, ...settings), {});
-  onTestFinished(async () => {
-    server.child.kill("SIGQUIT");
-    await server.ended;
-    rmSync(data, { recursive: true });
-  });
-  await server.says(/ready to accept connections/);
-  const address = `postgresql://postgres@127.0.0.1:${port}`;
-  return (sql) => void execFileSync(path.join(programs, "psql"), [address, "-c", sql]);
-}
 
 /** "OPERATION ID LENGTH" for each committed event. */
 async function events(): Promise<string[]> {
@@ -57,12 +24,12 @@ async function events(): Promise<string[]> {
 
 test.skipIf(pgConfig === null)(
   "Debezium copies each change once, also a large row, while the leader is killed",
-  async ({ skip }) => {
+  async (context) => {
     const [database = 0, rest = 0] = await findFreePorts(2);
     const worker = startWorker(cluster, rest, {
-      "plugin.path": path.join(requireDriver("debezium", skip), "../plugins"),
+      "plugin.path": path.join(requireDriver("debezium", context.skip), "../plugins"),
     });
-    const sql = await startPostgres(database);
+    const sql = await startPostgres(database, context);
     const insert = (from: number, to: number, length: number) =>
       sql(
         `insert into notes select id, repeat('x', ${length}) from generate_series(${from}, ${to}) id`,
