@@ -41,12 +41,13 @@ import {
 } from "./observe/report.ts";
 import { RunSummary, summarizePlan } from "./observe/summary.ts";
 import { Trace } from "./observe/trace.ts";
-import type { Plan } from "./plan/plan.ts";
+import type { Plan, PlannedFault } from "./plan/plan.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
 import { drawSeed } from "./plan/swarm.ts";
-import { EXIT_CODES, EXIT_USAGE } from "./run.ts";
+import { EXIT_CODES, EXIT_USAGE, type RunReport } from "./run.ts";
 import { runPlanAsync } from "./run-async.ts";
 import type { RunPlan } from "./shrink/shrink-failure.ts";
+import { BegunFaults, isProven } from "./tools/plan-proof.ts";
 
 interface Options {
   readonly seed?: string;
@@ -285,11 +286,16 @@ async function runAndPrint(
   const isVerbose = options.verbose === true;
   const describe = isVerbose ? describePlan : summarizePlan;
   if (options.json !== true) for (const line of describe(plan)) print(line);
-  const [trace, summary] = [new Trace(), new RunSummary()];
+  const [trace, summary, begun] = [new Trace(), new RunSummary(), new BegunFaults()];
   const sketch = options.draw === undefined ? null : new DrawingRecorder();
   const began = performance.now();
-  const report = await run(plan, [trace, summary, ...(sketch?.observers ?? []), ...observers]);
+  const ran = await run(plan, [trace, summary, begun, ...(sketch?.observers ?? []), ...observers]);
   const wallMs = performance.now() - began;
+  const gaps: string[] = [];
+  const hasStruck = (fault: PlannedFault) => begun.hasStruck(fault, ran.counts);
+  const provesNothing =
+    ran.verdict === "pass" && !isProven(plan, hasStruck, (text) => gaps.push(`warning: ${text}`));
+  const report: RunReport = provesNothing ? { ...ran, verdict: "unknown" } : ran;
   if (options.draw !== undefined && sketch !== null)
     writeDrawing(options.draw, drawingOf(sketch, report, name));
   if (options.json === true) {
@@ -304,6 +310,7 @@ async function runAndPrint(
     ...summary.lines(plan, report),
     "",
     ...describeLosses(report),
+    ...gaps,
     ...describeViolation(report),
     ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),
     isVerbose ? `digest ${report.digest}, ${report.events} events` : more,

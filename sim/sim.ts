@@ -36,14 +36,14 @@ export { drawSeed, drawUnmixedPlan as drawPlan } from "./plan/swarm.ts";
 export type { RunReport, VerdictName } from "./run.ts";
 export type { SimulatedCluster, SimulatedStatus } from "./scripts/scripted-cluster.ts";
 export type { Until, UntilOptions } from "./scripts/waits.ts";
+export { appPlans } from "./tools/app/app-arbitrary.ts";
 export type { AppOptions } from "./tools/app/app-options.ts";
-export {
-  type AppChoices,
-  type AppFault,
-  type AppPlan,
-  type AppPlanDraft,
-  type AppPoint,
-  appPlans,
+export type {
+  AppChoices,
+  AppFault,
+  AppPlan,
+  AppPlanDraft,
+  AppPoint,
 } from "./tools/app/app-plan.ts";
 export type { App, AppTools } from "./tools/app/app-tools.ts";
 export type { ProcessCoverage } from "./tools/app/search/coverage.ts";

@@ -177,7 +177,7 @@ export const PROPERTIES = {
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",
   "records-unaltered": "Reads return the bytes that a client appended.",
   "recovers-after-healing":
-    "After healing, the cluster elects a leader and accepts an append, and all logs agree.",
+    "After healing, the cluster elects a leader, clients finish their work, and all logs agree.",
   "crash-known-to-all":
     "After healing, all running members know in time which members have crashed.",
   "gossip-agrees-after-healing": "After healing, all running members know each other as alive.",

@@ -43,8 +43,8 @@ const LEAP = 1024;
 type PlannedStream = Extract<PlannedOperation, { kind: "stream" }>;
 
 export class Workload {
-  /** The names of the programs that have not ended (sim/programs). */
-  readonly programs = new Set<string>();
+  /** The programs that have not ended (sim/programs), each with what it waits for. */
+  readonly programs = new Map<string, string | null>();
   readonly #context: ClientContext;
   readonly #prng: Prng;
   readonly #clients: SimClient[] = [];
@@ -169,7 +169,12 @@ export class Workload {
   /** Why clients are not done yet, in a sentence; null if they are. */
   get whyBusy(): string | null {
     if (!this.#areCallsAnswered) return "clients still wait for answers";
-    if (this.programs.size > 0) return `programs still run: ${[...this.programs].join(", ")}`;
+    if (this.programs.size > 0) {
+      const all = [...this.programs].map(([name, what]) =>
+        what === null ? name : `${name} (${what})`,
+      );
+      return `programs still run: ${all.join(", ")}`;
+    }
     return this.#finishers.find(({ why }) => why !== null)?.why ?? null;
   }
 

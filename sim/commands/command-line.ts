@@ -55,6 +55,7 @@ export async function runCommand(
     writeErr: (text) => complain(text.trimEnd()),
   });
   try {
+    refuseFlagsOfNpm();
     const repeatedFlags = watchRepeatedFlags(command);
     command.parse([...args], { from: "user" });
     const [repeated] = repeatedFlags();
@@ -66,6 +67,17 @@ export async function runCommand(
     complain(`error: ${error.message}`);
     return EXIT_USAGE;
   }
+}
+
+/** Without `--`, npm keeps a flag for itself, and a random seed would run and pass instead. */
+function refuseFlagsOfNpm(): void {
+  const script = process.env["npm_lifecycle_event"];
+  if (script !== "sim" && script !== "sim:coverage") return;
+  for (const flag of ["seed", "seeds", "plan", "profile", "mutant", "replay"])
+    if (process.env[`npm_config_${flag}`] !== undefined)
+      throw new UsageError(
+        `npm has taken --${flag} for itself. Put -- before it: npm run ${script} -- --${flag} ...`,
+      );
 }
 
 export function readPlan(file: string): Plan {

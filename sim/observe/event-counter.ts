@@ -1,7 +1,6 @@
 // Counts what happens in a run. The counts appear in reports, and show whether a run did enough to
 // prove anything (sim/checks/non-vacuity.ts).
 
-import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
 import type { NodeId, Term } from "../../src/core/base/ids.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";
@@ -23,7 +22,7 @@ export interface Counts {
   readonly pauses: number;
   /** Crashes at a planned moment. */
   readonly moments: number;
-  /** Disk operations that a fault made fail. */
+  /** Disk operations that a fault made fail, or return a wrong byte. */
   readonly diskErrors: number;
   readonly diskHangs: number;
   readonly rottenBits: number;
@@ -59,6 +58,7 @@ export interface Counts {
 }
 
 export class EventCounter implements Observer {
+  readonly #diskErrors = new Map<Computer["disk"], number>();
   readonly #termsLed = new Set<Term>();
   readonly #lastIndexes = new Map<Computer, number>();
   readonly #counts: { -readonly [Key in keyof Counts]: Counts[Key] } = {
@@ -155,8 +155,11 @@ export class EventCounter implements Observer {
     this.#counts.excused = 1;
   }
 
-  operationCompleted(_node: Computer, _operation: DiskOperation, result: DiskResult): void {
-    if (result.kind === "failed" && result.code !== "EOTHER") this.#counts.diskErrors++;
+  operationCompleted({ disk }: Computer): void {
+    const met = disk.errors?.metEver ?? 0;
+    if (met === 0) return;
+    this.#counts.diskErrors += met - (this.#diskErrors.get(disk) ?? 0);
+    this.#diskErrors.set(disk, met);
   }
 
   nodePaused(): void {

@@ -121,7 +121,9 @@ export function describeLosses({ losses, counts }: RunReport): string[] {
 export function describeViolation(report: RunReport): string[] {
   const { violation, verdict } = report;
   if (verdict === "unknown")
-    return [`unknown: ${whyEmpty(report.counts)}, so the run proves nothing`];
+    return [
+      `unknown: ${whyEmpty(report.counts) ?? "no fault of the plan has struck"}, so the run proves nothing`,
+    ];
   if (violation === null) return [];
   const where = violation.node === null ? "" : ` on ${violation.node}`;
   const at = `${(violation.at / 1_000_000).toFixed(6)} s${where}`;

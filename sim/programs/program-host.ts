@@ -42,6 +42,8 @@ export interface Environment {
   partsFor(address: string, line?: Line): ChannelParts;
   /** Null if no node listens there. */
   dialKafka(address: string, line?: Line): KafkaSocket | null;
+  /** Says what the program waits for, in case the run fails because it never ends. */
+  waitsFor(what: string | null): void;
   /** Calls `task` whenever a node becomes leader, before any client could know. */
   whenElected(task: (leader: SimComputer) => void): void;
 }
@@ -119,7 +121,7 @@ export class ProgramHost implements Observer {
       return service && new KafkaSocket(service, parts, world.observers);
     };
     for (const [name, program] of this.#programs) {
-      running.add(name);
+      running.set(name, null);
       program({
         stage: world,
         context,
@@ -129,6 +131,7 @@ export class ProgramHost implements Observer {
         connect: makeClient,
         partsFor,
         dialKafka,
+        waitsFor: (what) => void running.set(name, what),
         whenElected: (task) => this.#whenElected.push((node) => loop.soon(() => task(node))),
       }).then(
         () => running.delete(name),

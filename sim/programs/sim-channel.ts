@@ -30,8 +30,11 @@ export interface Line {
   isCutFrom?(node: string): boolean;
   /** Hands an event of a connection to the process, which may be frozen or dead. */
   receive?(task: () => void): void;
-  /** Lets a message leave the process. `request` is its path or API key, if it begins one. */
-  send?(request: string | number | null, task: () => void): void;
+  /**
+   * Lets a message leave the process. `request` is its path or API key, if it begins one. Messages
+   * of one `lane` must stay in order: it is a call of gRPC, or a connection of Kafka's protocol.
+   */
+  send?(request: string | number | null, task: () => void, lane: object): void;
   /** Whether the request of a unary call is kept back. `send` sends a copy, and drops its answer. */
   intercepts?(path: string, send: () => void): boolean;
 }
@@ -69,10 +72,15 @@ export class Connection {
     service.whenEnded.add(this.#break);
   }
 
-  send(to: "server" | "client", arrive: () => void, request: string | number | null = null): void {
+  send(
+    to: "server" | "client",
+    arrive: () => void,
+    request: string | number | null = null,
+    lane: object = this,
+  ): void {
     const { line } = this.#parts;
     if (to === "client" || line.send === undefined) this.#transmit(to, arrive);
-    else line.send(request, () => this.#transmit(to, arrive));
+    else line.send(request, () => this.#transmit(to, arrive), lane);
   }
 
   #transmit(to: "server" | "client", arrive: () => void): void {
@@ -244,7 +252,7 @@ export class SimChannel {
         connection?.served.get(call)?.emit(event, bytes);
         if (event === "cancelled") connection?.served.delete(call);
       };
-      connection?.send("server", arrive, event === "data" ? path : null);
+      connection?.send("server", arrive, event === "data" ? path : null, call);
     });
     if (connection === null) {
       call.fail(Status.UNAVAILABLE, "No connection established: connection refused");
@@ -269,7 +277,7 @@ export class SimChannel {
       const served = connection.service.serve(path, Buffer.from(request), metadata, responses);
       connection.served.set(call, served);
     };
-    connection.send("server", serve, request.length > 0 ? path : null);
+    connection.send("server", serve, request.length > 0 ? path : null, call);
     return call;
   }
 }

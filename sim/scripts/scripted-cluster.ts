@@ -162,6 +162,10 @@ export class ScriptedCluster implements SimulatedCluster {
     if (sides.length === 1) sides.push(this.names.filter((name) => !named.includes(name)));
     if (this.#nodesIn(sides.flat()).length === 0)
       throw new RangeError("partition: name a node too, because processes only talk to nodes");
+    if (sides.filter((side) => side.length > 0).length < 2)
+      throw new RangeError(
+        `partition: this cuts nothing, because no node is on another side than ${named.join(", ")}`,
+      );
     for (const [nth, side] of sides.entries()) {
       const others = sides.slice(nth + 1).flat();
       if (side.length === 0 || others.length === 0) continue;

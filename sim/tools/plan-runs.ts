@@ -5,21 +5,13 @@ import { warnOfUnknown } from "../../src/client/options.ts";
 import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { whyEmpty } from "../checks/non-vacuity.ts";
 import type { DigestTape } from "../observe/digest-tape.ts";
-import type { Counts } from "../observe/event-counter.ts";
 import type { OwnMachine } from "../observe/machine-watch.ts";
 import type { Observer } from "../observe/observer.ts";
-import type { Plan, PlannedFault } from "../plan/plan.ts";
+import type { Plan } from "../plan/plan.ts";
 import { type RunReport, runPlan as run } from "../run.ts";
 import { runPlanAsync as runAsync } from "../run-async.ts";
-import { checkPlan, isProven, isWritten } from "./plan-proof.ts";
+import { BegunFaults, checkPlan, isProven, isWritten } from "./plan-proof.ts";
 import { warnOfWeakTest } from "./warnings.ts";
-
-/** These faults wait for an operation or a moment. The counter says whether any of them came. */
-const COUNTERS: Partial<Record<PlannedFault["kind"], keyof Counts>> = {
-  crash: "crashes",
-  "crash-at-moment": "moments",
-  "disk-error": "diskErrors",
-};
 
 /** Single drawn plans miss by design, so a machine gets this many before a warning. */
 const MACHINE_RUNS = 10;
@@ -53,13 +45,13 @@ export async function runPlanAsync<M extends StateMachine>(
   return proof.judge(await runAsync(plan, [...observers, proof], own, tape));
 }
 
-class Proof implements Observer {
+class Proof extends BegunFaults {
   readonly #plan: Plan;
   readonly #own: OwnMachine | null;
-  readonly #begun = new Set<PlannedFault>();
 
   /** Throws if an argument is wrong. */
   constructor(plan: Plan, observers: readonly Observer[], own: OwnMachine | null) {
+    super();
     checkPlan(plan);
     if (!Array.isArray(observers))
       throw new TypeError(
@@ -71,20 +63,13 @@ class Proof implements Observer {
     this.#own = own;
   }
 
-  mishapBegan(fault: PlannedFault): void {
-    this.#begun.add(fault);
-  }
-
   judge(report: RunReport): RunReport {
     const { verdict, counts, machine } = report;
     if (verdict === "unknown") warnOfWeakTest(`a run proves nothing, because ${whyEmpty(counts)}`);
     if (verdict !== "pass") return report;
     if (machine !== undefined) this.#judgeMachine(machine);
-    const hasStruck = (fault: PlannedFault): boolean => {
-      const counter = COUNTERS[fault.kind];
-      return this.#begun.has(fault) && (counter === undefined || counts[counter] > 0);
-    };
-    return isProven(this.#plan, hasStruck) ? report : { ...report, verdict: "unknown" };
+    const isStruck = isProven(this.#plan, (fault) => this.hasStruck(fault, counts));
+    return isStruck ? report : { ...report, verdict: "unknown" };
   }
 
   #judgeMachine({ applies, restores }: NonNullable<RunReport["machine"]>): void {

@@ -23,6 +23,7 @@ export class DiskErrors {
   readonly #spells = new Set<DiskSpell>();
   #refused = 0;
   #misread = 0;
+  #metEarlier = 0;
 
   constructor(prng: Prng) {
     this.#prng = prng;
@@ -38,6 +39,11 @@ export class DiskErrors {
     return this.#refused + this.#misread;
   }
 
+  /** As `met`, over all lives. */
+  get metEver(): number {
+    return this.#metEarlier + this.met;
+  }
+
   /** Reads of the current life that returned a wrong byte. */
   get misread(): number {
     return this.#misread;
@@ -45,6 +51,7 @@ export class DiskErrors {
 
   /** A new node starts on the disk. */
   beginLife(): void {
+    this.#metEarlier = this.metEver;
     this.#refused = 0;
     this.#misread = 0;
   }

@@ -25,7 +25,7 @@ test.each(CASES)(
   async (_, limit, call) => {
     const successes: boolean[] = [];
     const program: Program = async ({ connect, loop }) => {
-      provideTimers(loop);
+      provideTimers(loop, () => loop.wallMs);
       await sleep(1000);
       const client = connect(limit === "timeoutMs" ? { timeoutMs: 1000 } : {});
       await client.createTopic("orders");

@@ -1,6 +1,6 @@
 // Runs a user's state machine on the nodes of a run with a program. A short test writes too little
 // for a checkpoint, so some nodes restore their machine from its snapshot after each entry. All nodes
-// must still have the same snapshot after the same records.
+// must still have the same snapshot after the same records, although their clocks show different years.
 
 import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
@@ -31,6 +31,35 @@ export const MACHINE_PROPERTY = "machine-invariant";
 const DENSE_INDEX_MAX = 256;
 const SPARSE_STEP = 16;
 const SHOWN_BYTES = 300;
+/** The clock of each life of a node is this far ahead of the last: all fields of a date differ. */
+const CLOCK_STEP_MS = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 123;
+
+export const CLOCK_ADVICE =
+  "A real node may apply an entry years later, so take the time from `head.timestamp`.";
+
+/** Moves the program's clocks while a machine's code runs. */
+class MachineClock {
+  wasRead = false;
+  #aheadMs: number | null = null;
+
+  /** Call it whenever somebody reads a clock. */
+  readAheadMs(): number {
+    this.wasRead ||= this.#aheadMs !== null;
+    return this.#aheadMs ?? 0;
+  }
+
+  run<Result>(aheadMs: number, task: () => Result): Result {
+    const before = this.#aheadMs;
+    this.#aheadMs = aheadMs;
+    try {
+      return task();
+    } finally {
+      this.#aheadMs = before;
+    }
+  }
+}
+
+type WithClock = <Result>(task: () => Result) => Result;
 
 /** A node that restarts restores into a new machine, and one that has fallen behind into a used one. */
 type Restoring = "never" | "into a new machine" | "into a used machine";
@@ -44,20 +73,27 @@ class RestoringMachine implements StateMachine {
   readonly #make: () => StateMachine;
   readonly #restoring: Restoring;
   readonly #compare: Compare;
+  readonly #withClock: WithClock;
   #previous: StateMachine | null = null;
   #history = "never restored";
   #hasApplied = false;
 
-  constructor(make: () => StateMachine, restoring: Restoring, compare: Compare) {
-    this.#make = make;
+  constructor(
+    make: () => StateMachine,
+    restoring: Restoring,
+    compare: Compare,
+    withClock: WithClock,
+  ) {
+    this.#make = () => withClock(make);
+    this.#withClock = withClock;
     this.#restoring = restoring;
     this.#compare = compare;
-    this.current = make();
+    this.current = this.#make();
     this.topics = this.current.topics;
   }
 
   apply(head: EntryHead, body: FrozenBytes, place?: Place): void {
-    checkNothing(this.current.apply(head, body, place));
+    checkNothing(this.#withClock(() => this.current.apply(head, body, place)));
     if (this.#hasApplied && head.index > DENSE_INDEX_MAX && head.index % SPARSE_STEP !== 0) return;
     this.#hasApplied = true;
     const partition = `${place?.topic ?? "default"}/${place?.partition ?? 0}`;
@@ -74,17 +110,18 @@ class RestoringMachine implements StateMachine {
   }
 
   snapshot(): Uint8Array {
-    return checkBytes(this.current.snapshot());
+    return checkBytes(this.#withClock(() => this.current.snapshot()));
   }
 
   restore(snapshot: FrozenBytes): void {
-    checkNothing(this.current.restore(snapshot));
+    checkNothing(this.#withClock(() => this.current.restore(snapshot)));
     this.#history = "restored from a checkpoint";
   }
 }
 
 export class AppMachines implements OwnMachine<RestoringMachine> {
   readonly property: string = MACHINE_PROPERTY;
+  readonly clock: MachineClock = new MachineClock();
   readonly #options: MachineOptions;
   readonly #nodes: number;
   readonly #latest = new Map<string, RestoringMachine>();
@@ -92,6 +129,7 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
   /** The first snapshot that any node had after these records. */
   readonly #known = new Map<string, { readonly crc: number; readonly line: string }>();
   #difference: string | null = null;
+  #lives = 0;
 
   constructor(options: MachineOptions, nodes: number) {
     this.#options = options;
@@ -102,10 +140,21 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
     return this.#known.size > 0;
   }
 
+  get isClockUnchecked(): boolean {
+    return this.clock.wasRead && (this.#nodes === 1 || this.#options.invariant !== undefined);
+  }
+
   machine(name: string): RestoringMachine {
     const compare: Compare = (records, history, snapshot) =>
       this.#compare(records, `${name}, ${history}`, snapshot);
-    const machine = new RestoringMachine(() => this.#make(), this.#restoringOf(name), compare);
+    const aheadMs = CLOCK_STEP_MS * this.#lives++;
+    const withClock: WithClock = (task) => this.clock.run(aheadMs, task);
+    const machine = new RestoringMachine(
+      () => this.#make(),
+      this.#restoringOf(name),
+      compare,
+      withClock,
+    );
     this.#latest.set(name, machine);
     return machine;
   }
@@ -156,6 +205,7 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
       `Two snapshots of the state machine differ after ${records}:`,
       known.line,
       own.line,
+      ...(this.clock.wasRead ? [`The machine reads the clock. ${CLOCK_ADVICE}`] : []),
       "If equal states can have different snapshots, pass your own `invariant`.",
     ].join("\n");
   }

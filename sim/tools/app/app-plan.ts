@@ -1,4 +1,4 @@
-// The faults of a run with a user's program: drawn from a seed, or generated and shrunk by fast-check.
+// The faults of a run with a user's program: their kinds and points, and how a seed draws them.
 
 import { z } from "zod";
 import { warnOfUnknown } from "../../../src/client/options.ts";
@@ -6,13 +6,13 @@ import { FEATURE_LEVEL_DEFAULT } from "../../../src/core/base/features.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { validateKinds, validatePeers } from "../../plan/fault-kinds.ts";
 import { BadPlan, type Plan, type PlanDraft, planOf } from "../../plan/plan.ts";
-import type { Arbitrary, FastCheckModule } from "../../plan/plan-arbitrary.ts";
 
 /** What the story says of each kind. Those from `leader-crash` on strike the cluster. */
 export const FAULTS = {
   crash: "crashes, and is down",
   deploy: "gets SIGTERM, and is then down",
   pause: "is frozen",
+  stall: "is kept waiting at one step",
   "cut-off": "cannot reach the cluster",
   disconnected: "loses its connections and all it sends",
   "no-answers": "gets no answers",
@@ -36,9 +36,19 @@ export const POINTS = {
   "after-handover": "just after a handover",
   mark: "at the mark",
   timer: "at the end of a timer",
+  "long-timer": "at the end of a long or repeating timer",
 } as const;
 
 export type AppPoint = keyof typeof POINTS;
+
+/** At these points a step has not happened yet, so a `stall` can hold it back. */
+const STALL_POINTS: readonly AppPoint[] = [
+  "mark",
+  "timer",
+  "long-timer",
+  "before-append",
+  "before-commit",
+];
 
 export interface AppFault {
   readonly kind: keyof typeof FAULTS;
@@ -96,14 +106,16 @@ export const OUTLAST_FACTOR = 1.5;
 /** Both clients wait 30 s for a call and for a silent member. Timeouts that a run sees extend it. */
 const LONG_MS = 30_000 * OUTLAST_FACTOR;
 export const SHORT_DURATIONS_MS: readonly number[] = [100, 1000, 3000, 12_000];
-const DURATIONS_MS = [...SHORT_DURATIONS_MS, ...Array<number>(6).fill(LONG_MS)];
+export const DURATIONS_MS = [...SHORT_DURATIONS_MS, ...Array<number>(6).fill(LONG_MS)];
 const SHORT_MS_MAX = Math.max(...SHORT_DURATIONS_MS);
 const PAUSE_EXTRAS_MS = [5000, 15_000, 25_000];
 /** Most of them wait for a point that the program never reaches. */
-const FAULTS_MAX = 20;
+export const FAULTS_MAX = 20;
 /** With `kinds`, most faults strike. So many outages in a row still end before a call times out. */
-const CHOSEN_FAULTS_MAX = 6;
+export const CHOSEN_FAULTS_MAX = 6;
 const OUTAGES_MS = [100, 1000, 3000];
+/** Clients commit every 5 s by default. After a much longer stall, they would have retried the step. */
+const STALL_MS = 6000;
 const NODES = 3;
 const DEPLOYMENTS_MAX = 3;
 const DEPLOYMENT_POINTS: readonly AppPoint[] = [
@@ -136,6 +148,8 @@ const WEIGHTS: Record<AppPoint | "time", Partial<Record<AppFault["kind"], number
   "after-handover": { crash: 1, pause: 1 },
   mark: { crash: 4, pause: 4, disconnected: 1 },
   timer: { crash: 5, pause: 5 },
+  // Only the sweep aims at these. A seed's faults at random times hit long waits.
+  "long-timer": { crash: 0, pause: 0 },
 };
 
 const AIMS = Object.entries(WEIGHTS).flatMap(([at, kinds]) =>
@@ -146,12 +160,16 @@ export function strikesCluster({ kind }: Pick<AppFault, "kind">): boolean {
   return kind.startsWith("leader") || NODE_KINDS.includes(kind);
 }
 
+export function isTimer(point: AppPoint): boolean {
+  return point === "timer" || point === "long-timer";
+}
+
 export function isolatesNodes(kind: AppFault["kind"]): boolean {
   return kind === "leader-isolated" || kind === "partition";
 }
 
 /** A single node has no peer to lose, so it loses its power instead. */
-function fitted(faults: readonly AppFault[], { nodes }: AppChoices): AppFault[] {
+export function fitted(faults: readonly AppFault[], { nodes }: AppChoices): AppFault[] {
   return faults.map((fault) =>
     nodes === 1 && isolatesNodes(fault.kind) ? { ...fault, kind: "leader-crash" } : fault,
   );
@@ -170,10 +188,16 @@ function durationOf(prng: Prng, at: AppPoint | "time", kind: AppFault["kind"], d
 /** The kinds that a sweep tries at a point. A chosen kind is also tried at every request and mark. */
 export function kindsAt(at: AppPoint, chosen: AppChoices["kinds"]): AppFault["kind"][] {
   const usual = Object.keys(WEIGHTS[at]) as AppFault["kind"][];
-  if (DEPLOYMENT_POINTS.includes(at)) usual.push("deploy");
+  if (DEPLOYMENT_POINTS.includes(at) || isTimer(at)) usual.push("deploy");
+  // A commit that is held back and then lost has the effect of a crash before it.
+  if (STALL_POINTS.includes(at) && at !== "before-commit") usual.push("stall");
   if (chosen === undefined) return usual;
   const isRequest = at.endsWith("append") || at.endsWith("commit");
-  return [...new Set(chosen)].filter((kind) => isRequest || at === "mark" || usual.includes(kind));
+  return [...new Set(chosen)].filter((kind) =>
+    kind === "stall"
+      ? STALL_POINTS.includes(at)
+      : isRequest || at === "mark" || usual.includes(kind),
+  );
 }
 
 /** A sweep tries one duration of each kind. A long fault ends after the `earlier` ones of its plan. */
@@ -182,11 +206,12 @@ export function sweptDurationOf(
   earlier: number,
 ): Pick<AppFault, "forMs" | "outlastsTimeouts"> {
   if (kind === "crash" || kind === "deploy") return { forMs: 100 };
+  if (kind === "stall") return { forMs: STALL_MS };
   if (strikesCluster({ kind })) return { forMs: 3000 };
   return { forMs: LONG_MS + 5000 * earlier, outlastsTimeouts: true };
 }
 
-function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
+export function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
   const { at, kind } = prng.pick(aims);
   const what = { kind, ...durationOf(prng, at, kind, drawnMs) };
   const atMs = prng.below(AT_MS_MAX);
@@ -196,7 +221,7 @@ function drawFault(prng: Prng, drawnMs: number, aims = AIMS): AppFault {
   return { ...what, atMs: prng.chance(1, 3) ? atMs : 0, at, nth };
 }
 
-function drawDeployment(prng: Prng): AppFault {
+export function drawDeployment(prng: Prng): AppFault {
   const at = prng.pick(DEPLOYMENT_POINTS);
   const nth = prng.between(1, prng.pick([4, 16, 64]));
   return { kind: "deploy", forMs: prng.pick(SHORT_DURATIONS_MS), atMs: 0, at, nth };
@@ -220,13 +245,18 @@ function drawClusterFault(
 }
 
 /** `size` indexes DURATIONS_MS, so that a smaller size gives a shorter fault of any kind. */
-function drawChosenFault(
+export function drawChosenFault(
   prng: Prng,
   size: number,
   { kinds = [], nodes = NODES }: AppChoices,
 ): AppFault {
   const kind = prng.pick(kinds);
   if (kind === "deploy") return drawDeployment(prng);
+  if (kind === "stall") {
+    const nth = prng.between(1, prng.pick([4, 16]));
+    const forMs = Math.min(DURATIONS_MS[size] as number, STALL_MS);
+    return { kind, forMs, atMs: 0, at: prng.pick(STALL_POINTS), nth };
+  }
   const outageMs = OUTAGES_MS[
     Math.floor((size * OUTAGES_MS.length) / DURATIONS_MS.length)
   ] as number;
@@ -260,31 +290,9 @@ export function drawAppPlan(seed: string, choices: AppChoices = {}): AppPlan {
   return { ...empty, faults: fitted([...faults, ...deployments], choices) };
 }
 
-/** An arbitrary that shrinks towards few, short faults. `fc` is fast-check itself. */
-export function appPlans(
-  fc: Pick<FastCheckModule, "record" | "array" | "nat" | "constantFrom" | "noShrink" | "noBias">,
-  choices: AppChoices = {},
-): Arbitrary<AppPlan> {
-  const empty = { ...emptyPlanOf("1", choices), mayMiss: true };
-  const seeds = fc.noShrink(fc.nat()).map(String);
-  const fault = fc
-    .record({ seed: seeds, forMs: fc.constantFrom(...DURATIONS_MS) })
-    .map(({ seed, forMs }) =>
-      Number(seed) % 8 === 0 ? drawDeployment(new Prng(seed)) : drawFault(new Prng(seed), forMs),
-    );
-  const chosenFault = fc
-    .record({ seed: seeds, size: fc.nat(DURATIONS_MS.length - 1) })
-    .map(({ seed, size }) => drawChosenFault(new Prng(seed), size, choices));
-  const faults =
-    choices.kinds === undefined
-      ? fc.array(fault, { maxLength: FAULTS_MAX, size: "max" })
-      : fc.array(chosenFault, {
-          maxLength: choices.kinds.length && CHOSEN_FAULTS_MAX,
-          size: "max",
-        });
-  return fc
-    .noBias(fc.record({ seed: seeds, faults }))
-    .map((drawn) => ({ ...empty, seed: drawn.seed, faults: fitted(drawn.faults, choices) }));
+/** Without `mayMiss`, a test that keeps the plan notices when its faults no longer strike. */
+export function regressionPlanOf({ mayMiss: _, ...plan }: AppPlan): AppPlan {
+  return plan;
 }
 
 const FAULT = z
@@ -300,6 +308,10 @@ const FAULT = z
     mark: z.string().optional(),
   })
   .refine(({ at, mark }) => mark === undefined || at === "mark", '`mark` needs `at: "mark"`')
+  .refine(
+    ({ kind, at }) => kind !== "stall" || STALL_POINTS.some((each) => each === at),
+    `a stall needs one of these points in \`at\`: ${STALL_POINTS.join(", ")}`,
+  )
   .refine(
     ({ kind, nodes }) => nodes === undefined || NODE_KINDS.some((each) => each === kind),
     `only ${NODE_KINDS.join(", ")} take \`nodes\``,

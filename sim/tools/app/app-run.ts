@@ -12,6 +12,7 @@ import { prepareRun, type RunReport } from "../../run.ts";
 import { AppMachines, MACHINE_PROPERTY, type MachineOptions } from "./app-machines.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
 import type { App } from "./app-tools.ts";
+import { watchHandlerErrors } from "./handler-errors.ts";
 import { CURRENT, type Phase } from "./process.ts";
 import { provideConsole } from "./runtime/app-console.ts";
 import { provideCrypto } from "./runtime/app-crypto.ts";
@@ -37,7 +38,17 @@ export interface RunSettings {
 }
 
 export interface Outcome
-  extends Readonly<Pick<Supervisor, "services" | "usesCluster" | "endsInFault">> {
+  extends Readonly<
+    Pick<
+      Supervisor,
+      | "services"
+      | "usesCluster"
+      | "endsInFault"
+      | "hasUnwatchedHandlers"
+      | "handlerErrors"
+      | "awaitedHealingMs"
+    >
+  > {
   readonly plan: AppPlan;
   readonly story: Story;
   readonly report: RunReport;
@@ -48,7 +59,16 @@ export interface Outcome
   readonly endMs: number;
   /** The run has a state machine, which got no record. */
   readonly isMachineIdle: boolean;
+  /** Its state machine reads the clock, and the run has not compared two machines. */
+  readonly isMachineClockUnchecked: boolean;
   readonly failure: Failure | null;
+}
+
+interface RuntimeParts {
+  readonly story: Story;
+  readonly machines: AppMachines | null;
+  readonly settings: RunSettings;
+  readonly fetchBefore: typeof fetch;
 }
 
 /** Lets the nodes' services work in the context of the process that has asked. */
@@ -78,7 +98,7 @@ export async function runApp(
     settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
   const fetchBefore = globalThis.fetch;
   const program = async (environment: Environment): Promise<void> => {
-    const { loop, prng } = environment;
+    const { loop } = environment;
     const supervisor = new Supervisor(world, environment, story, machines);
     const { strikes } = supervisor;
     started = supervisor;
@@ -88,16 +108,7 @@ export async function runApp(
       const process = CURRENT.getStore();
       return () => CURRENT.run(process, task);
     };
-    provideTimers(loop, settings.namesSites);
-    provideConsole(loop, settings.isEchoed === true, (text) => {
-      const name = CURRENT.getStore()?.name ?? "a hook or state machine";
-      story.printed(`${name} prints: ${text}`);
-    });
-    provideVitestTimers(loop, (text) => supervisor.warn(CURRENT.getStore(), text));
-    provideFetch(loop, fetchBefore);
-    provideCrypto(loop, prng);
-    provideProcess(loop, supervisor);
-    syncBuiltinESMExports();
+    provideRuntime(environment, supervisor, { story, machines, settings, fetchBefore });
     const describeRealResources = watchRealResources(loop);
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
@@ -136,7 +147,34 @@ export async function runApp(
     usesCluster: started?.usesCluster ?? false,
     endsInFault: started?.endsInFault ?? false,
     isMachineIdle: machines?.hasApplied === false,
+    isMachineClockUnchecked: machines?.isClockUnchecked ?? false,
+    hasUnwatchedHandlers: started?.hasUnwatchedHandlers ?? false,
+    handlerErrors: started?.handlerErrors ?? [],
+    awaitedHealingMs: started?.awaitedHealingMs ?? null,
   };
+}
+
+/** Replaces what a program uses of Node.js, until the run ends. */
+function provideRuntime(
+  { loop, prng }: Environment,
+  supervisor: Supervisor,
+  { story, machines, settings, fetchBefore }: RuntimeParts,
+): void {
+  provideTimers(
+    loop,
+    () => loop.wallMs + (machines?.clock.readAheadMs() ?? 0),
+    settings.namesSites,
+  );
+  watchHandlerErrors(loop, (error) => supervisor.handlerFailed(CURRENT.getStore(), error));
+  provideConsole(loop, settings.isEchoed === true, (text) => {
+    const name = CURRENT.getStore()?.name ?? "a hook or state machine";
+    story.printed(`${name} prints: ${text}`);
+  });
+  provideVitestTimers(loop, (text) => supervisor.warn(CURRENT.getStore(), text));
+  provideFetch(loop, fetchBefore);
+  provideCrypto(loop, prng);
+  provideProcess(loop, supervisor);
+  syncBuiltinESMExports();
 }
 
 function failureOfCluster(report: RunReport): Failure | null {

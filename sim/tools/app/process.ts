@@ -7,7 +7,7 @@ import { EventEmitter } from "node:events";
 
 import type { EventLoop } from "../../programs/event-loop.ts";
 import type { Line } from "../../programs/sim-channel.ts";
-import type { AppPoint } from "./app-plan.ts";
+import { type AppPoint, isTimer } from "./app-plan.ts";
 import { pointBefore } from "./requests.ts";
 
 /** The process whose code is running, or for which a server works. */
@@ -53,7 +53,7 @@ class Gate {
 
 /** A stretch of time in the picture of a process. */
 export interface Phase {
-  readonly kind: "life" | "owner" | "frozen" | "cut";
+  readonly kind: "life" | "owner" | "frozen" | "cut" | "stalled";
   readonly what: string;
   readonly fromMs: number;
   /** Absent while it lasts. */
@@ -91,6 +91,9 @@ export class Process implements Line {
   readonly events: EventEmitter = new EventEmitter();
   readonly crashHooks: Set<() => unknown> = new Set();
   readonly #ports: ProcessPorts;
+  /** Each has a message that a stall holds back. Its later messages must not overtake that one. */
+  readonly #stalledLanes = new Set<object>();
+  #stallsAtThisPoint = false;
   #isDead = false;
 
   constructor(name: string, ports: ProcessPorts) {
@@ -140,6 +143,12 @@ export class Process implements Line {
     };
   }
 
+  /** Holds back the step whose point it is reaching, until the process ends. All else goes on. */
+  stall(): void {
+    this.#stallsAtThisPoint = true;
+    this.begin("stalled", "is kept waiting at one step");
+  }
+
   noteWork(): void {
     this.workedAtMs = this.#ports.nowMs();
   }
@@ -162,17 +171,25 @@ export class Process implements Line {
 
   /** Runs `task` after whatever fault is aimed at this point. */
   pass(point: AppPoint | null, task: () => void, site?: string): void {
+    if (this.#getsPast(point, site)) this.run(task);
+  }
+
+  #getsPast(point: AppPoint | null, site?: string): boolean {
     if (point !== null) this.reach(point, site);
-    this.run(task);
+    const isStalled = this.#stallsAtThisPoint;
+    this.#stallsAtThisPoint = false;
+    return !isStalled;
   }
 
   reach(point: AppPoint, site?: string): void {
-    if (point !== "timer") this.noteWork();
+    if (!isTimer(point)) this.noteWork();
     if (!this.#isDead && this.everything.isOpen) this.#ports.reached(this, point, site);
   }
 
-  send(request: string | number | null, task: () => void): void {
-    this.pass(pointBefore(request), task);
+  send(request: string | number | null, task: () => void, lane: object): void {
+    if (this.#stalledLanes.has(lane)) return;
+    if (this.#getsPast(pointBefore(request))) this.run(task);
+    else this.#stalledLanes.add(lane);
   }
 
   receive(task: () => void): void {

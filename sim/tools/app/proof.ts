@@ -2,6 +2,7 @@
 // faults all miss proves nothing; lesser gaps cause a warning.
 
 import { warnOfWeakTest } from "../warnings.ts";
+import { CLOCK_ADVICE } from "./app-machines.ts";
 import { type AppFault, strikesCluster } from "./app-plan.ts";
 import type { Outcome } from "./app-run.ts";
 import { AIM_MS } from "./strikes.ts";
@@ -29,8 +30,25 @@ export function whyUnproven(outcome: Outcome): string | null {
   ].join("\n");
 }
 
+/** Warns of bugs that a run cannot see, whatever its faults. */
+export function warnOfBlindness({ hasUnwatchedHandlers, isMachineClockUnchecked }: Outcome): void {
+  if (hasUnwatchedHandlers)
+    warnOfWeakTest(
+      "an assertion that fails in a handler of kafkajs may go unnoticed. Keep the `logCreator` of `kafka`, and a `logLevel` other than NOTHING.",
+    );
+  if (isMachineClockUnchecked) warnOfWeakTest(`the state machine reads the clock. ${CLOCK_ADVICE}`);
+}
+
+/** A process that was struck may have begun late for that reason. */
+function worksOnlyWhenHealed({ awaitedHealingMs, visits, struck }: Outcome): boolean {
+  if (awaitedHealingMs === null || !struck.every(strikesCluster)) return false;
+  const first = visits.find(({ point }) => point === "mark" || /append|commit/.test(point));
+  return first !== undefined && first.ms >= awaitedHealingMs;
+}
+
 export function warnOfGaps(outcome: Outcome): void {
   const { plan, services, visits, struck } = outcome;
+  warnOfBlindness(outcome);
   if (plan.mayMiss !== true) {
     for (const fault of missedIn(outcome))
       warnOfWeakTest(`this fault of the plan has not struck: ${JSON.stringify(fault)}`);
@@ -39,6 +57,10 @@ export function warnOfGaps(outcome: Outcome): void {
   if (plan.faults.length === 0) return;
   if (services.length === 0 && !plan.faults.some(strikesCluster))
     warnOfWeakTest(`no fault of a plan can strike this program. ${ONLY_SPAWNED}`);
+  if (worksOnlyWhenHealed(outcome))
+    warnOfWeakTest(
+      "the program first appends or commits after `healed`, so no fault meets its work. Await `healed` only before you check the result.",
+    );
   // The faults themselves may have delayed a process by this much.
   const delayMs = struck.reduce((sum, { forMs }) => sum + forMs, 0);
   for (const { name } of services) {

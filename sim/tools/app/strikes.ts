@@ -37,6 +37,8 @@ interface Aimed {
 
 /** How long a fault waits for its point: until after the handover that an early crash causes. */
 export const AIM_MS = 45_000;
+/** How long a process is down after a crash that has no duration of its own. */
+export const RESTART_MS = 100;
 /** A longer timeout means "for ever", which no fault can outlast. */
 const TIMEOUT_MS_MAX = 15 * 60_000;
 
@@ -46,6 +48,8 @@ export class Strikes {
   readonly visits: Visit[] = [];
   /** Resolves when all faults are over. */
   readonly healed: Promise<void>;
+  /** When that was; null before. */
+  healedAtMs: number | null = null;
   readonly #world: World;
   readonly #loop: EventLoop;
   readonly #story: Story;
@@ -64,7 +68,10 @@ export class Strikes {
     this.#story = story;
     this.#targets = targets;
     this.healed = new Promise((resolve) => {
-      this.#heal = resolve;
+      this.#heal = () => {
+        this.healedAtMs = story.nowMs;
+        resolve();
+      };
     });
   }
 
@@ -137,11 +144,27 @@ export class Strikes {
     else if (process !== null && kind === "deploy") {
       this.#targets.deploy(process, (start) => this.#endAfter(fault, forMs, start));
       return;
+    } else if (process !== null && kind === "stall") {
+      this.#stall(fault, process, forMs);
+      return;
     } else if (process !== null) {
       process.isOutlasted ||= outlastsTimeouts;
       end = this.#strike(process, kind, forMs);
     }
     this.#endAfter(fault, forMs, end);
+  }
+
+  /** The rest of the process goes on, and may commit. The crash at the end loses the step. */
+  #stall(fault: AppFault, process: Process, forMs: number): void {
+    process.stall();
+    // The step may be a call with a shorter timeout.
+    process.isOutlasted = true;
+    this.#after(forMs, () => {
+      if (!process.isDead)
+        this.#story.headline(`${process.name} crashes while it still waits there`);
+      const start = process.isDead ? () => undefined : this.#targets.crash(process);
+      this.#endAfter(fault, RESTART_MS, start);
+    });
   }
 
   #strikeCluster({ kind, nodes }: AppFault, forMs: number): void {

@@ -12,11 +12,12 @@ import type { World } from "../../world.ts";
 import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
+import { assertionIn } from "./handler-errors.ts";
 import { CURRENT, type Phase, Process } from "./process.ts";
 import { kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
 import type { ProcessEvents } from "./runtime/process-object.ts";
 import type { Story } from "./story/story.ts";
-import { Strikes } from "./strikes.ts";
+import { RESTART_MS, Strikes } from "./strikes.ts";
 
 export type Failure =
   | { readonly code: "threw"; readonly cause: unknown }
@@ -36,7 +37,6 @@ interface Service {
   down?: ((start: () => void) => void) | undefined;
 }
 
-const RESTART_MS = 100;
 /** A process that has returned counts as ended when it has done no work for this long. */
 const IDLE_MS = 15_000;
 /** From SIGTERM to SIGKILL, as in Kubernetes. */
@@ -47,12 +47,30 @@ const HOOKS_MS = 60_000;
 const LAZY_IMPORT =
   "If the program waits for an import(), import that module at the top of the test file.";
 
+/** Tells `awaited` when somebody waits for it. `await` calls `then` only on a subclass. */
+class WatchedPromise extends Promise<void> {
+  awaited: () => void = () => undefined;
+
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise.
+  override then<Done = void, Failed = never>(
+    done?: ((value: undefined) => Done | PromiseLike<Done>) | null,
+    failed?: ((reason: unknown) => Failed | PromiseLike<Failed>) | null,
+  ): Promise<Done | Failed> {
+    this.awaited();
+    return super.then(done as () => Done, failed);
+  }
+}
+
 export class Supervisor implements ProcessEvents {
   readonly strikes: Strikes;
   /** The program has a script, which needs the nodes that it expects. */
   usesCluster = false;
   /** The program ended while a fault of the plan held one of its processes. */
   endsInFault = false;
+  /** A consumer of kafkajs has run without its log, which alone shows the errors of its handler. */
+  hasUnwatchedHandlers = false;
+  /** What handlers have thrown and client libraries have caught, apart from assertions. */
+  readonly handlerErrors: unknown[] = [];
   /** When the program ended; null while it runs. */
   endMs: number | null = null;
   readonly #world: World;
@@ -66,6 +84,7 @@ export class Supervisor implements ProcessEvents {
   readonly #services: Service[] = [];
   readonly #processes: Process[] = [];
   readonly #hooks: Promise<void>[] = [];
+  #awaitsHealingSinceMs: number | null = null;
   #failure: Failure | null = null;
   #stop: () => void = () => undefined;
 
@@ -104,6 +123,12 @@ export class Supervisor implements ProcessEvents {
   /** What the program has spawned, each with the source code of its function. */
   get services(): { readonly name: string; readonly source: string }[] {
     return this.#services.map(({ name, main }) => ({ name, source: `${main}` }));
+  }
+
+  /** When the program's wait for `healed` ended; null without such a wait. */
+  get awaitedHealingMs(): number | null {
+    const [sinceMs, { healedAtMs }] = [this.#awaitsHealingSinceMs, this.strikes];
+    return sinceMs === null || healedAtMs === null ? null : Math.max(sinceMs, healedAtMs);
   }
 
   /** By the name of the process, over all its lives. */
@@ -149,6 +174,10 @@ export class Supervisor implements ProcessEvents {
       this.usesCluster = true;
       return this.#cluster;
     };
+    const healed = new WatchedPromise((resolve) => void this.strikes.healed.then(resolve));
+    healed.awaited = () => {
+      this.#awaitsHealingSinceMs ??= this.#story.nowMs;
+    };
     return {
       get cluster() {
         return useCluster();
@@ -158,8 +187,14 @@ export class Supervisor implements ProcessEvents {
         return this.#machines.caughtUp(this.#world.nodes, this.#waits.until);
       },
       until: this.#waits.until,
-      healed: this.strikes.healed,
-      kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
+      healed,
+      kafka: kafkaOptionsOf(this.#environment, {
+        warned: (text) => this.warn(CURRENT.getStore(), text),
+        handlerFailed: (error) => this.handlerFailed(CURRENT.getStore(), error),
+        fetchedUnlogged: () => {
+          this.hasUnwatchedHandlers = true;
+        },
+      }),
       connect: (options) => {
         this.strikes.sawTimeout(options?.timeoutMs ?? 0);
         return connect(options, CURRENT.getStore());
@@ -356,7 +391,9 @@ export class Supervisor implements ProcessEvents {
   /** Names what a process that does nothing may be waiting for, which the simulator cannot see. */
   #describeSilence(names: readonly string[], limitMs: number): string[] {
     const isSilent = (name: string): boolean =>
-      (this.strikes.visits.findLast(({ process }) => process === name)?.ms ?? 0) <
+      (this.strikes.visits.findLast(
+        ({ process, point }) => process === name && point !== "long-timer",
+      )?.ms ?? 0) <
       this.#story.nowMs - limitMs / 2;
     const hasCrashed = (name: string): boolean =>
       this.#processes.some((each) => each.name === name && each.isDead);
@@ -370,6 +407,13 @@ export class Supervisor implements ProcessEvents {
 
   warn(process: Process | undefined, text: string): void {
     if (!process?.isDead) this.#story.routine(`${process?.name ?? "main"} warns: ${text}`);
+  }
+
+  handlerFailed(process: Process | undefined, error: unknown): void {
+    if (process?.isDead) return;
+    const assertion = assertionIn(error);
+    if (assertion === null) this.handlerErrors.push(error);
+    else this.#fail(`an assertion fails in a handler of ${process?.name ?? "main"}`, assertion);
   }
 
   warned(process: Process | undefined, warning: Error & { code?: string }): void {

@@ -2,10 +2,15 @@
 // too long is abandoned. Its signal `lost` is aborted, and so is its transaction. When a call has
 // ended, it is certain whether a transaction has committed its record.
 
+import { channel } from "node:diagnostics_channel";
 import { isThenable } from "../arguments.ts";
 import { CairnError } from "../errors.ts";
 import { claimable, type OffsetCommit, type Outcome } from "../groups/claims.ts";
 import type { MemberClock } from "../groups/member-ports.ts";
+
+/** This channel gets all that handlers throw. The simulator looks there for failed assertions. */
+export const HANDLER_ERRORS = "cairnlog:handler-errors";
+const handlerErrors = channel(HANDLER_ERRORS);
 
 export interface Failure {
   readonly error: unknown;
@@ -60,6 +65,7 @@ export class HandlerCall {
       if (this.#transaction !== null) await this.#awaitForgotten(this.#transaction.ended);
       return null;
     } catch (error) {
+      handlerErrors.publish(error);
       this.#mayClaim = false;
       this.#transaction?.abort.abort(error);
       await this.#transaction?.ended;
@@ -93,8 +99,9 @@ export class HandlerCall {
       const abandon = (limit: string) => {
         const error = new CairnError("deadline-exceeded", `${what} has not ended within ${limit}`);
         this.#mayClaim = false;
-        this.overrun = Promise.allSettled([promise]).then(() => {
+        this.overrun = Promise.allSettled([promise]).then(([late]) => {
           this.overrun = null;
+          if (late.status === "rejected") handlerErrors.publish(late.reason);
         });
         fail(error);
         this.#abort(error);

@@ -9,7 +9,7 @@ import timers from "node:timers";
 import { setInterval as every, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import fc from "fast-check";
-import { Kafka, logLevel } from "kafkajs";
+import { Kafka } from "kafkajs";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { CLIENTS } from "../../../examples/classic-bugs/clients.ts";
@@ -123,7 +123,9 @@ test("a run that waits for another real timer names it", async () => {
 });
 
 test.each(
-  Object.keys(FAULTS).filter((kind) => kind !== "crash" && kind !== "deploy") as AppFault["kind"][],
+  Object.keys(FAULTS).filter(
+    (kind) => !["crash", "deploy", "stall"].includes(kind),
+  ) as AppFault["kind"][],
 )("%s delays an append, which happens once", async (kind) => {
   await simulateApp(only(kind), async ({ connect, spawn }) => {
     await spawn("producer", async () => {
@@ -435,7 +437,6 @@ test.each(Array.from({ length: cases(3) }, (_, n) => n))(
         const client = () =>
           new Kafka({
             ...kafka,
-            logLevel: logLevel.NOTHING,
             retry: { retries: 100, maxRetryTime: 1000 },
           });
         const seen = new Set<string>();

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { describeWeakBatch } from "../../../sim/checks/non-vacuity.ts";
 import { main } from "../../../sim/main.ts";
 import { describeOutcome, describeViolation } from "../../../sim/observe/report.ts";
@@ -45,6 +45,38 @@ function planFile(name: string, draft: object): string {
   writeFileSync(file, JSON.stringify(draft));
   return file;
 }
+
+test.each([
+  [{ kind: "partition", side: [1], atMs: 500, forMs: 300 }, 0],
+  [{ kind: "partition", side: [1], atMs: 5000, forMs: 300 }, EXIT_CODES.unknown],
+  [
+    {
+      kind: "disk-error",
+      node: 1,
+      error: "write",
+      files: ".incoming",
+      failPerMille: 1000,
+      restartMs: 100,
+      atMs: 0,
+      forMs: 900,
+    },
+    EXIT_CODES.unknown,
+  ],
+])("a plan file with only the fault %j exits with %i", async (fault, expected) => {
+  const operations = [{ kind: "append", client: 0, atMs: 600 }];
+  const plan = { format: 1, seed: "1", nodes: 3, operations, mishaps: [fault], healAtMs: 2000 };
+  const { code, lines } = await run("--plan", planFile("one-fault.json", plan));
+  expect(code).toBe(expected);
+  expect(lines.join().includes("no fault of the plan has struck")).toBe(expected !== 0);
+  expect(lines.join()).not.toContain("a disk error");
+});
+
+test("a flag that npm has taken for itself is a mistake", async () => {
+  vi.stubEnv("npm_lifecycle_event", "sim").stubEnv("npm_config_seeds", "100");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { code, lines } = await run();
+  expect([code, lines.join()]).toEqual([64, expect.stringContaining("npm run sim -- --seeds")]);
+});
 
 test("a closed pipe ends the output without an error", async () => {
   const program = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.url));

@@ -10,6 +10,7 @@ import FakeTimers from "@sinonjs/fake-timers";
 
 import { TIMER_MS_MAX } from "../../../../src/client/client-time.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
+import type { AppPoint } from "../app-plan.ts";
 import { CURRENT } from "../process.ts";
 import { callSiteOf } from "./call-site.ts";
 
@@ -21,8 +22,8 @@ type Task = (...args: unknown[]) => void;
  */
 const ANCIENT_MS = -1e12;
 const ANCIENT_DELAY_MS = 1000;
-/** Faults at random times hit longer waits anyway. */
-const AIMED_MS_MAX = 1000;
+/** A longer timer is a point only if the program has set it, because clients have many timeouts. */
+const SHORT_MS_MAX = 1000;
 
 const realClearTimeout = clearTimeout;
 const RealDate = Date;
@@ -46,7 +47,7 @@ class Timer {
   constructor(loop: EventLoop, task: () => void, ms: number, repeats: boolean, numbered: Timer[]) {
     this.#loop = loop;
     this.#task = task;
-    this.#isShort = ms >= ANCIENT_MS && ms <= AIMED_MS_MAX;
+    this.#isShort = ms >= ANCIENT_MS && ms <= SHORT_MS_MAX;
     const delayMs = ms >= 1 && ms <= TIMER_MS_MAX ? Math.trunc(ms) : 1;
     this.#micros = 1000 * (ms < ANCIENT_MS ? ANCIENT_DELAY_MS : delayMs);
     this.#repeats = repeats;
@@ -55,8 +56,10 @@ class Timer {
   }
 
   /** Such a timer may stand for a call to a database. The others are the housekeeping of clients. */
-  get isPoint(): boolean {
-    return this.#hasRef && !this.#repeats && this.#isShort;
+  get point(): AppPoint | null {
+    if (!this.#hasRef) return null;
+    if (!this.#repeats && this.#isShort) return "timer";
+    return this.site === undefined ? null : "long-timer";
   }
 
   refresh(): this {
@@ -70,7 +73,7 @@ class Timer {
     this.#loop.after(this.#micros, () => {
       if (!isSet()) return;
       if (this.#owner === undefined) ring();
-      else this.#owner.pass(this.isPoint ? "timer" : null, ring, this.site);
+      else this.#owner.pass(this.point, ring, this.site);
     });
     return this;
   }
@@ -99,13 +102,13 @@ class Timer {
   }
 }
 
-/** Call it inside the run, whose end restores everything. */
-export function provideTimers(loop: EventLoop, namesSites = false): void {
+/** Call it inside the run, whose end restores everything. All clocks call `wallMs`. */
+export function provideTimers(loop: EventLoop, wallMs: () => number, namesSites = false): void {
   loop.atEnd(syncBuiltinESMExports);
   const clock = FakeTimers.install({ now: loop.wallMs, toNotFake: ["nextTick", "queueMicrotask"] });
   loop.atEnd(() => clock.uninstall());
-  Object.defineProperty(clock, "now", { get: () => loop.wallMs });
-  loop.replace(globalThis, "Date", virtualDateOf(loop));
+  Object.defineProperty(clock, "now", { get: wallMs });
+  loop.replace(globalThis, "Date", virtualDateOf(wallMs));
 
   const numbered: Timer[] = [];
   const set = (repeats: boolean) =>
@@ -120,9 +123,11 @@ export function provideTimers(loop: EventLoop, namesSites = false): void {
         numbered,
       );
       const owner = CURRENT.getStore();
-      if (timer.isPoint && (namesSites || owner?.hasReturned)) timer.site = callSiteOf(setTimer);
+      if (owner === undefined || ms < ANCIENT_MS) return timer;
+      const isShort = timer.point === "timer";
+      if (!isShort || namesSites || owner.hasReturned) timer.site = callSiteOf(setTimer);
       // A process whose own code still waits for something is at work, even if it has returned.
-      if (timer.site !== undefined && owner?.hasReturned) owner.noteWork();
+      if (isShort && timer.site !== undefined && owner.hasReturned) owner.noteWork();
       return timer;
     };
   const clear = (timer: Timer | NodeJS.Timeout | number | string) => {
@@ -154,14 +159,14 @@ export function provideTimers(loop: EventLoop, namesSites = false): void {
 }
 
 /** Makes native dates. Those of fake-timers are a subclass, which strict comparisons notice. */
-function virtualDateOf(loop: EventLoop): unknown {
+function virtualDateOf(wallMs: () => number): unknown {
   function VirtualDate(...args: unknown[]): Date | string {
-    if (new.target === undefined) return new RealDate(loop.wallMs).toString();
-    return Reflect.construct(RealDate, args.length === 0 ? [loop.wallMs] : args, new.target);
+    if (new.target === undefined) return new RealDate(wallMs()).toString();
+    return Reflect.construct(RealDate, args.length === 0 ? [wallMs()] : args, new.target);
   }
   const { prototype, parse, UTC } = RealDate;
   Object.defineProperty(VirtualDate, "name", { value: "Date" });
-  return Object.assign(VirtualDate, { prototype, parse, UTC, now: () => loop.wallMs });
+  return Object.assign(VirtualDate, { prototype, parse, UTC, now: () => wallMs() });
 }
 
 function timeout(ms: number): AbortSignal {

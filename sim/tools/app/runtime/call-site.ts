@@ -1,16 +1,18 @@
 // Names the lines of the user's program that set a timer, so that a sweep can tell timers apart.
-// The name is never part of a plan, so a replay does not depend on it.
+// The name is never part of a plan, so a replay depends only on whether a timer has one.
 
 import { fileURLToPath } from "node:url";
 
 const FRAMES_MAX = 30;
 /** A helper such as `query` is one line, so its callers belong to the name. */
 const USER_FRAMES = 3;
-const ROOT = pathOf(String(import.meta.url)).replace(/sim\/tools\/app\/runtime\/[^/]*$/, "");
+const ROOT = convert(String(import.meta.url)).replace(/sim\/tools\/app\/runtime\/[^/]*$/, "");
 const OWN_FOLDERS = ["bundle/", "sim/", "src/"].map((folder) => ROOT + folder);
 
 /** Names by position in the compiled code. Cached, because source maps are slow. */
 const names = new Map<string, string>();
+/** By the file's URL. Cached, because every timeout of a client is looked up. */
+const paths = new Map<string, string>();
 
 type Callee = (...args: never[]) => unknown;
 
@@ -46,6 +48,11 @@ function stackOf(callee: Callee, prepare: typeof Error.prepareStackTrace): unkno
 }
 
 function pathOf(file: string): string {
+  if (!paths.has(file)) paths.set(file, convert(file));
+  return paths.get(file) as string;
+}
+
+function convert(file: string): string {
   return (file.startsWith("file:") ? fileURLToPath(file) : file).replaceAll("\\", "/");
 }
 

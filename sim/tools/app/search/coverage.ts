@@ -2,7 +2,7 @@
 // Processes that run the same function and differ only in a number share their points.
 
 import { plural } from "../../../observe/format.ts";
-import { type AppFault, POINTS } from "../app-plan.ts";
+import { type AppFault, isTimer, POINTS } from "../app-plan.ts";
 import type { Outcome } from "../app-run.ts";
 import type { Visit } from "../visits.ts";
 
@@ -105,7 +105,7 @@ export function pointsOf(visits: readonly Visit[]): [Visit, string | null][] {
   const nextTopics = new Map<string, string | undefined>();
   const nameOf = ({ process, point, site }: Visit): string | null => {
     if (point === "mark") return `${POINTS.mark} "${site}"`;
-    if (point === "timer") return `${POINTS.timer} (${site ?? "of a client library"})`;
+    if (isTimer(point)) return `${POINTS[point]} (${site ?? "of a client library"})`;
     if (!point.endsWith("append")) return POINTS[point];
     if (point === "after-append") nextTopics.set(process, site);
     return nextTopics.has(process) ? `${POINTS[point]} to ${nextTopics.get(process)}` : null;

@@ -3,6 +3,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { warnOfUnknown } from "../../../../src/client/options.ts";
+import { errorText } from "../../../../src/client/workers/error-texts.ts";
 import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
 import { plural } from "../../../observe/format.ts";
 import { warnOfWeakTest } from "../../warnings.ts";
@@ -13,10 +14,11 @@ import {
   type AppPlan,
   drawAppPlan,
   emptyPlanOf,
+  regressionPlanOf,
 } from "../app-plan.ts";
 import { type Outcome, type RunSettings, runApp } from "../app-run.ts";
 import type { App } from "../app-tools.ts";
-import { ONLY_SPAWNED } from "../proof.ts";
+import { ONLY_SPAWNED, warnOfBlindness } from "../proof.ts";
 import { judge, runAndDraw } from "../simulate-app.ts";
 import { AppFailure } from "../story/app-failure.ts";
 import { Coverage, describeCoverage, type ProcessCoverage } from "./coverage.ts";
@@ -107,6 +109,8 @@ class Search {
   readonly #struckKinds = new Set<AppFault["kind"]>();
   /** The runs that ended while a process was still down, frozen or cut off. */
   #unhealedRuns = 0;
+  /** The errors that client libraries have caught: their number, and the first. */
+  readonly #handlerErrors = { count: 0, first: "" };
   #isSwept = false;
   #progressAtMs = FIRST_PROGRESS_MS;
 
@@ -212,11 +216,13 @@ class Search {
     this.#counts.faults += outcome.struck.length;
     for (const { kind } of outcome.struck) this.#struckKinds.add(kind);
     if (outcome.endsInFault) this.#unhealedRuns++;
+    for (const error of outcome.handlerErrors)
+      if (this.#handlerErrors.count++ === 0) this.#handlerErrors.first = errorText(error);
+    warnOfBlindness(outcome);
   }
 
   async #fail(failed: Outcome): Promise<void> {
-    // Without `mayMiss`, a test that keeps the plan notices when its faults no longer strike.
-    const { mayMiss: _, ...plan } = failed.plan;
+    const plan = regressionPlanOf(failed.plan);
     const { signal, leftMs } = this.#test;
     const isLate = (): boolean => signal !== undefined && this.#elapsedMs > SHRINK_SHARE * leftMs;
     const smallest = await shrink({ ...failed, plan }, async (faults) =>
@@ -272,6 +278,9 @@ class Search {
       lines.push(
         `  ${plural(this.#unhealedRuns, "run")} ended while a process was down, frozen or cut off. Await \`healed\` before you check.`,
       );
+    const { count, first } = this.#handlerErrors;
+    if (count > 0)
+      lines.push(`  Clients caught ${plural(count, "error")} of handlers. The first was ${first}`);
     return lines;
   }
 

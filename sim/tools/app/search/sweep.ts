@@ -32,6 +32,7 @@ const POINT_ORDER: readonly AppPoint[] = [
   "mark",
   "after-append",
   "timer",
+  "long-timer",
   "before-append",
   "before-commit",
 ];
@@ -103,6 +104,7 @@ export class Sweep {
     for (const [visit, point] of pointsOf(visits.slice(from)))
       for (const kind of kindsAt(visit.point, this.#kinds)) {
         if (point === null || !canStrike(kind, visit)) continue;
+        if (kind === "stall" && isOfLibrary(visit)) continue;
         const goal = { role: this.#coverage.roleOf(visit), point, kind };
         const known = aims.get(keyOf(goal));
         if (known === undefined) aims.set(keyOf(goal), { ...goal, recording, visits: [visit] });
@@ -135,10 +137,15 @@ function faultIn({ visits }: Recording): number {
   return visits.findIndex(({ struck }) => struck !== undefined);
 }
 
+/** A client library's timer stands for no call, so there is nothing to hold back. */
+function isOfLibrary({ point, site }: Visit): boolean {
+  return point === "timer" && site === undefined;
+}
+
 /** Crashes come first, and the timers of client libraries last. */
-function rankOf({ visits: [{ point, site }], kind }: Aim): number {
-  if (point === "timer" && site === undefined) return 100;
-  return (POINT_ORDER.indexOf(point) + 1 || 50) + (kind === "crash" ? 0 : 10);
+function rankOf({ visits: [visit], kind }: Aim): number {
+  if (isOfLibrary(visit)) return 100;
+  return (POINT_ORDER.indexOf(visit.point) + 1 || 50) + (kind === "crash" ? 0 : 10);
 }
 
 function faultAt({ kind, recording: { plan, visits } }: Aim, visit: Visit): SweptFault {

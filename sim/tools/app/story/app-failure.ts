@@ -2,7 +2,7 @@
 
 import { inspect } from "node:util";
 import type { AppOptions } from "../app-options.ts";
-import type { AppPlan } from "../app-plan.ts";
+import { type AppPlan, isTimer, regressionPlanOf } from "../app-plan.ts";
 import type { Outcome } from "../app-run.ts";
 
 /** Of a long story, the message has this many lines from each end, and the faults in between. */
@@ -56,15 +56,16 @@ export class AppFailure extends Error {
 
 /** `options` are those that the user gave to the run. */
 export function failureOf(
-  { plan, story, visits }: Outcome,
+  { plan: given, story, visits }: Outcome,
   { code, cause }: Pick<AppFailure, "code" | "cause">,
   options: AppOptions,
   run?: number,
 ): AppFailure {
+  const plan = regressionPlanOf(given);
   const { lines, headlines } = story;
   const call = `await simulateApp(${JSON.stringify(plan)}, app${argumentOf(options)})`;
   const timers = visits.flatMap(({ struck, point, site, process }) =>
-    struck && point === "timer" && site
+    struck && isTimer(point) && site
       ? `The ${struck} of ${process} struck at the timer of ${site}.`
       : [],
   );

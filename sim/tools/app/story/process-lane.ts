@@ -21,6 +21,7 @@ const BARS: Readonly<Record<Phase["kind"], readonly [top: number, height: number
     owner: [0, 18, "#dcc0e4"],
     frozen: [0, 18, "#c4c4c4"],
     cut: [21, 3, RED],
+    stalled: [21, 3, RED],
   };
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(3)} s`;

@@ -1,0 +1,212 @@
+// Wrong programs and empty tests that once passed in silence.
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import fc from "fast-check";
+import { Kafka } from "kafkajs";
+import { expect, test } from "vitest";
+import {
+  type App,
+  type AppTools,
+  appPlans,
+  type EntryHead,
+  exploreApp,
+  simulateApp,
+} from "../../../sim/sim.ts";
+import { failureOf, ONCE, watchWarnings } from "./helpers.ts";
+
+const ALONE = { seed: 1, nodes: 1, faults: [] };
+const SWEEP = { sweep: true, seeds: 1, nodes: 1, print: () => undefined };
+
+async function order({ connect }: AppTools): Promise<void> {
+  const client = connect();
+  await client.createTopic("orders");
+  await client.topic("orders").append([{ value: "a" }]);
+}
+
+async function awaitCommit({ connect, healed, until }: AppTools): Promise<void> {
+  const group = connect().group("billers");
+  await healed;
+  await until(async () => `${await group.committed("orders")}` === "1");
+}
+
+/** A worker of Cairn's client handles one order. */
+const billing =
+  (handle: (tools: AppTools) => unknown, options = {}): App =>
+  async (tools) => {
+    await order(tools);
+    const work = () =>
+      tools
+        .connect()
+        .group("billers")
+        .work("orders", async () => void (await handle(tools)), options);
+    void tools.spawn("biller", work);
+    await awaitCommit(tools);
+  };
+
+test.each<[string, () => Promise<unknown>]>([
+  ["a long timer", () => sleep(1500)],
+  [
+    "an interval",
+    () =>
+      new Promise((done) => {
+        const poll = setInterval(() => done(clearInterval(poll)), 100);
+      }),
+  ],
+])("the sweep crashes a process during a call that waits for %s", async (_, callBank) => {
+  const app: App = async ({ spawn, healed }) => {
+    const state = { isSeen: false, isCharged: false };
+    await spawn("biller", async () => {
+      if (state.isSeen) return;
+      state.isSeen = true;
+      await callBank();
+      state.isCharged = true;
+    });
+    await healed;
+    assert.ok(state.isCharged);
+  };
+  const { plan, message } = await failureOf(exploreApp(app, SWEEP));
+  expect(plan?.faults).toMatchObject([{ kind: "crash", at: "long-timer" }]);
+  expect(message).toContain("at the timer of false-passes.test.ts");
+  expect((await failureOf(simulateApp(plan ?? 0, app))).code).toBe("threw");
+});
+
+test.each<[string, () => unknown, object]>([
+  ["of node:assert", () => assert.fail("twice"), {}],
+  ["of Vitest, despite onError", () => expect("twice").toBe("once"), { onError: () => undefined }],
+  [
+    "that is the cause of another error",
+    () =>
+      Promise.reject(new Error("bank", { cause: new assert.AssertionError({ message: "twice" }) })),
+    {},
+  ],
+  [
+    "after the call has timed out",
+    () => sleep(60).then(() => assert.fail("twice")),
+    { batchTimeoutMs: 50 },
+  ],
+])("an assertion %s does not become a dead letter", async (_, handle, options) => {
+  const app = billing(handle, { deadLetter: "dead", retries: 0, ...options });
+  const { code, message } = await failureOf(simulateApp(ALONE, app, ONCE));
+  expect(code).toBe("threw");
+  expect(message).toMatch(/an assertion fails in a handler of biller.*twice/s);
+});
+
+test("other errors of handlers pass, and the summary counts them", async () => {
+  let summary = "";
+  const app = billing(() => Promise.reject(new Error("no funds")), {
+    deadLetter: "dead",
+    retries: 0,
+  });
+  await exploreApp(app, { seeds: 1, nodes: 1, kinds: [], print: (text) => (summary = text) });
+  expect(summary).toMatch(/caught 2 errors of handlers.*no funds/);
+});
+
+test("an assertion in a handler of kafkajs fails at once, or the test is told that it may not", async () => {
+  const appWith =
+    (options: object): App =>
+    async (tools) => {
+      let calls = 0;
+      await order(tools);
+      const consumer = new Kafka({ ...tools.kafka, ...options }).consumer({ groupId: "billers" });
+      await consumer.subscribe({ topic: "orders", fromBeginning: true });
+      await consumer.run({ eachMessage: async () => assert.ok(calls++ > 0, "too early") });
+      await awaitCommit(tools);
+    };
+  const { cause } = await failureOf(simulateApp(ALONE, appWith({}), ONCE));
+  expect(cause).toMatchObject({ name: "AssertionError", message: "too early" });
+  const warnings = watchWarnings();
+  await simulateApp(ALONE, appWith({ logLevel: 0 }), ONCE);
+  expect(warnings()).toContain("handler of kafkajs may go unnoticed");
+});
+
+test("a stall finds a commit that runs ahead of its work, which no crash finds", async () => {
+  const appOf =
+    (isAwaited: boolean): App =>
+    async (tools) => {
+      let isStored = false;
+      const store = async () => {
+        await tools.mark("store");
+        isStored = true;
+      };
+      await billing(() => (isAwaited ? store() : void store()))(tools);
+      assert.ok(isStored);
+    };
+  const { plan } = await failureOf(exploreApp(appOf(false), SWEEP));
+  expect(plan?.faults).toMatchObject([{ kind: "stall", at: "mark" }]);
+  const { story } = await simulateApp(plan ?? 0, appOf(true), ONCE);
+  expect(story.join("\n")).toMatch(/kept waiting.*"store".*\n.*crashes while it still waits/);
+});
+
+test("a stall holds an append back while commits go on, and needs such a point", async () => {
+  const app: App = async (tools) => {
+    await billing(({ connect }) => void connect().append([{ value: "invoice" }]))(tools);
+    assert.equal(await tools.connect().checkTail(), 1);
+  };
+  const stall = { kind: "stall", at: "before-append", forMs: 1000 } as const;
+  const { cause } = await failureOf(simulateApp({ ...ALONE, faults: [stall] }, app, ONCE));
+  expect(cause).toMatchObject({ actual: 0, expected: 1 });
+  const late = simulateApp({ ...ALONE, faults: [{ ...stall, at: "after-append" }] }, app);
+  await expect(late).rejects.toThrow("a stall needs one of these points");
+});
+
+test("a generated plan warns if the work waits for the end of its faults", async () => {
+  const faults = [{ kind: "node-crash", forMs: 100 }] as const;
+  const plan = { ...ALONE, faults, mayMiss: true };
+  const warnings = watchWarnings();
+  await simulateApp(plan, (tools) => order(tools).then(() => tools.healed), ONCE);
+  expect(warnings()).toBe("");
+  await simulateApp(plan, async (tools) => void [await tools.healed, await order(tools)], ONCE);
+  expect(warnings()).toContain("first appends or commits after `healed`");
+});
+
+test("a machine that reads the date fails, or warns if no peer can be compared", async () => {
+  const run = (nodes: number, timeOf: (head: EntryHead) => number) =>
+    simulateApp(
+      { ...ALONE, nodes },
+      async ({ connect }) => void (await connect().append([{ value: "a" }])),
+      {
+        machine() {
+          let year = 0;
+          return {
+            apply(head: EntryHead) {
+              year = new Date(timeOf(head)).getUTCFullYear();
+            },
+            snapshot: () => Buffer.from(`${year}`),
+            restore(bytes: Uint8Array) {
+              year = Number(`${Buffer.from(bytes)}`);
+            },
+          };
+        },
+      },
+    );
+  const warnings = watchWarnings();
+  for (const nodes of [1, 3]) await run(nodes, ({ timestamp }) => timestamp);
+  expect(warnings()).toBe("");
+  await expect(run(3, () => Date.now())).rejects.toThrow(/differ.*reads the clock/s);
+  await run(1, () => Date.now());
+  expect(warnings()).toContain("reads the clock");
+});
+
+test("a partition that cuts nothing is refused", async () => {
+  const app: App = async ({ cluster }) => cluster.partition(cluster.names);
+  await expect(simulateApp({ seed: 1 }, app, ONCE)).rejects.toThrow("this cuts nothing");
+});
+
+test("appPlans draws no empty plan, but shrinks to one", () => {
+  const plans = appPlans(fc, { kinds: ["partition", "node-crash"] });
+  expect(fc.sample(plans, 200).filter(({ faults }) => faults.length === 0)).toEqual([]);
+  const { counterexample } = fc.check(fc.property(plans, (_) => false));
+  expect(counterexample).toMatchObject([{ faults: [] }]);
+});
+
+test("a printed counterexample fails as a test once its faults no longer strike", async () => {
+  const plans = appPlans(fc, { kinds: ["crash"], nodes: 1 });
+  const { counterexample } = fc.check(fc.property(plans, ({ faults }) => faults.length === 0));
+  const pasted = JSON.parse(fc.stringify(counterexample?.[0]));
+  expect({ ...pasted, mayMiss: true }).toEqual(counterexample?.[0]);
+  const idle = simulateApp(pasted, async () => undefined, ONCE);
+  expect((await failureOf(idle)).code).toBe("proves-nothing");
+  const failing = simulateApp({ ...pasted, mayMiss: true }, () => Promise.reject(new Error("no")));
+  expect((await failureOf(failing)).message).not.toContain("mayMiss");
+});
