@@ -44,10 +44,12 @@ export async function writeBundles() {
   const library = { ...exported, ...programModules(), "sim-main": "sim/main.js" };
   const [command] = await Promise.all([
     bundle("command", { main: "src/main.js" }, OUTSIDE_COMMAND),
+    bundle("kafka-tools", { main: "src/cli/kafka-tools/main.js" }, OUTSIDE_COMMAND),
     bundle("library", library, OUTSIDE_LIBRARY),
   ]);
   writeDeclarations(Object.values(exported));
-  chmodSync(path.join(bundles, "command", "main.js"), 0o755);
+  for (const program of ["command", "kafka-tools"])
+    chmodSync(path.join(bundles, program, "main.js"), 0o755);
   writeFileSync(LICENSES, licensesOf(command.output.flatMap((chunk) => chunk.moduleIds)));
 }
 

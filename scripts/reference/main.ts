@@ -8,6 +8,7 @@ import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
+import { APPLIED, FAMILIES, FIXED } from "../../src/agent/kafka-start/variables.ts";
 import { ACCESS } from "../../src/api/service/access.ts";
 import { HTTP_STATUS } from "../../src/api/service/fault-status.ts";
 import { PROBLEMS } from "../../src/core/base/problems.ts";
@@ -56,6 +57,26 @@ function settingMismatches(template: string): string[] {
   return [...SETTINGS.keys()]
     .filter((name) => name !== "warm-up" && listed.filter((each) => each === name).length !== 1)
     .map((name) => `scripts/reference/setting-groups.ts: put ${name} into exactly one group`);
+}
+
+function kafkaVariables(): Row[] {
+  const applied = [...new Set(APPLIED.map(({ setting }) => setting))].map((setting): Row => {
+    const keys = APPLIED.filter((row) => row.setting === setting).map(({ key }) => code(key));
+    return [keys.join(", "), code(setting)];
+  });
+  const fixed = Object.entries(FIXED).map(([key, value]) => code(`${key}=${value}`));
+  const [stops, isLogged] = ["stop the start", "are logged as having no meaning"];
+  return [
+    ...applied,
+    [fixed.join(", "), `other values ${stops}`],
+    [
+      "voters, roles, and with ZooKeeper ids and replication factors",
+      `${stops} if they show several brokers`,
+    ],
+    ["scripts, such as `HOSTNAME_COMMAND`", stops],
+    ...FAMILIES.map(({ about, refusal }): Row => [about, refusal === null ? isLogged : stops]),
+    ["all others", isLogged],
+  ];
 }
 
 /** The meaning of a limit is its doc comment. */
@@ -115,6 +136,7 @@ function eventMismatches(template: string): string[] {
 /** The text of each placeholder in the templates. */
 function placeholders(): Record<string, string> {
   const parts: Record<string, string> = {
+    kafkaVariables: table(["variables", "in Cairn"], kafkaVariables()),
     limits: table(["limit", "default (range)", "meaning"], limits()),
     exits: Object.entries(EXIT)
       .map(([name, value]) => `${value} (${name})`)

@@ -17,7 +17,7 @@ import { printNote, printResult } from "../terminal/terminal.ts";
 import { whyUnreadable, whyUnusable } from "../terminal/text-file.ts";
 import { FILE_STEPS, readOwnFiles, type StartSteps } from "./checkup/own-files.ts";
 import { allWarnings } from "./checkup/start-warnings.ts";
-import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
+import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config.ts";
 import { missingFolders } from "./config/data-dir.ts";
 import { isUnspecified, splitAddress } from "./config/member-names.ts";
 
@@ -27,8 +27,11 @@ export interface Findings {
   readonly warnings: readonly string[];
 }
 
-export async function runAgentCheck(flags: Readonly<Record<string, unknown>>): Promise<void> {
-  const config = loadAgentConfig(flags, process.env);
+export async function runAgentCheck(
+  flags: Readonly<Record<string, unknown>>,
+  givenBy?: GivenBy,
+): Promise<void> {
+  const config = loadAgentConfig(flags, process.env, givenBy);
   const { faults, warnings } = await checkAgent(config);
   for (const warning of warnings) printNote(`warning: ${warning}`);
   if (faults.length > 0) throw new CommandError(faults, EXIT.usage);

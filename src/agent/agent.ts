@@ -32,7 +32,7 @@ import { AgentMetrics } from "./agent-metrics.ts";
 import { Checkup } from "./checkup/checkup.ts";
 import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./checkup/process-watch.ts";
 import { settingWarnings } from "./checkup/start-warnings.ts";
-import { type AgentConfig, loadAgentConfig } from "./config/config.ts";
+import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config.ts";
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { explainFailure } from "./failure-advice.ts";
@@ -63,9 +63,10 @@ export interface AgentReady {
 export async function runAgent(
   flags: Readonly<Record<string, unknown>>,
   version: string,
+  givenBy?: GivenBy,
 ): Promise<void> {
   maybeUseNativeCrc32c();
-  const config = loadAgentConfig(flags, process.env);
+  const config = loadAgentConfig(flags, process.env, givenBy);
   sizeHeap(config.memory.totalBytes, config.electionTimeoutMs);
   // Before anything is created. It is checked again once no other process can fill the directory.
   checkFirstStart(config);

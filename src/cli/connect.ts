@@ -1,5 +1,5 @@
 // Finds the cluster and the certificate of a client command, from its flags, CAIRN_PROFILE or the
-// nearest .cairn/profile.yaml, and connects to it.
+// nearest .cairn/profile.yaml, or else from an agent's variables, and connects to it.
 
 import { statSync } from "node:fs";
 import path from "node:path";
@@ -17,6 +17,7 @@ import { PROFILE_PATH, type Profile, profileFile } from "../client/profile.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { readText } from "../terminal/text-file.ts";
 import { type ClusterFlags, programName } from "./hints.ts";
+import { localAgentFlags } from "./local-agent.ts";
 import { readProfile } from "./profile.ts";
 
 /** A cluster, and how to authenticate to it. */
@@ -32,12 +33,15 @@ export interface Target {
 
 const DEFAULT_SUBJECT = "root";
 
-export function findTarget(flags: ClusterFlags): Target {
-  const file = flags.profile ?? profileFile();
+export function findTarget(typed: ClusterFlags): Target {
+  const file = typed.profile ?? profileFile();
+  const local = file === null && typed.addr === undefined ? localAgentFlags(typed) : null;
+  const flags = { ...typed, ...local };
   const profile = file === null ? null : readProfile(file);
   const addresses = addressesOf(flags, profile);
   const tls = flags.plaintext === true ? {} : { credentials: credentialsOf(flags, profile) };
-  const from = flags.addr === undefined && file !== null ? `(${shorten(file)})` : "(--addr)";
+  const source = local === null ? "--addr" : "the agent of CAIRN_DATA_DIR; --addr names another";
+  const from = `(${flags.addr === undefined && file !== null ? shorten(file) : source})`;
   const { cluster } = flags;
   if (cluster !== undefined && !/^[0-9a-f]{32}$/i.test(cluster)) {
     const how = "32 hex digits, as `cairn status --json` shows them as `founding`";

@@ -118,7 +118,7 @@ export class Monitor {
       .catch(() => null);
     if (status === null)
       return { name, address, role: "", storeBytes: null, freeBytes: null, trouble: "no answer" };
-    const { role, disk, version } = status;
+    const { role, disk, version, kafkaListeners } = status;
     // A check that still runs is no problem here: a later status has its result.
     const hidden = [...this.#hidden, "backup-unchecked"];
     found.push(...status.findings.filter(({ code }) => !hidden.includes(code)));
@@ -127,7 +127,7 @@ export class Monitor {
       .join("; ");
     // A member that does not measure its free space reports 0.
     const [storeBytes, freeBytes] = [disk?.storeBytes ?? null, disk?.freeBytes || null];
-    return { name, address, role, storeBytes, freeBytes, trouble, version };
+    return { name, address, role, storeBytes, freeBytes, trouble, version, kafkaListeners };
   }
 
   async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {

@@ -96,7 +96,16 @@ function headOf(bytes: Uint8Array, bytesMax: number): Shown {
   // The text must not end inside a character.
   while (!isHex && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--;
   const text = bufferOf(bytes).toString(isHex ? "hex" : "utf8", 0, end);
-  return { kind: isHex ? "hex" : "text", text, omittedBytes: bytes.length - end };
+  const omittedBytes = bytes.length - end;
+  if (!isHex) return { kind: "text", text, omittedBytes };
+  const printable = printableIn(bufferOf(bytes).toString("utf8", 0, end));
+  return { kind: "hex", text, omittedBytes, ...(printable !== null && { printable }) };
+}
+
+/** Avro and Protobuf keep their strings as they are. Null if no three characters stand together. */
+function printableIn(decoded: string): string | null {
+  const text = decoded.replace(/[\p{C}\uFFFD]/gu, "·");
+  return /[^·]{3}/.test(text) ? text : null;
 }
 
 function shownValue(bytes: Uint8Array): Shown {

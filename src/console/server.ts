@@ -1,4 +1,4 @@
-// Serves the console on loopback. It acts with the user's certificate, so every call needs the token
+// Serves the console, by default on loopback. It acts with the user's certificate, so every call needs the token
 // from the printed address. Neither another site nor another user of the machine has that token, and
 // unlike a cookie the browser never sends it by itself.
 
@@ -37,11 +37,12 @@ export async function serveConsole(
   cluster: ConnectOptions,
   port: number,
   hidden: readonly string[] = [],
+  host = "127.0.0.1",
 ): Promise<ConsoleServer> {
   const token = randomBytes(18).toString("base64url");
   const files = pageFiles();
   const server = createServer({ requestTimeout: REQUEST_MS_MAX });
-  const bound = await listenOn(server, { host: "127.0.0.1", port });
+  const bound = await listenOn(server, { host, port });
   const monitor = new Monitor(cluster, hidden);
   const api = apiOf(monitor);
   server.on("request", (request, response) => {
@@ -62,13 +63,19 @@ export async function serveConsole(
     else answer(api, request).then(send, (error) => send(refusal(400, describeError(error))));
   });
   return {
-    url: `http://127.0.0.1:${bound}/#token=${token}`,
+    url: `http://${hostInUrl(host)}:${bound}/#token=${token}`,
     close() {
       server.close();
       server.closeAllConnections();
       monitor.close();
     },
   };
+}
+
+/** A port that a container publishes is reached through the loopback of its machine. */
+function hostInUrl(host: string): string {
+  if (host === "0.0.0.0" || host === "::") return "127.0.0.1";
+  return host.includes(":") ? `[${host}]` : host;
 }
 
 function hasToken({ headers }: IncomingMessage, token: string): boolean {

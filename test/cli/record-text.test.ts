@@ -40,9 +40,28 @@ test.each([
   '{"base64":"?"}',
   '{"value":"","id":1}',
   '{"value":"","key":1}',
-  '{"value":"","headers":{"a":"b"}}',
+  '{"value":"","headers":{"a":1}}',
 ])("%s is no record", (line) => {
   expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.any(String)]);
+});
+
+test("JSON may have an object as its value, a map of headers, or the form of kcat -J", () => {
+  const value = '{"id": 9007199254740993, "value": ["}", {"a": "\\""}]}';
+  const lines = [
+    `{"headers":{"a":"b","c":null},"value":${value},"key":"value"}`,
+    '{"topic":"t","partition":0,"offset":4,"tstype":"create","ts":17,"broker":1,"headers":["a","b","c",null],"key":"value","payload":null}',
+  ];
+  const headers = [
+    { name: "a", value: Buffer.from("b") },
+    { name: "c", value: Buffer.from(""), isNull: true },
+  ];
+  const key = Buffer.from("value");
+  expect(parsed({ fromJson: true }, `${lines.join("\n")}\n`)).toEqual([
+    { key, value: Buffer.from(value), headers },
+    { key, value: Buffer.from(""), isNull: true, createdMs: 17, headers },
+  ]);
+  for (const line of ["[", '[{"value":"a"}]'])
+    expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.stringContaining("jq -c")]);
 });
 
 test.each(["\\t", "\\x09", "\t"])(

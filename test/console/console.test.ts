@@ -173,6 +173,17 @@ test("topics and partitions have their size on disk", async () => {
   expect(await (await post("topic", { name: "sized" })).json()).toMatchObject({ sizes: [0, size] });
 });
 
+test("a binary value shows the text within it", async () => {
+  await cluster.client.createTopic("avro");
+  await cluster.client.topic("avro").append([{ value: Buffer.from("\0\0\x07Zürich\x02") }]);
+  expect((await pageOf("avro", {})).records[0]?.value).toMatchObject({
+    kind: "hex",
+    text: "0000075ac3bc7269636802",
+    printable: "···Zürich·",
+  });
+  await cluster.client.deleteTopic("avro");
+});
+
 test("bytes are shown as what they are, and downloaded whole", async () => {
   const large = `x${"é".repeat(200_000)}`;
   const values = ['{"id":9007199254740993,"s":"a, \\"{"}', Uint8Array.of(255, 1), large];

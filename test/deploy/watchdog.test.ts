@@ -22,6 +22,7 @@ test.runIf(hasTini)(
     const dockerfile = readFileSync(path.join(deployFolder, "Dockerfile"), "utf8");
     const entryPoint: string[] = JSON.parse(/^ENTRYPOINT (.*)/m.exec(dockerfile)?.[1] ?? "");
     symlinkSync(mainFile, path.join(folder, "cairn"));
+    symlinkSync(path.join(deployFolder, "image/cairn-entry"), path.join(folder, "cairn-entry"));
     const [port] = await findFreePorts(1);
     const env = {
       PATH: `${folder}:${process.env["PATH"]}`,

@@ -1,5 +1,6 @@
 // Runs the first stage of the Dockerfile outside the guest, because it needs npm's registry. buildah does
-// that without a daemon. It pulls no image: this system's own files stand in for the stage's base.
+// that without a daemon. It pulls no image: this system's own files, and conda-forge's build of the same
+// Node.js, stand in for the stage's base.
 
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
@@ -17,12 +18,18 @@ export function buildFirstStage(folder: string, into: string): void {
   const policy = `--signature-policy=${folder}/policy.json`;
   writeFileSync(`${folder}/policy.json`, '{ "default": [{ "type": "insecureAcceptAnything" }] }');
   const npm = [".npm", ".npmrc"].filter((name) => existsSync(path.join(homedir(), name)));
-  const volumes = ["/usr:/usr:ro", ...npm.map((name) => `${homedir()}/${name}:/root/${name}`)];
+  const node = ciTools("apart", `nodejs=${/\d+/.exec(BASE ?? "")}`, "node");
+  const system = ["/usr:/usr:ro", `${path.resolve(node, "../..")}:/usr/local:ro`];
+  const volumes = [...system, ...npm.map((name) => `${homedir()}/${name}:/root/${name}`)];
   const flags =
     "--quiet --pull=never --isolation=chroot --network=host --ulimit=nofile=4096:4096 --ulimit=nproc=4096:4096 --file=deploy/Dockerfile --target=build --tag=stage";
   try {
     const base = buildah("from", "scratch");
     buildah("copy", "--quiet", base, createBase(path.join(folder, "base")), "/");
+    // This npm must reach the same registry as the system's, and trust the same authorities.
+    const npmConfig = run("npm", ["config", "get", "globalconfig"]).trim();
+    buildah("config", `--env=NPM_CONFIG_GLOBALCONFIG=${npmConfig}`, base);
+    buildah("config", "--env=NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt", base);
     buildah("commit", "--quiet", policy, base, `localhost/${BASE}`);
     buildah(
       "build",
@@ -40,8 +47,12 @@ export function buildFirstStage(folder: string, into: string): void {
   }
 }
 
+function ciTools(...words: string[]): string {
+  return run(path.join(repository, "scripts/ci-tools"), words).trim();
+}
+
 function openBuildah(folder: string): (...words: string[]) => string {
-  const programs = run(path.join(repository, "scripts/ci-tools"), ["conda"]).trim();
+  const programs = ciTools("conda");
   const env = {
     ...cleanEnvironment(),
     CONTAINERS_CONF: path.join(folder, "containers.conf"),

@@ -1,4 +1,5 @@
-// The image under Docker, with both Compose files and the examples of the manual.
+// The image under Docker: with its own Compose files, the examples of the manual, and Compose files that
+// were written for Kafka's images.
 
 import { readFileSync } from "node:fs";
 import path from "node:path";
@@ -11,7 +12,8 @@ import { useGuest } from "./guest.ts";
 const guest = useGuest();
 const folder = useFolder();
 const [build = "", ...use] = blocksOf("Containers").join("").trim().split("\n");
-const kafkaPage = readFileSync("docs/build/kafka.md", "utf8");
+const KAFKA_PAGE = "docs/build/kafka.md";
+const kafkaPage = readFileSync(KAFKA_PAGE, "utf8");
 const THREE = "docker compose --file deploy/compose.yaml";
 const SINGLE = "export COMPOSE_FILE=deploy/compose.single.yaml";
 
@@ -37,7 +39,7 @@ test("three nodes elect a leader, and serve the commands of the page", async () 
 
 test("they serve Kafka clients with a certificate, inside and through the published ports", async () => {
   await guest.run(`${THREE} cp n1:/certs certs
-    ${THREE} exec n1 cairn topics describe orders --certs-dir /certs --addr n1:8400`);
+    ${THREE} exec n1 cairn topics describe orders`);
   const tls =
     "-X security.protocol=SSL -X ssl.ca.location=/root/certs/ca.pem -X ssl.certificate.location=/root/certs/root-client.pem -X ssl.key.location=/root/certs/root-client-key.pem";
   expect(await roundTrip(`kcat -b localhost:19092 ${tls}`, "outside")).toMatch(/^outside$/m);
@@ -54,27 +56,66 @@ test("they are not root, can write only their data, and stop cleanly", async () 
   expect(await guest.run(`${THREE} ps --all --format '{{.ExitCode}}'`)).toBe("0\n0\n0\n0");
 });
 
-test("one container without certificates replaces Kafka", async () => {
-  expect(kafkaPage).toContain(
-    readFileSync("deploy/compose.single.yaml", "utf8").replace(/^#.*\n/gm, ""),
-  );
+test("with Cairn's own settings, one container runs an agent", async () => {
   await guest.run(`${SINGLE}; docker compose up --wait`);
   expect(await roundTrip("kcat -b localhost:9092", "outside")).toMatch(/^outside$/m);
-  expect(await roundTrip(`${kcatIn("deploy_default")} -b kafka:19092`, "inside")).toContain(
-    "outside\ninside",
-  );
-  expect(
-    await guest.run(`${SINGLE}; ${blocksOf("In a container", "docs/build/kafka.md")[0]}`),
-  ).toMatch(/^orders\s/m);
   expect(await guest.run(`${SINGLE}; docker compose logs; docker compose down`)).toMatch(
-    /"listener":"OUTSIDE".*"kafka-without-tls"/,
+    /"dataDir":"\/data\/cairn".*"listener":"OUTSIDE".*"kafka-without-tls"/s,
   );
 });
 
-test("a new container of any user serves an old volume, with the arguments for Testcontainers", async () => {
-  const [, words = ""] = /withCommand\(\[(.*?)\]\)/s.exec(kafkaPage) ?? [];
+test.each(["confluent", "apache", "bitnami"])(
+  "a Compose file for %s's image runs, and keeps its records through down and up",
+  async (style) => {
+    const compose = `docker compose --project-name ${style} --file /job/compose/${style}.yaml`;
+    const client = `${compose} run --rm -T client`;
+    // The init container starts the broker, and waits until that is healthy.
+    const up = `${compose} run --rm init`;
+    await guest.run("install -d -o 1001 /srv/bitnami");
+    expect(await guest.run(up)).toContain("Created topic orders.");
+    await guest.run(`echo inside | ${client} -P -t orders -p 2; ${compose} down`);
+    expect(await guest.run(up)).not.toContain("Created topic");
+    const read = await roundTrip("kcat -b localhost:9092", "outside");
+    expect(read.split("\n").sort()).toEqual(["inside", "outside"]);
+    await guest.run(`${compose} down`);
+  },
+);
+
+test("the commands and the console of the page reach the broker", async () => {
+  const [list = "", serve = ""] = (blocksOf("Change one line", KAFKA_PAGE)[0] ?? "").split("\n");
+  const [, actions = ""] = /### GitHub Actions.*?```yaml\n(.*?)```/s.exec(kafkaPage) ?? [];
+  const file = actions.replace("REGISTRY/", "").replace('"]', '", "127.0.0.1:8080:8080"]');
+  const output = await guest.run(`mkdir inside; cd inside; echo '${file}' > compose.yaml
+    docker compose up --wait
+    echo first | kcat -b localhost:9092 -P -t orders
+    ${list}
+    ${serve} > printed 2>&1 &
+    until grep -q token printed; do sleep 1; done
+    ask() { curl -s -d '{}' -H "authorization: Bearer $1" http://127.0.0.1:8080/api/members; echo; }
+    ask wrong; ask "$(sed -n 's/.*#token=//p' printed)"
+    docker compose down`);
+  expect(output).toMatch(/^orders\s.*Open the address.*PLAINTEXT:\/\/localhost:9092/ms);
+});
+
+test("Kafka's records in an unnamed volume, and a folder of another user, stop the start", async () => {
+  const service = (lines: string) =>
+    `echo 'services: { kafka: { image: cairn, ${lines} } }' > compose.yaml`;
+  const up = "docker compose up --no-log-prefix --exit-code-from kafka";
+  const output = await guest.run(`mkdir traps; cd traps
+    ${service("entrypoint: [touch, /var/lib/kafka/data/meta.properties]")}; ${up}
+    ${service("hostname: kafka")}; ${up} || echo "exit $?"
+    docker compose down
+    ${service('volumes: ["/srv/bitnami:/bitnami/kafka"]')}; ${up} || echo "exit $?"
+    docker compose down`);
+  expect(output).toMatch(
+    /\/var\/lib\/kafka\/data has the old broker's data.*unnamed.*exit 64.*user: "1001:\d+".*exit 64/s,
+  );
+});
+
+test("a new container of any user serves an old volume, with the variable for Testcontainers", async () => {
+  const [, name, value] = /withEnvironment\(\{ (\w+): `(.*?)`/.exec(kafkaPage) ?? [];
   const start = `port=32771
-    docker run --detach --name one --user 4711 -v kept:/data -p $port:9092 cairn ${words.replace(/["`,\n]/g, " ")}
+    docker run --detach --name one --user 4711 -v kept:/data -p $port:9092 -e ${name}=${value} cairn
     while [ "$(docker inspect -f '{{.State.Health.Status}}' one)" = starting ]; do sleep 2; done`;
   await guest.run(start);
   await roundTrip("kcat -b localhost:32771", "first");

@@ -30,10 +30,13 @@ const root = path.join(here, "../..");
 
 export function setup(project: TestProject): () => void {
   try {
-    execFileSync("bash", ["-ec", "[ $UID = 0 ]; type debootstrap qemu-img qemu-system-x86_64"]);
+    execFileSync("bash", [
+      "-ec",
+      "[ $UID = 0 ]; type debootstrap qemu-img qemu-system-x86_64 tini busybox nc.openbsd",
+    ]);
   } catch {
     throw new Error(
-      "test:machine needs root on Debian, and: apt-get install debootstrap qemu-system-x86 qemu-utils",
+      "test:machine needs root on Debian, and: apt-get install debootstrap qemu-system-x86 qemu-utils tini busybox netcat-openbsd",
     );
   }
   project.provide("guestFolder", buildGuest());

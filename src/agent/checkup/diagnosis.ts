@@ -56,6 +56,8 @@ export interface ClusterView
 /** Each member finds these for itself, but they are no fault of that member. */
 const OF_THE_STORES: readonly ProblemCode[] = ["backup-damaged", "offloaded-objects-missing"];
 const NAMES_MAX = 100;
+/** One setting usually mends all topics without a retention, so a few examples are enough. */
+const EXAMPLES_MAX = 5;
 /** Far more than a report takes to arrive. */
 const CLOCKS_APART_MS_MAX = 10_000;
 /** A node whose clock is further behind refuses the records of Kafka's producers as too new. */
@@ -127,8 +129,9 @@ function* naming(
   names: readonly string[],
   maySee: (name: string) => boolean,
   ending = "",
+  namesMax = NAMES_MAX,
 ): Findings {
-  const shown = names.slice(0, NAMES_MAX).filter(maySee);
+  const shown = names.slice(0, namesMax).filter(maySee);
   if (shown.length < names.length) shown.push(`${names.length - shown.length} not named here`);
   if (names.length > 0) yield findingOf(code, [], shown.join(", ") + ending);
 }
@@ -256,7 +259,7 @@ function* ofTopics({
   allows,
 }: ClusterView): Findings {
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
-  yield* naming("no-retention", unlimitedTopics, maySee);
+  yield* naming("no-retention", unlimitedTopics, maySee, "", EXAMPLES_MAX);
   const { topics, leftMs } = heldRetention;
   yield* naming("retention-held", topics, maySee, `, for up to ${describeSpan(leftMs)} more`);
   yield* naming("topics-missing", missingTopics, maySee);

@@ -35,6 +35,14 @@ export function* settingWarnings(config: AgentConfig, { serverTls }: OwnFiles): 
   else if (config.serverTls === null) yield { what: "no-transport-security", facts: {} };
   for (const host of serverTls ? hostsMissingIn(serverTls.cert, config) : [])
     yield { what: "address-not-in-certificate", facts: {}, detail: host };
+  if (config.ignoredVariables !== undefined)
+    yield {
+      what: "kafka-variables-ignored",
+      facts: {},
+      detail: config.ignoredVariables.join(", "),
+    };
+  for (const name of kafka?.controllers ?? [])
+    yield { what: "controller-listener-closed", facts: {}, detail: name };
   for (const { name, host, port, hasTls } of kafka?.listeners ?? [])
     if (!hasTls && !isLoopback(host))
       yield {

@@ -6,6 +6,7 @@ import type { EncryptionStage } from "../../api/gossip-host/gossip-encryption.ts
 import { AGEING_LEVEL } from "../../core/base/features.ts";
 import { CLUSTER_SETTING_NAMES, type SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { brokerVariablesIn, controllersIn } from "../kafka-start/variables.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import { type PodName, podNameOf } from "../stateful-set.ts";
 import { defaultDataDir, identityOfLog } from "./data-dir.ts";
@@ -41,6 +42,10 @@ export interface AgentConfig extends Omit<SettingValues, keyof Place>, Place {
   readonly kafka: KafkaConfig | null;
   /** Absent if no setting of the cluster is given. */
   readonly firstSettings?: SettingChanges;
+  /** As in Kafka, a changed value of `firstSettings` applies at the next start. */
+  readonly followsSettings?: true;
+  /** The variables of a Kafka broker that are set, and have no effect. Absent if there are none. */
+  readonly ignoredVariables?: readonly string[];
   /** Null: no scheduled backups. */
   readonly backup: BackupConfig | null;
 }
@@ -103,6 +108,8 @@ export interface GivenBy {
   readonly originOf: (key: string) => string;
   /** The program secures the links between members, so no certificate files are needed. */
   readonly securesLinks: boolean;
+  /** The settings were translated from the variables of a Kafka container. */
+  readonly isForKafka?: true;
 }
 
 const COMMAND_LINE: GivenBy = { originOf: (key) => `--${key}`, securesLinks: false };
@@ -117,14 +124,20 @@ export function loadAgentConfig(
   givenBy = COMMAND_LINE,
 ): AgentConfig {
   const settings = new GivenSettings(flags, environment, givenBy.originOf);
-  const config = buildConfig(settings, givenBy.securesLinks);
+  const config = buildConfig(settings, givenBy.securesLinks, controllersIn(environment));
   if (settings.problems.length > 0 || config === null) {
     throw new CommandError(settings.problems, EXIT.usage);
   }
-  return config;
+  if (givenBy.isForKafka) return { ...config, followsSettings: true };
+  const ignoredVariables = brokerVariablesIn(environment);
+  return ignoredVariables.length === 0 ? config : { ...config, ignoredVariables };
 }
 
-function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfig | null {
+function buildConfig(
+  settings: GivenSettings,
+  securesLinks: boolean,
+  controllers: readonly string[],
+): AgentConfig | null {
   const { values } = settings;
   const { certsDir, electionTimeoutMs } = values;
   const place = buildMembers(settings);
@@ -156,7 +169,8 @@ function buildConfig(settings: GivenSettings, securesLinks: boolean): AgentConfi
     heartbeatMs,
     limits: limitsWithin(memory, values.limits ?? {}, values.recordBytesMax),
     memory,
-    kafka: place && buildKafka(settings, place.address, serverTls !== null || securesLinks),
+    kafka:
+      place && buildKafka(settings, place.address, serverTls !== null || securesLinks, controllers),
     ...firstSettingsOf(settings),
     backup: buildBackup(settings),
     serverTls,

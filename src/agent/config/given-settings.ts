@@ -6,6 +6,7 @@ import { hostname } from "node:os";
 import { editDistance } from "../../core/base/edit-distance.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
+import { settingMeantBy } from "../kafka-start/variables.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { identityOfLog } from "./data-dir.ts";
 import { isKubernetesVariable } from "./kubernetes-variables.ts";
@@ -140,7 +141,8 @@ export class GivenSettings {
       if (isKubernetesVariable(name, value ?? "")) continue;
       const key = keys.get(name);
       if (key === undefined) {
-        const near = nearestKey(name, keys.keys());
+        const meant = settingMeantBy(name);
+        const near = meant === null ? nearestKey(name, keys.keys()) : environmentName(meant);
         const hint = near === null ? "" : `; did you mean ${near}?`;
         this.problems.push(`${name}: not a setting${hint} (environment)`);
       } else if (value !== undefined && value !== "") {

@@ -18,6 +18,8 @@ export interface KafkaConfig {
   readonly listeners: readonly ListenerConfig[];
   /** All advertised addresses, in the form of base/kafka-addresses.ts. */
   readonly advertised: string;
+  /** The listeners that stay closed, because Kafka serves no client on them either. */
+  readonly controllers: readonly string[];
 }
 
 export interface ListenerConfig extends Place, Security {
@@ -54,6 +56,7 @@ export function buildKafka(
   settings: GivenSettings,
   ownAddress: string,
   hasTls: boolean,
+  controllerNames: readonly string[],
 ): KafkaConfig | null {
   const isGiven = (key: SettingName): boolean => settings.has(key);
   const { passwordLogin } = settings.values;
@@ -66,7 +69,13 @@ export function buildKafka(
   if (!isGiven("kafka-addr") && !isGiven(LISTENERS)) return null;
   const host = splitAddress(ownAddress)?.host ?? "0.0.0.0";
   const node = { host, hasTls, hasUsers: settings.values.kafkaUsersFile !== null };
-  const listeners = [...unnamedListener(settings, node), ...namedListeners(settings, node)];
+  const controllers = [...(settings.values.kafkaListeners?.keys() ?? [])].filter((name) =>
+    controllerNames.includes(name),
+  );
+  const listeners = [
+    ...unnamedListener(settings, node),
+    ...namedListeners(settings, node, controllers),
+  ];
   if (
     node.hasUsers &&
     !passwordLogin &&
@@ -79,6 +88,7 @@ export function buildKafka(
     );
   return {
     listeners,
+    controllers,
     advertised: formatKafkaAddresses(
       listeners.map(({ name, advertised }) => ({ name, address: advertised })),
     ),
@@ -107,7 +117,11 @@ function unnamedListener(settings: GivenSettings, node: Node): ListenerConfig[] 
   return [{ name: "", ...listen, advertised, ...security }];
 }
 
-function namedListeners(settings: GivenSettings, node: Node): ListenerConfig[] {
+function namedListeners(
+  settings: GivenSettings,
+  node: Node,
+  closed: readonly string[],
+): ListenerConfig[] {
   const { kafkaListeners: places, kafkaAdvertisedListeners: reached } = settings.values;
   const protocols = settings.values.kafkaListenerSecurityProtocolMap;
   if (places === null) return [];
@@ -116,6 +130,7 @@ function namedListeners(settings: GivenSettings, node: Node): ListenerConfig[] {
   // A single node often has no address but loopback. Kafka takes the host name, too.
   const ownHost = isLoopback(node.host) || isUnspecified(node.host) ? hostname() : node.host;
   return [...places].flatMap(([name, { host, port }]) => {
+    if (closed.includes(name)) return [];
     const protocol = protocols?.get(name) ?? protocolNamed(name);
     if (protocol === undefined) {
       const remedy = `add ${name}:PROTOCOL, with one of ${PROTOCOL_NAMES.join(", ")}`;

@@ -102,6 +102,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     scrubEvery: millis(24 * 60 * 60 * 1000),
     featureLevelMax: config.featureLevel,
     ...(config.firstSettings && { firstSettings: config.firstSettings }),
+    ...(config.followsSettings && { followsSettings: true }),
     ...(config.topics && { declaredTopics: config.topics }),
     ...(config.offloadTo === null ? {} : { offloadTo: config.offloadTo }),
     autoReplaceWiped: config.autoReplaceWiped,

@@ -1,4 +1,4 @@
-// The commands that run nodes: agent, dev and demo.
+// The commands that run nodes: agent, kafka-start, dev and demo.
 
 import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
@@ -28,6 +28,25 @@ export function addAgent(root: Command, program: Program): void {
     const { runAgent } = await import("../../agent/agent.ts");
     await runAgent(settings, program.version);
   });
+}
+
+export function addKafkaStart(root: Command, { version }: Program): void {
+  root
+    .command("kafka-start")
+    .summary("run one node in place of a Kafka container")
+    .description(
+      "Run one node in place of a Kafka container. It reads the variables and volumes of the " +
+        "Confluent, Apache, Bitnami and wurstmeister images (docs/build/kafka.md#change-one-line).",
+    )
+    .option("--check", "print each setting with its origin, and start nothing")
+    .option("--or-agent", "run `cairn agent` if Cairn's own settings are given")
+    .allowExcessArguments()
+    .passThroughOptions()
+    .notes("Example:\n  cairn kafka-start --check")
+    .action(async (flags, { args }: Command) => {
+      const { runKafkaStart } = await import("../../agent/kafka-start/kafka-start.ts");
+      await runKafkaStart(args, flags, version);
+    });
 }
 
 export function addLocalClusters(root: Command, program: Program): void {

@@ -25,7 +25,7 @@ export function addProduce(root: Command): void {
         (one, all: string[] = []) => [...all, one],
       )
       .addOption(
-        new Option("--from-json", "lines are what `consume --json` writes").conflicts(
+        new Option("--from-json", "lines as from `consume --json` or `kcat -J`").conflicts(
           "keySeparator",
         ),
       )

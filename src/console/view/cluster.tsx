@@ -38,6 +38,11 @@ export function Cluster(): VNode {
               Version: ({ version = "" }) => version,
             }),
             Address: ({ address }) => address,
+            ...(members?.some(({ kafkaListeners }) => kafkaListeners) && {
+              "Kafka clients": ({ kafkaListeners = "" }) => (
+                <span class="wrap">{kafkaListeners.replaceAll(",", ", ")}</span>
+              ),
+            }),
           }}
         />
         <Findings />

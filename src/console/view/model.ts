@@ -11,6 +11,8 @@ export interface Listing<Row> {
 
 export interface MemberRow {
   readonly version?: string;
+  /** Where Kafka's clients reach it, separated by commas. */
+  readonly kafkaListeners?: string;
   readonly name: string;
   readonly address: string;
   readonly role: string;
@@ -136,6 +138,8 @@ export interface TransactionRow {
 /** Bytes as people read them. */
 export interface Shown {
   readonly kind: "json" | "text" | "hex";
+  /** For "hex": the text within the bytes, with a dot for each other byte. Absent if there is none. */
+  readonly printable?: string;
   readonly text: string;
   /** Bytes at the end that `text` leaves out. */
   readonly omittedBytes: number;

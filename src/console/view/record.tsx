@@ -153,9 +153,10 @@ function Facts({ timestampMs, details }: { timestampMs: number; details: RecordD
 
 function Bytes({ shown }: { shown: Shown | null }): VNode {
   if (shown === null) return <i>null</i>;
-  const { kind, text, omittedBytes } = shown;
+  const { kind, text, printable, omittedBytes } = shown;
   return (
     <>
+      {printable !== undefined && <code>{printable} </code>}
       {kind === "hex" && <i>hex </i>}
       {text === "" ? <i>empty</i> : <code>{text}</code>}
       {omittedBytes > 0 && <i> and {omittedBytes.toLocaleString()} more bytes</i>}

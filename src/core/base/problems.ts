@@ -279,6 +279,14 @@ export const AGENT_PROBLEMS = {
     "without certificates no client of gRPC or REST can prove who it is, and every call is refused",
     "set certs-dir",
   ),
+  "kafka-variables-ignored": warning(
+    "it ignores the variables of a Kafka broker",
+    "replace them with Cairn's settings (docs/reference/settings.md#variables-of-kafkas-images), or run `cairn kafka-start`",
+  ),
+  "controller-listener-closed": warning(
+    "it does not open the listener of Kafka's controller, which Cairn does not need",
+    "take it out of kafka-listeners, or rename it if it is meant for clients",
+  ),
   "kafka-without-tls": warning(
     "others on the network can read and change the records and PLAIN passwords of a listener",
     "use SSL or SASL_SSL, or keep that network private",

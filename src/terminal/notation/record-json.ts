@@ -57,16 +57,12 @@ const KNOWN = [
 
 /** Returns what is wrong with the line if it is no record. */
 export function recordOfJson(line: Uint8Array): RecordToAppend | string {
-  let fields: Fields;
-  try {
-    fields = Object(JSON.parse(utf8.decode(line)));
-  } catch {
-    return "is not JSON in UTF-8";
-  }
+  let fields = fieldsOf(line);
+  if (typeof fields === "string") return fields;
   if (fields["value"] === null && fields["base64"] == null)
     fields = { ...fields, value: "", isNull: true };
   const value = bytesIn(fields, "value", "base64");
-  if (value === null) return 'needs a text as "value", or bytes as "base64"';
+  if (value === null) return 'needs a text or an object as "value", or bytes as "base64"';
   const unknown = Object.keys(fields).find((name) => !KNOWN.includes(name));
   if (unknown !== undefined) return `has "${unknown}", which is no field of a record`;
   const headers = [];
@@ -83,6 +79,55 @@ export function recordOfJson(line: Uint8Array): RecordToAppend | string {
   if ((fields["key"] ?? fields["keyBase64"]) == null) return record;
   const key = bytesIn(fields, "key", "keyBase64");
   return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, ...record };
+}
+
+/** Reads a line, and rewrites the other forms that people type or have into that of `jsonOf`. */
+function fieldsOf(line: Uint8Array): Fields | string {
+  let [text, fields] = ["", {} as Fields];
+  const inArray = "begins a JSON array: write one record on each line, as `jq -c '.[]'` does";
+  try {
+    text = utf8.decode(line);
+    fields = Object(JSON.parse(text));
+  } catch {
+    return /^\s*\[/.test(text) ? inArray : "is not JSON in UTF-8";
+  }
+  if (Array.isArray(fields)) return inArray;
+  if ("payload" in fields && "tstype" in fields) fields = fromKcat(fields);
+  const { value, headers } = fields;
+  if (typeof value === "object" && value !== null)
+    fields = { ...fields, value: sourceOfValue(text) };
+  const isMap = typeof headers === "object" && headers !== null && !Array.isArray(headers);
+  // A single header may stand without its list.
+  const isSingle = isMap && "name" in headers && ("value" in headers || "base64" in headers);
+  return isMap && !isSingle
+    ? { ...fields, headers: Object.entries(headers).map(headerOf) }
+    : fields;
+}
+
+/** `kcat -J` lists the names and values of headers in turn. */
+function fromKcat({ topic: _, tstype, broker: __, ts, payload, headers, ...rest }: Fields): Fields {
+  const listed = Array.isArray(headers)
+    ? headers.flatMap((name, at) => (at % 2 === 0 ? headerOf([name, headers[at + 1]]) : []))
+    : headers;
+  const hasTime = tstype !== "unknown" && isCount(ts);
+  return { ...rest, value: payload, headers: listed, ...(hasTime && { createdMs: ts }) };
+}
+
+function headerOf([name, value]: readonly [unknown, unknown]): Fields {
+  return value === null ? { name, value: "", isNull: true } : { name, value };
+}
+
+/** The object or array under "value" as it was typed. Parsing it would round ids above 2^53. */
+function sourceOfValue(json: string): string {
+  let [depth, name, start, source] = [0, "", 0, ""];
+  for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/g)) {
+    if (token.startsWith('"')) {
+      if (depth === 1) name = JSON.parse(token);
+    } else if (token === "{" || token === "[") {
+      if (++depth === 2) start = index;
+    } else if (--depth === 1 && name === "value") source = json.slice(start, index + 1);
+  }
+  return source;
 }
 
 function bytesIn(fields: Fields, textName: string, base64Name: string): Uint8Array | null {

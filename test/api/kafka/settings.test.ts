@@ -3,6 +3,7 @@
 import { hostname } from "node:os";
 import { expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
+import { settingWarnings } from "../../../src/agent/checkup/start-warnings.ts";
 import { loadAgentConfig } from "../../../src/agent/config/config.ts";
 import { addressOn } from "../../../src/api/kafka/broker/listener.ts";
 import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
@@ -58,6 +59,33 @@ test("listeners are written as for Kafka, and advertise the node's host by defau
   expect(namedOf(flags)?.advertised).toBe(`INSIDE://${hostname()}:9092,${rest}`);
   expect(kafkaOf({ ...flags, "bind-addr": "10.0.0.1" })?.advertised).toBe(
     `127.0.0.1:9092,INSIDE://10.0.0.1:9092,${rest}`,
+  );
+});
+
+test("an agent opens no listener of Kafka's controller, and warns of what it ignores", () => {
+  const flags = {
+    "node-name": "n1",
+    [LISTENERS]: "PLAINTEXT://127.0.0.1:1,CONTROLLER://:2,QUORUM://:3",
+    [ADVERTISED]: "CONTROLLER://a:2",
+  };
+  const config = loadAgentConfig(flags, {
+    KAFKA_CONTROLLER_LISTENER_NAMES: "quorum",
+    KAFKA_CFG_LOG_RETENTION_HOURS: "3",
+    KAFKA_BROKERS: "a:1",
+    KAFKA_PORT: "9092",
+  });
+  expect(config.kafka?.listeners.map(({ name }) => name)).toEqual(["PLAINTEXT"]);
+  expect(config.firstSettings).toBeUndefined();
+  expect([...settingWarnings(config, {})].slice(-3)).toMatchObject([
+    {
+      what: "kafka-variables-ignored",
+      detail: "KAFKA_CONTROLLER_LISTENER_NAMES, KAFKA_CFG_LOG_RETENTION_HOURS",
+    },
+    { what: "controller-listener-closed", detail: "CONTROLLER" },
+    { what: "controller-listener-closed", detail: "QUORUM" },
+  ]);
+  expect(() => loadAgentConfig(flags, { CAIRN_KAFKA_NUM_PARTITIONS: "3" })).toThrow(
+    "did you mean CAIRN_TOPIC_PARTITIONS?",
   );
 });
 

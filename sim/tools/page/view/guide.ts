@@ -19,6 +19,10 @@ export function guideOf(
       : `2 of 5. ${leader} leads, and its messages reset the timers. Pick ${leader} and press Crash.`;
   }
   if (path === "crash" && down !== undefined) {
+    const hasMajority =
+      states.filter((each) => each.isVoter && each.condition !== "down").length > names.length / 2;
+    if (leader === undefined && !hasMajority)
+      return `The others have not joined yet, so they cannot elect a leader. Pick ${down} and start it again.`;
     return leader === undefined
       ? "3 of 5. Nothing resets the timers now. The remaining nodes are a majority, and elect a leader."
       : `4 of 5. ${leader} commits records without ${down}. Pick ${down} and start it again.`;

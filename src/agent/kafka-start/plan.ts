@@ -1,0 +1,91 @@
+// Decides how `cairn kafka-start` starts: with which settings and in which folder, as a plain agent, or
+// not at all. It reads the environment and the volumes, and writes nothing.
+
+import path from "node:path";
+import { CLUSTER_SETTING_NAMES } from "../../core/entries/cluster-settings.ts";
+import { defaultDataDir, identityOfLog } from "../config/data-dir.ts";
+import { clusterIdOf } from "../config/member-names.ts";
+import { environmentName, SETTINGS, type SettingName } from "../config/settings.ts";
+import { type KafkaSetup, translate } from "./translate.ts";
+import { brokerVariablesIn, SETUPS_PAGE } from "./variables.ts";
+import { type Choice, type Container, FOLDER, OWN_VOLUME, Volumes } from "./volumes.ts";
+
+/**
+ * The cluster id marks a log as begun by kafka-start. Kafka's defaults delete old records and admit
+ * everyone, so they must not reach any other log. Backups and recoveries keep the id.
+ */
+export const CLUSTER_NAME = "kafka-start";
+const CLUSTER_ID = clusterIdOf(`name ${CLUSTER_NAME}`);
+
+/** These go with Kafka's variables. Every other setting is for a node that `cairn agent` runs. */
+const COMPATIBLE: ReadonlySet<SettingName> = new Set([
+  ...CLUSTER_SETTING_NAMES,
+  ...(["data-dir", "node-name", "rpc-port", "metrics-addr", "rest-addr", "log-level"] as const),
+  ...(["memory-bytes", "limits", "record-bytes-max", "segment-bytes", "stop-timeout-ms"] as const),
+  ...(["topics", "kafka-auto-create-topics", "index", "direct-writes"] as const),
+]);
+
+export interface Start {
+  readonly environment: NodeJS.ProcessEnv;
+  /** Null outside the image, where the machine's mounts say nothing about this program. */
+  readonly container: Container | null;
+  /** The service's `command:`, if it was meant for the old image. */
+  readonly command: readonly string[];
+  /** Cairn's own settings, or a log of `cairn agent`, make it run that instead. */
+  readonly mayBeAgent: boolean;
+}
+
+export type Plan =
+  | { readonly kind: "agent" }
+  | { readonly kind: "stop"; readonly stops: readonly string[] }
+  | ({ readonly kind: "kafka" } & Pick<KafkaSetup, "settings" | "notes">);
+
+export function planStart({ environment, container, command, mayBeAgent }: Start): Plan {
+  const volumes = container && new Volumes(container);
+  const given = environment["CAIRN_DATA_DIR"] || defaultDataDir();
+  const own = [...SETTINGS.keys()]
+    .filter((name) => !COMPATIBLE.has(name))
+    .map(environmentName)
+    .filter((name) => environment[name]);
+  const isPlain = isOfAgent(given) && brokerVariablesIn(environment).length === 0;
+  if (mayBeAgent && (own.length > 0 || isPlain)) return planAgent(given, volumes);
+
+  const { settings, stops, notes, logDirs } = translate(environment);
+  if (command.length > 0)
+    stops.unshift(
+      `command: Cairn cannot run ${command[0]}; replace it with variables such as KAFKA_LISTENERS and KAFKA_ADVERTISED_LISTENERS, see ${SETUPS_PAGE}`,
+    );
+  for (const name of own)
+    stops.push(`${name}: is a setting of \`cairn agent\`; delete it, or run that instead`);
+  volumes?.checkLeftovers();
+  const isChosen = container !== null && given === path.join(container.root, OWN_VOLUME, FOLDER);
+  const named: Choice = {
+    dataDir: given,
+    origin: environment["CAIRN_DATA_DIR"] ? "CAIRN_DATA_DIR" : "Cairn's default",
+  };
+  const { dataDir, origin } = (isChosen && volumes?.choose(logDirs)) || named;
+  stops.push(...(volumes?.stops ?? []));
+  if (isOfAgent(dataDir))
+    stops.push(
+      `volumes: ${dataDir} has a log of \`cairn agent\`, and Kafka's defaults would delete its old records and admit everyone; set command: agent and CAIRN_DATA_DIR=${dataDir}, or mount a new volume`,
+    );
+  if (stops.length > 0) return { kind: "stop", stops };
+
+  settings.set("data-dir", { value: dataDir, origin });
+  const name = identityOfLog(dataDir)?.nodeName;
+  if (name !== undefined && name !== settings.get("node-name")?.value)
+    settings.set("node-name", { value: name, origin: "as in data-dir" });
+  return { kind: "kafka", settings, notes };
+}
+
+/** An agent beside a log that kafka-start keeps in another volume would look empty. */
+function planAgent(dataDir: string, volumes: Volumes | null): Plan {
+  const hidden = volumes?.logs.find((log) => identityOfLog(log)?.clusterId === CLUSTER_ID);
+  if (hidden === undefined || identityOfLog(dataDir) !== null) return { kind: "agent" };
+  const stop = `CAIRN_DATA_DIR: Cairn's own settings start \`cairn agent\` in ${dataDir}, but the records are in ${hidden}; set it to that`;
+  return { kind: "stop", stops: [stop] };
+}
+
+function isOfAgent(dataDir: string): boolean {
+  return (identityOfLog(dataDir)?.clusterId ?? CLUSTER_ID) !== CLUSTER_ID;
+}

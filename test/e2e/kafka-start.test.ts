@@ -1,0 +1,74 @@
+// `cairn kafka-start` and the stand-ins for Kafka's tools as real processes, through the image's entry
+// point. test/machine/image.test.ts runs them under Docker.
+
+import { existsSync, symlinkSync } from "node:fs";
+import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect, test } from "vitest";
+import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
+import { mainFile, Running, repository, useFolder, useProgram } from "./program.ts";
+
+useProgram();
+const folder = useFolder();
+const [port, controller, rpc] = await findFreePorts(3);
+const tools = path.join(repository, "dist/bundle/kafka-tools/main.js");
+symlinkSync(mainFile, path.join(folder, "cairn"));
+for (const name of ["kafka-topics.sh", "kafka-broker-api-versions"])
+  symlinkSync(tools, path.join(folder, name));
+
+const SERVICE = {
+  PATH: `${folder}:${process.env["PATH"]}`,
+  CAIRN_DATA_DIR: path.join(folder, "data"),
+  CAIRN_RPC_PORT: `${rpc}`,
+  KAFKA_LISTENERS: `PLAINTEXT://localhost:${port},CONTROLLER://localhost:${controller}`,
+};
+
+function enter(line: string, env: object = {}, input?: string): Running {
+  const entry = path.join(repository, "deploy/image/cairn-entry");
+  const options = { cwd: folder, env: { ...SERVICE, ...env }, ...(input && { input }) };
+  return new Running(entry, line.split(" "), options);
+}
+
+const topics = (flags: string) =>
+  enter(`kafka-topics.sh --bootstrap-server localhost:${port} ${flags}`).ended;
+
+test("--check and each refusal name the variables, and start nothing", async () => {
+  const [checked, wrong, redpanda] = await Promise.all([
+    enter("kafka-start --check", { KAFKA_NUM_PARTITIONS: "3" }).ended,
+    enter("kafka-start", { KAFKA_LOG_CLEANUP_POLICY: "shred" }).ended,
+    enter("redpanda start --smp 1").ended,
+  ]);
+  expect(checked.stdout).toContain("topic-partitions=3 (KAFKA_NUM_PARTITIONS)");
+  expect(wrong.stderr).toMatch(/expected delete or compact.*\(KAFKA_LOG_CLEANUP_POLICY\)/);
+  expect(redpanda.stderr).toMatch(/^cairn: command: /);
+  expect([checked.code, wrong.code, redpanda.code]).toEqual([0, 64, 64]);
+  expect(existsSync(SERVICE.CAIRN_DATA_DIR)).toBe(false);
+});
+
+test("a raised retention saves the records that expired while the node was down", async () => {
+  // An init script may begin before the broker.
+  const created = topics("--create --topic orders --partition 2");
+  const first = enter("kafka-start --or-agent", { KAFKA_LOG_RETENTION_MS: "4000" });
+  expect(await created).toMatchObject({ code: 0, stdout: "Created topic orders.\n" });
+  expect(first.output).toContain("topic-retention-ms=4000 (KAFKA_LOG_RETENTION_MS)");
+  expect(first.output).not.toContain(`:${controller}"`);
+  const producer = enter("produce --topic orders", {}, "kept\n");
+  expect(await producer.ended).toMatchObject({ code: 0 });
+  first.child.kill("SIGKILL");
+  await sleep(4000);
+
+  const second = enter("/etc/confluent/docker/run", { KAFKA_LOG_RETENTION_HOURS: "1" });
+  await second.says(/"serving"/);
+  const [read, again, described, versions] = await Promise.all([
+    enter("consume --topic orders").ended,
+    topics("--create --topic orders"),
+    topics("--describe --topic ord.*"),
+    enter(`kafka-broker-api-versions --bootstrap-server localhost:${port}`).ended,
+  ]);
+  expect(read.stdout).toBe("kept\n");
+  expect(again).toMatchObject({ code: 1, stdout: expect.stringContaining("already exists.") });
+  expect(described.stdout).toMatch(/^Topic: orders\t.*PartitionCount: 2\t.*retention.ms=3600000/);
+  expect(versions.stdout).toMatch(/^localhost:\d+ \(id: 1 .*\n\tProduce\(0\): /);
+  second.child.kill("SIGTERM");
+  expect(await second.ended).toMatchObject({ code: 0 });
+});
