@@ -65,6 +65,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
       subject = "root",
       hasLeft = false,
       reads = new ConnectionReads(context, readRoom()),
+      unstored = new UnstoredBatches(),
     } = {},
   ) => {
     const header = { version, correlationId: 1, clientId: "app" };
@@ -80,7 +81,7 @@ export function directClient(service: Lone["service"], run: Lone["run"], hasTime
       software: "",
       history: new StatusHistory(context),
       responses: new Responses(service.node.memory, "kafka", () => undefined),
-      unstored: new UnstoredBatches(),
+      unstored,
     };
     if (hasLeft) call.caller?.leave();
     const handler = HANDLERS.find((each) => each.api === api);

@@ -178,17 +178,20 @@ class BatchAppends {
     const mayResume = sent?.isFirst === true && transaction?.isImplicit !== true;
     const conditions = { topic, recordBytes, isKeyed, transaction, mayResume };
     this.#open++;
+    const isSuspect = mayReuseSequences(this.#call, draft);
     const respond: Respond = (answer) => {
-      if (answer.kind === "appended") {
-        sent?.stored();
+      if (answer.kind === "appended" && sent?.stored() === false) {
+        Object.assign(result, resultOf("write", { code: "outcome-unknown" }));
+      } else if (answer.kind === "appended") {
         result.baseOffset = answer.offset;
         if (isStamped) result.logAppendTimeMs = this.#now;
       } else if (answer.kind === "fault") {
         Object.assign(result, resultOf("write", answer.fault));
       }
+      // kafkajs does not retry a batch as it was, so each needless timeout could double records.
+      if (result.errorCode === ERROR.requestTimedOut && !isSuspect) sent?.timedOut();
       if (--this.#open === 0) this.#resolve?.();
     };
-    const isSuspect = mayReuseSequences(this.#call, draft);
     node.append(
       null,
       draft,

@@ -4,6 +4,10 @@
 // each partition that is not stored yet.
 //
 // That does not reach across a change of leader, which src/core/node/requests/appends.ts handles.
+//
+// A batch may also time out and still be stored, just before the next one is. librdkafka would take that
+// one's acknowledgement for both, and report the first records without offsets. So the later batches time
+// out too, until the producer retries. Each retry gets its offset.
 
 import { after, type Instant, millis } from "../../../../core/base/ids.ts";
 import {
@@ -27,7 +31,10 @@ interface Unstored {
 export interface SentBatch {
   /** False if an earlier batch of the producer and partition may be missing. */
   readonly isFirst: boolean;
-  stored(): void;
+  /** False if an earlier batch has timed out, so that this one must not be acknowledged yet. */
+  stored(): boolean;
+  /** The producer is told that it may or may not be stored. */
+  timedOut(): void;
 }
 
 export class UnstoredBatches {
@@ -35,6 +42,8 @@ export class UnstoredBatches {
   readonly #batches = new Map<number, Unstored>();
   /** PERF: a text as the key of each batch costs more than the rest, so these get numbers. */
   readonly #writers = new Map<string, number>();
+  /** The sequence of the last batch that has timed out, until the producer retries. */
+  readonly #doubtful = new Map<number, number>();
   #writerCount = 0;
   #last = { producerId: -1, topic: "", number: 0 };
 
@@ -45,14 +54,23 @@ export class UnstoredBatches {
     if (producerId < 0 || partition < 0 || partition >= PARTITIONS) return null;
     const batches = this.#batches;
     const key = this.#numberOf(producerId, topic) * PARTITIONS + partition;
-    const stored = () => void batches.delete(key);
+    const doubtful = this.#doubtful;
+    if (sequence <= (doubtful.get(key) ?? -1)) doubtful.delete(key);
+    const timedOut = (): void => {
+      if (doubtful.size >= BATCHES_MAX) doubtful.clear();
+      doubtful.set(key, sequence);
+    };
+    const stored = (): boolean => {
+      batches.delete(key);
+      return sequence <= (doubtful.get(key) ?? sequence);
+    };
     const last = batches.get(key);
     if (last?.epoch === epoch && last.sequence < sequence && now < last.until)
-      return { isFirst: false, stored };
+      return { isFirst: false, stored, timedOut };
     batches.delete(key);
     batches.set(key, { epoch, sequence, until: after(now, REMEMBERED) });
     if (batches.size > BATCHES_MAX) batches.delete(batches.keys().next().value as number);
-    return { isFirst: true, stored };
+    return { isFirst: true, stored, timedOut };
   }
 
   #numberOf(producerId: number, topic: string): number {
