@@ -4,13 +4,14 @@
 import type { GrpcServerOptions } from "../../adapters/grpc/grpc-server.ts";
 import type { RestServerOptions } from "../../adapters/rest/rest-server.ts";
 import type { LogServiceOptions } from "../../api/service/log-service.ts";
+import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import { type Micros, millis, type NodeId } from "../../core/base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../../core/entries/entry.ts";
-import { BATCH_BYTES_MAX } from "../../core/entries/topics.ts";
+import { BATCH_BYTES_MAX, UNLIMITED } from "../../core/entries/topics.ts";
 import type { NodeOptions } from "../../core/node/protocol.ts";
 import { uncommittedBytesMaxOf } from "../../core/node/replica/reserve.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
-import type { AgentConfig } from "./config.ts";
+import type { AgentConfig, BackupConfig } from "./config.ts";
 
 const KIB = 1024;
 const MIB = 1024 * 1024;
@@ -105,6 +106,7 @@ export function nodeOptionsOf(config: AgentConfig): NodeOptions {
     ...(config.followsSettings && { followsSettings: true }),
     ...(config.topics && { declaredTopics: config.topics }),
     ...(config.offloadTo === null ? {} : { offloadTo: config.offloadTo }),
+    ...(config.offloadTo !== null && config.backup && { backupNeedMs: needOf(config.backup) }),
     autoReplaceWiped: config.autoReplaceWiped,
   };
 }
@@ -168,4 +170,9 @@ export function restBoundsOf({ limits, recordBytesMax }: AgentConfig): RestBound
     idleMsMax: limits["idle-ms"],
     ageMsMax: limits["age-ms"],
   };
+}
+
+/** The age of the oldest backup, in whole days. Pruning follows the next backup, and may be a day late. */
+function needOf({ keepMs, everyMs }: BackupConfig): number {
+  return keepMs === null ? UNLIMITED : (Math.ceil((keepMs + everyMs) / DAY_MS) + 1) * DAY_MS;
 }

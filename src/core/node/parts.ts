@@ -16,6 +16,7 @@ import { Expiry } from "./duties/expiry.ts";
 import { FirstSettings } from "./duties/first-settings.ts";
 import { LimitWatch } from "./duties/limit-watch.ts";
 import { LogClock } from "./duties/log-clock.ts";
+import { ObjectKeep } from "./duties/object-keep.ts";
 import { Retention } from "./duties/retention.ts";
 import { ScrubSchedule } from "./duties/scrub.ts";
 import { SoleVoterCheckpoints } from "./duties/sole-voter.ts";
@@ -174,7 +175,7 @@ function buildSettings(context: NodeContext, links: Links) {
     () => firstSettings.isChanging,
   );
   return {
-    settingDuties: [voters, firstSettings],
+    settingDuties: [voters, firstSettings, new ObjectKeep(context, voters)],
     setups: new Setups(context, links, firstSettings, voters, retention),
     retention,
   };

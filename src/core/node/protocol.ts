@@ -122,6 +122,8 @@ export interface NodeOptions
   readonly firstSettings?: SettingChanges;
   /** A sole voter also sets those of `firstSettings` that differ from its last start. */
   readonly followsSettings?: boolean;
+  /** How long this node's backups need an offloaded object after it has expired. See duties/object-keep.ts. */
+  readonly backupNeedMs?: number;
   /** See duties/declared-topics.ts. */
   readonly declaredTopics?: readonly DeclaredTopic[];
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */

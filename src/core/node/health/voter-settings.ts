@@ -20,10 +20,18 @@ interface Report {
   readonly start: number;
 }
 
-/** A node's values for the settings of the cluster, and for the retention of `default`. */
+/** The name of `backupNeedMs` in a report. */
+export const BACKUP_NEED = "backup-need-ms";
+
+/** A node's values for the settings of the cluster, for the retention of `default`, and for its backups. */
 export function reportedSettingsOf(options: NodeOptions): ReportedSettings {
-  const { firstSettings, retentionMs, retentionBytes } = options;
-  const all = { ...firstSettings, "retention-ms": retentionMs, "retention-bytes": retentionBytes };
+  const { firstSettings, retentionMs, retentionBytes, backupNeedMs } = options;
+  const all = {
+    ...firstSettings,
+    "retention-ms": retentionMs,
+    "retention-bytes": retentionBytes,
+    [BACKUP_NEED]: backupNeedMs,
+  };
   return Object.fromEntries(
     Object.entries(all).flatMap(([name, value]) =>
       typeof value === "number" ? [[name, value]] : [],
@@ -78,6 +86,16 @@ export class VoterSettings implements Duty {
         ? []
         : `${name} does not report it`;
     });
+  }
+
+  /** The highest value that any member has reported, even one that is down now; null if none has. */
+  highest(setting: string): number | null {
+    let highest = this.#own[setting] ?? null;
+    for (const { settings } of this.#reports.values()) {
+      const value = settings?.[setting];
+      if (value !== undefined) highest = Math.max(highest ?? 0, value);
+    }
+    return highest;
   }
 
   /**
