@@ -2,6 +2,9 @@
 
 import { splitAddress } from "../agent/config/member-names.ts";
 import { type CairnClient, CairnError, type MembershipChange } from "../client/client.ts";
+import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
+import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
+import { predictTrim } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { grouped, Progress, printResult, Rate } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
@@ -127,7 +130,7 @@ function checkAddress(address: string): void {
   throw new CommandError(`ADDRESS: expected host:port, got "${address}"`, EXIT.usage);
 }
 
-export interface TrimFlags extends OutputFlags, PlaceFlags {}
+export interface TrimFlags extends OutputFlags, PlaceFlags, ConfirmFlags {}
 
 export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const offset = Number(before);
@@ -138,6 +141,7 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   const { topic, partition } = placeFlagsOf(flags);
   const place = partition === undefined ? {} : { partition };
   const startOffset = await withClient(target, {}, async (client) => {
+    await warnAndAsk(await predictTrim(client, topic ?? DEFAULT_TOPIC, partition, offset), flags);
     if (topic === undefined) return client.trim(offset);
     await printEffects(client);
     const start = await client.topic(topic).trim(offset, place);

@@ -1,14 +1,17 @@
 // `cairn topics replay`, `retry` and `discard`: what an operator does with dead letters.
 
 import { stopperOf } from "../client/abort-signals.ts";
-import { CairnError, type ReplayResult } from "../client/client.ts";
-import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { type CairnClient, CairnError, type ReplayResult } from "../client/client.ts";
+import { originOf } from "../client/dead-letters/letter-headers.ts";
+import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
+import { predictReplay } from "../terminal/effects/replays.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, printResult } from "../terminal/terminal.ts";
+import { grouped, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
-export interface ReplayFlags extends OutputFlags {
+export interface ReplayFlags extends OutputFlags, ConfirmFlags {
+  readonly group?: string;
   readonly to?: string;
   readonly allowTopic?: readonly string[];
   readonly skipRefused?: boolean;
@@ -28,9 +31,14 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     dryRun,
     signal: stop.signal,
     ...(to === undefined ? {} : { to }),
+    ...(flags.group !== undefined && { group: flags.group }),
   };
-  const result = await withClient(findTarget(flags), {}, (client) =>
-    client.replayDeadLetters(name, options).catch((error) => {
+  const result = await withClient(findTarget(flags), {}, async (client) => {
+    await warnOfReaders(client, flags, async () => {
+      const trial = { ...options, dryRun: true, skipRefused: true };
+      return Object.keys((await client.replayDeadLetters(name, trial)).replayed);
+    });
+    return client.replayDeadLetters(name, options).catch((error) => {
       if (stop.signal.aborted)
         throw new CommandError(
           "the replay was interrupted: run it again to continue",
@@ -42,31 +50,57 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
           ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter"
           : "--to NAME chooses the target, and --skip-refused passes over such letters";
       throw new CommandError(`${error.message} [${error.code}]\n${how}`);
-    }),
-  ).finally(() => stop.abort());
+    });
+  }).finally(() => stop.abort());
   await printResult(flags, result, draw(name, result, flags));
+  if (flags.group !== undefined && !dryRun && Object.keys(result.replayed).length > 0)
+    printNote(WORKERS_FIND);
+}
+
+const WORKERS_FIND =
+  "the group's workers find them within a minute, if they may read its retry topics (--retries); before 0.6, only those with retryDelaysMs do";
+
+/** Names the groups that would read the letters, unless the replay is for one group. */
+async function warnOfReaders(
+  client: CairnClient,
+  { group, dryRun, yes }: ReplayFlags,
+  targets: () => Promise<readonly string[]>,
+): Promise<void> {
+  if (group !== undefined) return;
+  const effects = await predictReplay(client, targets);
+  const remedy = "to reach only the group that failed, add --group NAME";
+  await warnAndAsk(
+    effects.map((effect) => `${effect}; ${remedy}`),
+    { yes: yes === true || dryRun === true },
+  );
 }
 
 export async function runLetter(
   verb: "retry" | "discard",
   name: string,
   offset: string,
-  flags: ReplayFlags & ConfirmFlags & { readonly partition?: string },
+  flags: ReplayFlags & { readonly partition?: string },
 ): Promise<void> {
   const partition =
     flags.partition === undefined ? undefined : numberOf("--partition", flags.partition);
   const place = { offset: numberOf("OFFSET", offset), partition };
   const letter = `the dead letter ${offset} of ${name}/${partition ?? 0}`;
   if (verb === "discard") await confirm(`Discard ${letter}?`, `this discards ${letter}`, flags);
-  const isChanged = await withClient(findTarget(flags), {}, (client) =>
-    verb === "discard"
-      ? client.discardDeadLetter(name, place)
-      : client.retryDeadLetter(name, {
-          ...place,
-          allowTopics: flags.allowTopic ?? [],
-          ...(flags.to !== undefined && { to: flags.to }),
-        }),
-  );
+  const isChanged = await withClient(findTarget(flags), {}, async (client) => {
+    if (verb === "discard") return client.discardDeadLetter(name, place);
+    await warnOfReaders(client, flags, async () => {
+      const read = { partition: partition ?? 0, from: place.offset, limit: 1 };
+      for await (const record of client.topic(name).read(read))
+        return [flags.to ?? originOf(record)?.topic ?? ""];
+      return [];
+    });
+    return client.retryDeadLetter(name, {
+      ...place,
+      allowTopics: flags.allowTopic ?? [],
+      ...(flags.to !== undefined && { to: flags.to }),
+      ...(flags.group !== undefined && { group: flags.group }),
+    });
+  });
   const done = verb === "retry" ? "replayed" : "discarded";
   const outcome = isChanged ? done : "replayed or discarded before; nothing was changed";
   await printResult(flags, { [done]: isChanged }, `${letter} was ${outcome}`);

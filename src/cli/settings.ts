@@ -8,6 +8,8 @@ import {
   parseSettings,
   type SettingChanges,
 } from "../core/entries/cluster-settings.ts";
+import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
+import { predictSettings } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { paint, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
@@ -28,10 +30,16 @@ export function changesOf(pairs: readonly string[]): SettingChanges {
 }
 
 /** Makes the changes, if there are any, and prints all settings. */
-export async function runSettings(pairs: readonly string[], flags: OutputFlags): Promise<void> {
+export async function runSettings(
+  pairs: readonly string[],
+  flags: OutputFlags & ConfirmFlags,
+): Promise<void> {
   const changes = changesOf(pairs);
   const settings = await withClient(findTarget(flags), {}, async (client) => {
-    if (pairs.length > 0) await client.changeSettings(changes);
+    if (pairs.length > 0) {
+      await warnAndAsk(await predictSettings(client, changes), flags);
+      await client.changeSettings(changes);
+    }
     return client.listSettings();
   });
   await printResult(flags, settings, drawSettings(settings));

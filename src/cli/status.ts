@@ -22,7 +22,7 @@ export async function runStatus(flags: OutputFlags & { readonly limits?: boolean
 export async function askAll(
   target: Target,
   ask = askMember,
-  describe = describeCairnError,
+  describe: (error: CairnError, target: Target) => Error = describeCairnError,
 ): Promise<Answer[]> {
   const seen = await Promise.all(target.addresses.map((address) => ask(target, address)));
   // The first answers may be those of removed members, which do not know all present ones.

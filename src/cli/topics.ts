@@ -2,7 +2,8 @@
 
 import type { TopicDescription } from "../client/client.ts";
 import { UNLIMITED } from "../core/entries/topics.ts";
-import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
+import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
+import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import {
   partitionsOf,
@@ -56,12 +57,16 @@ export async function runTopicDescribe(name: string, flags: OutputFlags): Promis
   await printResult(flags, topic, drawTopic(topic));
 }
 
-export async function runTopicConfigure(name: string, flags: TopicFlags): Promise<void> {
+export async function runTopicConfigure(
+  name: string,
+  flags: TopicFlags & ConfirmFlags,
+): Promise<void> {
   const options = { ...partitionsOf(flags), settings: settingsOf(flags) };
   if (options.partitions === undefined && Object.keys(options.settings).length === 0) {
     throw new CommandError("nothing to change: name a setting, such as --retention 7d", EXIT.usage);
   }
   const topic = await withClient(findTarget(flags), {}, async (client) => {
+    await warnAndAsk(await predictConfiguring(client, name, options.settings), flags);
     await client.configureTopic(name, options);
     return client.describeTopic(name);
   });

@@ -307,7 +307,7 @@ export class CairnClient extends AdminClient {
   /** Replays one dead letter. False if it was replayed or discarded before. */
   async retryDeadLetter(
     topic: TopicName,
-    options: LetterOptions & Pick<ReplayOptions, "to" | "allowTopics">,
+    options: LetterOptions & Pick<ReplayOptions, "to" | "group" | "allowTopics">,
   ): Promise<boolean> {
     return new Replay(this.#groups, "retryDeadLetter", topic, options).settle(options);
   }

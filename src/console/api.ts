@@ -7,6 +7,8 @@ import { helpersOf } from "../client/groups/group-helpers.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
 import { objectOfRule, subjectOfRule } from "../core/entries/access.ts";
 import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../core/entries/topics.ts";
+import { predictConfiguring } from "../terminal/effects/deletions.ts";
+import { predictReplay } from "../terminal/effects/replays.ts";
 import { placeOf } from "../terminal/notation/place.ts";
 import { lagOf, type Monitor } from "./monitor.ts";
 import { readPage } from "./record-pages.ts";
@@ -19,10 +21,11 @@ const ROWS_MAX = 100;
 const HELD_PARTITIONS_MAX = 5;
 
 export function apiOf(monitor: Monitor): Api {
-  const helpers = helpersOf(monitor.client);
+  const { client } = monitor;
+  const helpers = helpersOf(client);
   return {
     ...questionsOf(monitor),
-    ...changesOf(monitor.client),
+    ...changesOf(client),
     async waiting({ topic, records }) {
       const isWaiting = records.length === 0 ? () => false : await monitor.waitingIn(topic);
       return Object.fromEntries(
@@ -31,6 +34,9 @@ export function apiOf(monitor: Monitor): Api {
     },
     effectsOfDeletion: ({ kind, name }) =>
       kind === "group" ? helpers.predictGroupDeletion(name) : helpers.predictTopicDeletion(name),
+    effectsOfChange: ({ name, changes }) =>
+      predictConfiguring(client, name, withoutFlags(() => optionsOf(changes)).settings ?? {}),
+    effectsOfReplay: ({ topics }) => predictReplay(client, async () => topics),
     access: ({ search }) => accessOf(monitor, search),
   };
 }
@@ -142,13 +148,14 @@ function changesOf(client: CairnClient) {
       const place = partition === undefined ? {} : { partition };
       return (await client.topic(topic).append([record], place))[0];
     },
-    replay: ({ topic, to, allowTopics = [], skipRefused, limit, dryRun }) =>
+    replay: ({ topic, to, group = "", allowTopics = [], skipRefused, limit, dryRun }) =>
       client.replayDeadLetters(topic, {
         allowTopics,
         skipRefused,
         limit,
         dryRun,
         ...(to !== "" && { to }),
+        ...(group !== "" && { group }),
       }),
     retryLetter: ({ topic, partition, offset, allowTopics = [] }) =>
       client

@@ -3,6 +3,7 @@
 import { createInterface } from "node:readline/promises";
 
 import { CommandError, EXIT } from "./exit.ts";
+import { printNote } from "./terminal.ts";
 
 export interface ConfirmFlags {
   readonly yes?: boolean;
@@ -24,4 +25,13 @@ export async function confirm(
   const answer = await asking.question(`${question} [y/N] `);
   asking.close();
   if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError("nothing was changed");
+}
+
+/**
+ * Prints the harm that a command will do, if there is any, and asks at a terminal. Elsewhere it goes
+ * on, because scripts use these commands without --yes.
+ */
+export async function warnAndAsk(effects: readonly string[], flags: ConfirmFlags): Promise<void> {
+  for (const effect of effects) printNote(`warning: ${effect}`);
+  if (effects.length > 0 && process.stdin.isTTY === true) await confirm("Go on?", "", flags);
 }

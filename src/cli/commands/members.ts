@@ -82,13 +82,15 @@ export function addAdmin(root: Command): void {
   const admin = root
     .command("admin")
     .summary("change members, leadership and the start of the log")
-    .description("Change the cluster. The access rules must allow the action `admin`.")
+    .description("Change the cluster. For changes, the access rules must allow the action `admin`.")
     .notes("Example:\n  cairn admin add n4 10.0.0.4:8400");
   addMembershipChanges(admin);
+  addRestartChecks(admin);
   const what = "Delete old records. All before the offset BEFORE are removed.";
   adderTo(admin)("trim <BEFORE>", what, "trim 100000")
     .option("--topic <NAME>", "in this topic [the log itself]")
     .option("--partition <N>", "in this partition of the topic, from 0")
+    .option("--yes", "do not ask")
     .action(async (before, flags) => (await import("../admin.ts")).runTrim(before, flags));
 }
 
@@ -102,6 +104,17 @@ export function addUpgrade(root: Command): void {
   adderTo(upgrade)("finish", what, "finish").action(async (flags) =>
     (await import("../admin.ts")).runFinishUpgrade(flags),
   );
+}
+
+function addRestartChecks(admin: Command): void {
+  const module = () => import("../restarts.ts");
+  const safe = "Say whether stopping a member is safe now. The exit code is 1 if it is not.";
+  adderTo(admin)("can-stop <NAME>", safe, "can-stop n1").action(async (name, flags) =>
+    (await module()).runCanStop(name, flags),
+  );
+  adderTo(admin)("wait [NAME]", "Wait until a member has caught up, or all have.", "wait n1")
+    .option("--timeout <TIME>", "fail after this time [10m]")
+    .action(async (name, flags) => (await module()).runWait(name, flags));
 }
 
 const CHANGES_BY_NAME = {

@@ -1,5 +1,6 @@
 // The commands for topics, groups, transactions and the settings of the cluster.
 
+import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
 import { adderTo, rare } from "./shared.ts";
 import { withServer } from "./storage.ts";
@@ -38,6 +39,7 @@ export function addTopics(root: Command): void {
   const configured = "Change settings of a topic, or add partitions. Others stay as they are.";
   withSettings(add("configure <NAME>", configured, "configure orders --partitions 6"))
     .option("--partitions <N>", "the new number, never fewer than before")
+    .option("--yes", "do not ask if the change deletes records")
     .action(async (name, flags) => (await module()).runTopicConfigure(name, flags));
   add("delete <NAME>", "Delete a topic with all its records.", "delete orders")
     .option("--yes", "do not ask")
@@ -49,11 +51,15 @@ export function addTopics(root: Command): void {
     (name: string, before: readonly string[] = []) => [...before, name],
   ] as const;
   add("replay <NAME>", replayed, "replay orders-dead")
-    .option("--to <NAME>", "append all of them to this topic instead")
+    .option("--group <NAME>", "replay only this group's letters, and only to it")
+    .addOption(
+      new Option("--to <NAME>", "append all of them to this topic instead").conflicts("group"),
+    )
     .option(...allowTopic)
     .option("--skip-refused", "pass over letters that cannot be replayed, for good")
     .option("--limit <N>", "only the first N; the others keep waiting")
     .option("--dry-run", "only count them")
+    .option("--yes", "do not ask if other groups will read them too")
     .action(async (name, flags) => (await import("../replay.ts")).runReplay(name, flags));
   const ofLetter = (verb: "retry" | "discard", what: string) =>
     add(`${verb} <NAME> <OFFSET>`, what, `${verb} orders-dead 17`)
@@ -62,8 +68,10 @@ export function addTopics(root: Command): void {
         (await import("../replay.ts")).runLetter(verb, name, offset, flags),
       );
   ofLetter("retry", "Append one dead letter to its own topic again.")
-    .option("--to <NAME>", "append it to this topic instead")
-    .option(...allowTopic);
+    .option("--group <NAME>", "only to this group, whose letter it is")
+    .addOption(new Option("--to <NAME>", "append it to this topic instead").conflicts("group"))
+    .option(...allowTopic)
+    .option("--yes", "do not ask if other groups will read it too");
   ofLetter("discard", "Make all replays pass over one dead letter.").option("--yes", "do not ask");
 }
 
@@ -135,8 +143,13 @@ export function addGroups(root: Command): void {
     "Delete a group without members, its offsets and its finished retries.",
     "delete billing",
   )
+    .option("--with-helpers", "also delete its retry topics and its dead letters")
     .option("--yes", "do not ask")
-    .action(async (name, flags) => (await module()).runGroupDelete(name, flags));
+    .action(async (name, flags) =>
+      flags.withHelpers
+        ? (await import("../group-removal.ts")).runGroupRemoval(name, flags)
+        : (await module()).runGroupDelete(name, flags),
+    );
 }
 
 export function addTransactions(root: Command): void {
@@ -167,7 +180,7 @@ export function addSettings(root: Command): void {
     async (flags) => (await module()).runSettings([], flags),
   );
   const set = "Change settings of the cluster. The value `default` undoes a setting.";
-  adderTo(settings)("set <NAME=VALUE...>", set, "set topic-partitions=6").action(
-    async (pairs, flags) => (await module()).runSettings(pairs, flags),
-  );
+  adderTo(settings)("set <NAME=VALUE...>", set, "set topic-partitions=6")
+    .option("--yes", "do not ask if the change deletes anything")
+    .action(async (pairs, flags) => (await module()).runSettings(pairs, flags));
 }

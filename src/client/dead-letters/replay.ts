@@ -20,14 +20,14 @@ import {
   wrong,
 } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
-import type { GroupClient } from "../groups/remote-group.ts";
+import { type GroupClient, listGroupsCall } from "../groups/remote-group.ts";
 import { strictOptions } from "../options.ts";
 import { recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { TopicRecord, Topics } from "../topics.ts";
 import type { Transaction } from "../transactions/transaction.ts";
 import type { Transactions } from "../transactions/transactions.ts";
-import { ownerOf, retryOf } from "../workers/retry-topics.ts";
+import { creationOf, ownerOf, replayTopicName, retryOf } from "../workers/retry-topics.ts";
 import { updateCount } from "./letter-count.ts";
 import { earlierOffsetOf, identityOf, type Origin, originOf, restored } from "./letter-headers.ts";
 import { LetterProgress, type Place } from "./letter-progress.ts";
@@ -39,6 +39,11 @@ export interface ReplayOptions {
    * topic gets only the letters of its own group and source.
    */
   readonly to?: TopicName;
+  /**
+   * Replay only the letters of this group, so that no other group reads them. They go to its retry
+   * topic `GROUP.retry-0s.SOURCE`, which its workers find within a minute. Not with `to`.
+   */
+  readonly group?: string;
   /**
    * The topics that letters may return to, if the cluster has access control. The letters of
    * `NAME-dead` may always return to `NAME`.
@@ -77,7 +82,7 @@ export interface ReplayResult {
   readonly duplicates: number;
   /** Letters that were passed over because of `skipRefused`. */
   readonly refused: number;
-  /** Letters that still wait, if any: they are beyond `limit`, or `to` is the retry topic of another group or source. */
+  /** Letters that still wait, if any: they are beyond `limit`, or are not for that `group` or retry topic. */
   readonly left?: number;
   /** For each partition of dead letters, the offset at which the next replay begins. */
   readonly next: readonly number[];
@@ -97,8 +102,8 @@ interface Letter {
 }
 
 const OPTIONS = {
-  replayDeadLetters: ["to", "allowTopics", "skipRefused", "limit", "dryRun"],
-  retryDeadLetter: ["offset", "partition", "to", "allowTopics"],
+  replayDeadLetters: ["to", "group", "allowTopics", "skipRefused", "limit", "dryRun"],
+  retryDeadLetter: ["offset", "partition", "to", "group", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
 const CHUNK_RECORDS_MAX = 500;
@@ -122,8 +127,9 @@ export class Replay {
   readonly #client: GroupClient;
   readonly #call: keyof typeof OPTIONS;
   readonly #to: string | undefined;
-  /** Null unless `to` is a retry topic. */
-  readonly #retryTopic: RetryTopic | null;
+  readonly #group: string | undefined;
+  /** The topics that this group reads. Set by `#open`. */
+  #sources: readonly string[] = [];
   readonly #allowed: ReadonlySet<string>;
   #hasAccessControl: boolean | undefined;
   readonly #skipsRefused: boolean;
@@ -157,7 +163,9 @@ export class Replay {
     this.#name = topicName(`${call}: topic`, from);
     this.#to = given.to === undefined ? undefined : topicName(`${call}: to`, given.to);
     if (this.#to === this.#name) throw wrong(`${call}: to`, "another topic", this.#to);
-    this.#retryTopic = parseRetryTopic(this.#to ?? "");
+    this.#group = given.group;
+    if (this.#group !== undefined && (typeof this.#group !== "string" || this.#to !== undefined))
+      throw wrong(`${call}: group`, "the name of a group, without `to`", this.#group);
     const allowed = given.allowTopics ?? [];
     if (!Array.isArray(allowed)) throw wrong(`${call}: allowTopics`, "a list", allowed);
     this.#allowed = new Set(allowed.map((topic) => topicName(`${call}: allowTopics`, topic)));
@@ -209,7 +217,10 @@ export class Replay {
     if (this.#call === "retryDeadLetter") {
       const letter = await this.#letterOf(record, []);
       if (letter === null) {
-        const why = `${this.#to} is the retry topic of another group or source`;
+        const why =
+          this.#group === undefined
+            ? `${this.#to} is the retry topic of another group or source`
+            : `it is no letter of the group ${this.#group}`;
         throw this.#refusal(record, new CairnError("malformed", why));
       }
       await this.#checkTarget(letter.topic).catch((error) =>
@@ -241,6 +252,12 @@ export class Replay {
 
   async #open(letters: TopicDescription): Promise<void> {
     if (this.#to !== undefined) await this.#target(this.#to);
+    if (this.#group !== undefined) {
+      const { groups } = await this.#client.call(
+        listGroupsCall(this.#group, null, this.#until.signal),
+      );
+      this.#sources = groups[0]?.topics ?? [];
+    }
     this.#progress = new LetterProgress(this.#client, letters, this.#until);
     await this.#progress.open(!this.#isDry);
   }
@@ -293,14 +310,16 @@ export class Replay {
    */
   async #letterOf(record: TopicRecord, chunk: readonly Letter[]): Promise<Letter | null> {
     const origin = originOf(record);
-    const copy =
-      this.#retryTopic === null ? restored(record) : retryFor(this.#retryTopic, record, origin);
+    const to =
+      this.#group === undefined ? this.#to : replayTopicName(this.#group, `${origin?.topic}`);
+    const retryTopic = parseRetryTopic(to ?? "");
+    const copy = retryTopic === null ? restored(record) : retryFor(retryTopic, record, origin);
     if (copy === null) return null;
     const [identity, partitionId] = [identityOf(record, origin), origin?.partitionId];
     const isDuplicate =
       this.#hasSeen(identity, partitionId, chunk) || (await this.#isCopy(record, identity));
-    const topic = this.#to ?? origin?.topic ?? null;
-    const partition = this.#to === undefined ? origin?.partition : undefined;
+    const topic = to ?? origin?.topic ?? null;
+    const partition = to === undefined ? origin?.partition : undefined;
     return { record, copy, topic, partition, identity, partitionId, isDuplicate };
   }
 
@@ -381,10 +400,24 @@ export class Replay {
 
   async #checkTarget(name: string | null): Promise<void> {
     if (name === null) throw new CairnError("malformed", "it does not say where it came from");
+    if (this.#group !== undefined) return this.#prepareRetryTopic(name);
     const { settings } = await this.#target(name);
     if (this.#to !== undefined || settings.cleanup === "delete") return;
     const why = `the topic ${name} is compacted, so the record could replace a newer value of its key`;
     throw new CairnError("malformed", `${why}; name that topic as the target to replay anyway`);
+  }
+
+  /** A forged letter creates no topic, because the group must read its source. */
+  async #prepareRetryTopic(name: string): Promise<void> {
+    const source = parseRetryTopic(name)?.source ?? "";
+    if (!this.#sources.includes(source))
+      throw new CairnError("malformed", `the group ${this.#group} does not read ${source}`);
+    const { partitions } = await this.#target(source);
+    if (this.#isDry || this.#targets.has(name)) return;
+    await this.#target(name).catch(async (error: CairnError) => {
+      if (error.code !== "unknown-topic") throw error;
+      await this.#topics.create(name, { ...creationOf(partitions.length), ...this.#until });
+    });
   }
 
   /** `skipRefused` does not cover this refusal: an older script would give up its letters for good. */
@@ -392,7 +425,7 @@ export class Replay {
     const target = `${topic}`;
     const isNamed =
       target === this.#to || this.#allowed.has(target) || this.#name === `${target}-dead`;
-    if (isNamed || this.#isDry) return;
+    if (isNamed || this.#isDry || this.#group !== undefined) return;
     this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
     if (!this.#hasAccessControl) return;
     const why = `it names the topic ${target}, and any writer of ${this.#name} can forge that`;

@@ -155,13 +155,15 @@ export class ConsumerGroup {
     const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
     const { signal } = stop;
     const client = this.#client;
-    const retries = retryDelaysMs ? new RetryTopics(client, group, policy, signal) : null;
+    // Dead letters may be replayed to this group alone, through a retry topic.
+    const hasRetries = retryDelaysMs !== undefined || deadLetter !== undefined;
+    const retries = hasRetries ? new RetryTopics(client, group, policy, signal) : null;
     const counter = deadLetter === undefined ? null : new LetterCounter(client, deadLetter);
     let deadLetters: DeadLetters | null = null;
     try {
       await untilPrepared(calls, clock, signal, async () => {
         if (counter !== null) deadLetters = await openDeadLetters(client, group, counter, signal);
-        const all = deadLetters || retries ? await client.topics.list({ signal }) : [];
+        const all = hasRetries ? await client.topics.list({ signal }) : [];
         if (retries !== null) calls.retryTopics = await retries.open(names, all);
         for (const conflict of conflictsOf(policy, terms, all)) warnOfConflict(group, conflict);
       });

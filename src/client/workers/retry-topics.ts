@@ -28,6 +28,7 @@ import {
   offsetsOf,
 } from "../groups/remote-group.ts";
 import { type LogRecord, recordFrom, textOf } from "../reads/reader.ts";
+import type { CreateTopicOptions } from "../topics.ts";
 import type { Transaction } from "../transactions/transaction.ts";
 import { errorText } from "./error-texts.ts";
 import { warnOfConflict } from "./option-conflicts.ts";
@@ -91,11 +92,10 @@ export class RetryTopics {
     await this.#warnOfInherited(found);
     for (const source of sources) {
       const count = all.find(({ name }) => name === source)?.partitions.length ?? 1;
-      const partitions = Math.min(count, PARTITIONS_MAX);
       for (const delayMs of this.#delaysMs) {
         const name = retryTopicName(this.#group, delayMs, source);
         if (this.#byName.has(name)) continue;
-        await topics.create(name, { partitions, settings: SETTINGS, ifMissing: true, signal });
+        await topics.create(name, { ...creationOf(count), signal });
         this.#discover(sources, [await topics.describe(name, { signal })]);
       }
     }
@@ -360,6 +360,16 @@ export function retryTopicName(group: string, delayMs: number, source: string): 
     1,
   ];
   return `${retryTopicPrefix(group)}${delayMs / ms}${unit}.${source}`;
+}
+
+/** The retry topic through which dead letters return to one group, without a delay. */
+export function replayTopicName(group: string, source: string): string {
+  return `${retryTopicPrefix(group)}0s.${source}`;
+}
+
+/** How a retry topic is created for a source with this many partitions. */
+export function creationOf(partitions: number): CreateTopicOptions {
+  return { partitions: Math.min(partitions, PARTITIONS_MAX), settings: SETTINGS, ifMissing: true };
 }
 
 export function retryTopicPrefix(group: string): string {

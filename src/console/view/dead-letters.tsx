@@ -4,7 +4,16 @@ import type { VNode } from "preact";
 
 import { call, usePolled } from "./calls.ts";
 import type { RecordPlace, Replayed } from "./model.ts";
-import { Action, counted, type Fields, Form, Link, numberOf, Table } from "./widgets.tsx";
+import {
+  Action,
+  counted,
+  type Fields,
+  Form,
+  Link,
+  numberOf,
+  Table,
+  warningsText,
+} from "./widgets.tsx";
 
 export function WaitingLetters(): VNode | null {
   const [letters] = usePolled("deadLetters", {});
@@ -37,7 +46,9 @@ export function LetterActions({
   const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
-      if (!confirm(question)) return "";
+      const topics = name === "retryLetter" ? request.allowTopics : [];
+      const readers = warningsText(await call("effectsOfReplay", { topics }));
+      if (!confirm(readers + question)) return "";
       return (await call(name, request)).isChanged ? done : "It was replayed or discarded before.";
     };
   const retry = settle(
@@ -64,13 +75,16 @@ export function Replay({ topic }: { topic: string }): VNode {
     const request = {
       topic,
       to: field("to").trim(),
+      group: field("group").trim(),
       skipRefused: field("skip") !== "",
       limit: numberOf(field("limit")),
     };
     const plan = await call("replay", { ...request, dryRun: true });
     const [planned, allowTopics] = [stepsOf(plan), Object.keys(plan.replayed)];
     if (planned.length === 0) return "There are no new dead letters.";
-    if (!confirm(`Replay the dead letters of ${topic}?\n\n${planned.join("\n")}`)) return "";
+    const readers = warningsText(await call("effectsOfReplay", { topics: allowTopics }));
+    if (!confirm(`${readers}Replay the dead letters of ${topic}?\n\n${planned.join("\n")}`))
+      return "";
     const done = stepsOf(await call("replay", { ...request, allowTopics, dryRun: false }));
     return done.length === 0 ? "Another replay was faster." : `Replayed: ${done.join(", ")}.`;
   };
@@ -84,6 +98,9 @@ export function Replay({ topic }: { topic: string }): VNode {
       <Form action="Replay" submit={replay}>
         <label>
           Target topic <input name="to" placeholder="where each came from" />
+        </label>
+        <label>
+          Only for the group <input name="group" placeholder="all groups" />
         </label>
         <label>
           Limit <input name="limit" type="number" min={1} placeholder="all" />

@@ -227,6 +227,8 @@ export interface Replay {
   readonly topic: string;
   /** Empty: the topics that the letters came from. */
   readonly to: string;
+  /** Replays only the letters of this group, and only to it. */
+  readonly group?: string;
   /** The topics that the operator has confirmed. */
   readonly allowTopics?: readonly string[];
   readonly skipRefused: boolean;
@@ -273,9 +275,15 @@ export interface Api {
   }>;
   createTopic(request: { name: string; partitions?: number | undefined }): Promise<void>;
   configureTopic(request: KnownTopic & { changes: Partial<SettingTexts> }): Promise<void>;
+  /** What that change would delete. */
+  effectsOfChange(
+    request: KnownTopic & { changes: Partial<SettingTexts> },
+  ): Promise<readonly string[]>;
   deleteTopic(request: KnownTopic): Promise<void>;
   append(request: NewRecord): Promise<RecordPlace>;
   replay(request: Replay): Promise<Replayed>;
+  /** Names the groups that would read letters again that are appended to these topics. */
+  effectsOfReplay(request: { topics: readonly string[] }): Promise<readonly string[]>;
   /** The topics in which dead letters wait. */
   deadLetters(request: object): Promise<Listing<LettersRow>>;
   /** Nothing changes if the letter was replayed or discarded before. */

@@ -82,9 +82,10 @@ function Configure({ topic: { name, id, settings } }: { topic: TopicDetails }): 
       return `${FIELDS[setting].label}: ${before} → ${after}`;
     });
     const effects = new Set(changed.flatMap((setting) => FIELDS[setting].effect ?? []));
-    if (!confirm([`Change the topic ${name}?`, lines.join("\n"), ...effects].join("\n\n")))
-      return "";
     const changes = Object.fromEntries(changed.map((setting) => [setting, textOf(setting).trim()]));
+    const losses = warningsText(await call("effectsOfChange", { name, id, changes }));
+    if (!confirm([`${losses}Change the topic ${name}?`, lines.join("\n"), ...effects].join("\n\n")))
+      return "";
     await call("configureTopic", { name, id, changes });
     setEdits({});
     return "Saved.";

@@ -1504,6 +1504,10 @@ export interface Topic {
   readonly id: number;
   /** Only with `with_sizes`, and for a topic that offloads or has objects. */
   readonly offloadSizes?: OffloadSizes;
+  /** Only with `with_sizes`: whether its retention by age is the cluster's, and changes with it. */
+  readonly followsRetentionMs?: boolean;
+  /** The same for its retention by size. */
+  readonly followsRetentionBytes?: boolean;
 }
 export const Topic = wire.message<Topic>("Topic", {
   name: wire.text(1),
@@ -1512,6 +1516,8 @@ export const Topic = wire.message<Topic>("Topic", {
   createdMs: wire.uint(4),
   id: wire.uint(5),
   offloadSizes: wire.omissible(wire.nested(6, OffloadSizes)),
+  followsRetentionMs: wire.omissible(wire.bool(7)),
+  followsRetentionBytes: wire.omissible(wire.bool(8)),
 });
 
 /** The topics. */

@@ -7,6 +7,7 @@ import { shownSettingsOf, withImpliedOffload } from "../../../core/entries/offlo
 import {
   kafkaBytesMaxOf,
   messageLimitOf,
+  CLUSTER_DEFAULT,
   NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
   type PartitionInfo,
@@ -204,6 +205,8 @@ export class TopicRequests {
           ...topic,
           partitions: topic.partitions.map(sized),
           ...(offloadSizes && { offloadSizes }),
+          followsRetentionMs: topic.stored?.retentionMs === CLUSTER_DEFAULT,
+          followsRetentionBytes: topic.stored?.retentionBytes === CLUSTER_DEFAULT,
         };
       }),
     );
