@@ -110,6 +110,8 @@ offload:
 restore:
   # s3://bucket/path, or a path in one of extraVolumeMounts.
   from: ""
+  # It replaces the old cluster, so later restores from backups.to take its backups.
+  production: false
   # Only records up to this time, such as 2026-01-31T12:00:00Z.
   until: ""
   # Restore although offloaded objects are missing.

@@ -8,9 +8,11 @@ import type { BackupMessage, BackupRequests } from "../api/service/requests/back
 import { BackupBucket } from "../backup/bucket/bucket.ts";
 import { BackupKeys } from "../backup/bucket/keys.ts";
 import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
-import { openBucket, randomSuffix } from "../backup/bucket/open.ts";
-import { ScheduledBackups } from "../backup/bucket/schedule.ts";
+import { openBackupPath, randomSuffix } from "../backup/bucket/open.ts";
+import { BackupPath } from "../backup/bucket/path.ts";
+import { type Promotion, ScheduledBackups } from "../backup/bucket/schedule.ts";
 import { takeBackup } from "../backup/bucket/upload.ts";
+import { productionMarkIn } from "../backup/offline/new-cluster.ts";
 import type { Fault } from "../core/base/faults.ts";
 import type { LogIndex, NodeId } from "../core/base/ids.ts";
 import type { Founding } from "../core/entries/founding.ts";
@@ -36,7 +38,7 @@ export class AgentBackups {
   readonly #place: BackupConfig;
   readonly #telemetry: Telemetry;
   readonly #stopped = new AbortController();
-  #checked: BackupBucket | null = null;
+  #checked: BackupPath | null = null;
   #schedule: ScheduledBackups | null = null;
 
   constructor(config: AgentConfig, place: BackupConfig, telemetry: Telemetry) {
@@ -60,14 +62,14 @@ export class AgentBackups {
    * the settings are wrong.
    */
   async beforeStart(joins: Founding | null, tell: (finding: BackupFinding) => void): Promise<void> {
-    const bucket = await this.#open();
+    const path = await this.#open();
     if (joins !== null) {
       // Without the backup, the node still must not found another cluster.
-      if (!(await this.#load(bucket, joins))) tell(findingOf(bucket, joins.id, null));
+      if (!(await this.#load(path, joins))) tell(findingOf(path, joins.id, null));
       return;
     }
     if (!(await isLogEmpty(this.#config.dataDir))) return;
-    tell({ ...findingOf(bucket, null, null), isUnknown: true });
+    tell({ ...findingOf(path, null, null), isUnknown: true });
     await new Promise<void>((start) => {
       setTimeout(start, POLL_MS_MAX).unref();
       this.#poll(tell, start).then(start, start);
@@ -76,22 +78,19 @@ export class AgentBackups {
 
   /** The ids of the keys. Rejects if the settings or their files are wrong. Sends nothing. */
   async keyIds(): Promise<readonly string[]> {
-    return (await this.#open()).keys?.ids ?? [];
+    return (await this.#open()).first.keys?.ids ?? [];
   }
 
-  /** The bucket with the present keys. All calls share its connections, and the first `failed`. */
-  async openForChecks(failed: () => void): Promise<BackupBucket> {
+  /** The path with the present keys. All calls share its connections, and the first `failed`. */
+  async openForChecks(failed: () => void): Promise<BackupPath> {
     this.#checked ??= await this.#open(failed);
-    return this.#withPresentKeys(this.#checked);
+    return new BackupPath(this.#checked.first.store, this.#presentKeys());
   }
 
   /** Reads the keys again, because they may have been rotated. Throws if their file is wrong. */
-  #withPresentKeys({ store }: BackupBucket): BackupBucket {
+  #presentKeys(): BackupKeys | null {
     const { keyFile } = this.#place;
-    return new BackupBucket(
-      store,
-      keyFile === null ? null : BackupKeys.read(keyFile, "backup-key-file"),
-    );
+    return keyFile === null ? null : BackupKeys.read(keyFile, "backup-key-file");
   }
 
   /** Asks until the store answers or the node has joined. Rejects when the agent stops. */
@@ -102,12 +101,12 @@ export class AgentBackups {
       const facts = { from: this.to, why: describeError(error), remedy };
       this.#telemetry.notice({ level: "warn", what: "backups-unknown", facts });
     };
-    const bucket = await this.#open(report);
+    const path = await this.#open(report);
     do {
       try {
-        const cluster = await bucket.cluster();
-        const newest = cluster === null ? undefined : (await bucket.backups()).at(-1);
-        return tell(findingOf(bucket, cluster?.founding ?? null, newest?.lastIndex ?? null));
+        const founding = await path.production();
+        const backups = founding === null ? [] : await (await path.bucketOf(founding)).backups();
+        return tell(findingOf(path, founding, backups.at(-1)?.lastIndex ?? null));
       } catch (error) {
         signal.throwIfAborted();
         report(error);
@@ -118,12 +117,13 @@ export class AgentBackups {
   }
 
   /** False if it failed, which is only reported. */
-  async #load(bucket: BackupBucket, founding: Founding): Promise<boolean> {
+  async #load(path: BackupPath, founding: Founding): Promise<boolean> {
     const { dataDir: directory, nodeName, clusterId } = this.#config;
-    const from = bucket.name;
+    const from = path.name;
     this.#telemetry.notice({ level: "info", what: "backup-loading", facts: { from } });
     try {
       const node = { directory, nodeName: nodeName as NodeId, clusterId, founding };
+      const bucket = await path.bucketOf(founding.id);
       const { time: takenAt, end } = await loadBackup(bucket, node);
       const facts = { from, takenAt, lastIndex: end.index, endOffset: end.endOffset };
       this.#telemetry.notice({ level: "info", what: "backup-loaded", facts });
@@ -139,14 +139,14 @@ export class AgentBackups {
   /** Begins the schedule. */
   async schedule({ version, requests, status }: ScheduleParts): Promise<void> {
     const { signal } = this.#stopped;
-    const bucket = await this.#open();
     const schedule = new ScheduledBackups(this.#place, {
-      bucket,
+      path: await this.#open(),
       nodeName: this.#config.nodeName,
       founding: () => status().founding?.id ?? null,
-      take: (received) => {
+      promotion: () => this.#promotionOf(status().founding),
+      take: ({ store }, received) => {
         return takeBackup({
-          bucket: this.#withPresentKeys(bucket),
+          bucket: new BackupBucket(store, this.#presentKeys()),
           version,
           open: (known) => messagesOf(requests, known),
           mayContinue: (error) => error instanceof NodeFault && error.code === "backup-ended",
@@ -174,6 +174,13 @@ export class AgentBackups {
     });
   }
 
+  #promotionOf(founding: Founding | null | undefined): Promotion | null {
+    const mark = founding && productionMarkIn(this.#config.dataDir, founding.clusterId);
+    if (!founding || !mark) return null;
+    const heirOf = mark === "inherited" ? founding.madeOf : null;
+    return { founding: founding.id, sinceMs: founding.at, heirOf };
+  }
+
   close(): void {
     this.#stopped.abort();
   }
@@ -183,7 +190,7 @@ export class AgentBackups {
     failed = ({ message: why }: Error): void => {
       this.#telemetry.notice({ level: "warn", what: "backup-delayed", facts: { why } });
     },
-  ): Promise<BackupBucket> {
+  ): Promise<BackupPath> {
     const { to: address, endpoint, credentialsDir, keyFile } = this.#place;
     const key = keyFile === null ? null : { path: keyFile, named: "backup-key-file" };
     const place = {
@@ -194,12 +201,12 @@ export class AgentBackups {
       keyFile: key,
       uploads: this.#config,
     };
-    return openBucket(place, { signal: this.#stopped.signal, failed });
+    return openBackupPath(place, { signal: this.#stopped.signal, failed });
   }
 }
 
 function findingOf(
-  { name: place }: BackupBucket,
+  { name: place }: BackupPath,
   founding: string | null,
   lastIndex: number | null,
 ): BackupFinding {

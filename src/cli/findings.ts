@@ -42,6 +42,7 @@ const OF_STORES: readonly string[] = [
   "backup-key-missing",
   "backup-path-unreadable",
   "backup-path-taken",
+  "backup-not-production",
   "backup-unchecked",
   "wrong-store",
   "offload-trouble",

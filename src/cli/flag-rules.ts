@@ -23,9 +23,12 @@ interface Rule {
 }
 
 function isLocalBackup({ name, args, values }: Call): boolean {
-  const place = name === "backup" ? values["to"] : args[0];
+  const flag = { backup: "to", "backup restore-topic": "from", recover: "backup" }[name];
+  const place = flag === undefined ? args[0] : values[flag];
   return typeof place === "string" && !isBucketAddress(place);
 }
+
+const READS_OBJECTS = ["restore", "backup verify", "backup try", "backup restore-topic"];
 
 /** A rule holds for every command that has its flags. */
 const RULES: readonly Rule[] = [
@@ -37,7 +40,7 @@ const RULES: readonly Rule[] = [
   {
     flags: ["--s3-endpoint", "--s3-credentials-dir", "--s3-encryption", "--s3-storage-class"],
     // A backup in a directory may need offloaded objects in a bucket.
-    isIgnored: (call) => isLocalBackup(call) && !["restore", "backup verify"].includes(call.name),
+    isIgnored: (call) => isLocalBackup(call) && !READS_OBJECTS.includes(call.name),
     why: "applies only to an s3:// address",
   },
   {

@@ -1,4 +1,4 @@
-// Reads and writes the profile of client commands. `cairn dev` writes it; src/client/profile.ts
+// Reads and writes the profile of client commands. `cairn dev` and `cairn init` write it; src/client/profile.ts
 // defines its format.
 
 import path from "node:path";
@@ -30,7 +30,7 @@ export async function writeProfile(file: string, profile: Profile): Promise<void
   };
   await makeDirectory(folder);
   const { stringify } = await import("yaml");
-  const head = "# Written by cairn dev; client commands find it upward from where you are.";
+  const head = "# Client commands find this file upward from where you are.";
   const content = `${head}\n${stringify(written)}`;
   await replaceFiles({ file, content, mode: 0o644 });
 }

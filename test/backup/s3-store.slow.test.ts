@@ -6,7 +6,7 @@ import path from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { openS3, type UploadSettings } from "../../src/adapters/object-store/open.ts";
 import { S3Store } from "../../src/adapters/object-store/s3-store.ts";
-import { openBucket } from "../../src/backup/bucket/open.ts";
+import { openBackupPath } from "../../src/backup/bucket/open.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { BUCKET, refuse, serveS3 } from "./s3-server.ts";
 
@@ -20,7 +20,7 @@ function storeAt(endpoint: string): Promise<S3Store> {
 
 function bucketAt(endpoint: string, credentialsDir: string | null = null) {
   const place = { address: BUCKET, named: "--to", endpoint, keyFile: null, credentialsDir };
-  return openBucket(place, { signal, failed: () => undefined });
+  return openBackupPath(place, { signal, failed: () => undefined }).then(({ first }) => first);
 }
 
 test("a listing follows its tokens, also after an empty page", async () => {

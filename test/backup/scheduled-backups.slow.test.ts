@@ -3,7 +3,8 @@
 
 import { beforeEach, expect, test } from "vitest";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
-import { ScheduledBackups } from "../../src/backup/bucket/schedule.ts";
+import { BackupPath } from "../../src/backup/bucket/path.ts";
+import { type Promotion, ScheduledBackups } from "../../src/backup/bucket/schedule.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
@@ -13,14 +14,14 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
 let store: MemoryStore;
-let log: BackedUpLog;
+let first: BackedUpLog;
 let sleepers: { readonly atMs: number; wake: () => void; stop: (why: Error) => void }[];
 let serial: number;
 
 beforeEach(() => {
   store = new MemoryStore();
-  log = new BackedUpLog();
-  log.append(30);
+  first = new BackedUpLog();
+  first.append(30);
   sleepers = [];
   serial = 0;
 });
@@ -31,17 +32,25 @@ interface Member {
   role: "leader" | "other" | null;
 }
 
-function start(name: string, { clockMs = 0, keepMs = null as number | null } = {}): Member {
+function start(
+  name: string,
+  {
+    clockMs = 0,
+    keepMs = null as number | null,
+    promotion = null as Promotion | null,
+    log = first,
+  } = {},
+): Member {
   const member: Member = { notices: [], role: name === "n1" ? "leader" : "other" };
-  const bucket = new BackupBucket(store, null);
   const now = () => store.nowMs + clockMs;
   const schedule = new ScheduledBackups(
     { everyMs: HOUR_MS, keepMs },
     {
-      bucket,
+      path: new BackupPath(store, null),
       nodeName: name,
       founding: () => log.founding,
-      take: (received) => {
+      promotion: () => promotion,
+      take: (bucket, received) => {
         return takeBackup({
           bucket,
           version: "0.1.0",
@@ -147,7 +156,7 @@ test("neither a backup nor a note from the future stops the schedule", async () 
 test("old backups are deleted after each new one; if that fails, the new one still counts", async () => {
   const member = start("n1", { keepMs: 30 * HOUR_MS });
   for (let hour = 0; hour < 40; hour++) {
-    log.append(1);
+    first.append(1);
     await pass(HOUR_MS);
   }
   expect((await backups()).length).toBeLessThan(33);
@@ -166,7 +175,7 @@ test.each([true, false])(
     await pass(MINUTE_MS);
     owner.role = null;
     if (!has) store.objects.delete("cluster.json");
-    log.founding = "e1".repeat(16);
+    first.founding = "e1".repeat(16);
     const puts = store.puts.length;
     const other = start("n3");
     await pass(1);
@@ -185,4 +194,117 @@ test("a copy with a shorter backup-keep deletes nothing until its original has b
   store.nowMs += 24 * HOUR_MS;
   await pass(2 * HOUR_MS);
   expect(said(copy)).toContain("backups-deleted");
+});
+
+// ---- clusters that were restored or recovered, at the same path ----
+
+/** Starts a restored cluster with a shorter log than the first one's. `mark` is how it was created. */
+function startRestored(digit: string, mark?: "stated" | { heirOf: string }, keepMs = HOUR_MS) {
+  const log = new BackedUpLog();
+  log.founding = digit.repeat(14) + first.founding.slice(0, 18);
+  log.append(10);
+  const heirOf = typeof mark === "object" ? mark.heirOf : null;
+  const promotion = mark && { founding: log.founding, sinceMs: store.nowMs, heirOf };
+  const restart = () => start("n2", { log, keepMs, promotion: promotion ?? null });
+  return Object.assign(restart(), { id: log.founding, restart });
+}
+
+async function runFor(ms: number, ...members: Member[]): Promise<void> {
+  for (const member of members) member.role = "other";
+  await pass(ms);
+  for (const member of members) member.role = null;
+  await pass(15 * MINUTE_MS);
+}
+
+/** The cluster whose backups a restore takes. */
+async function restored(untilMs: number | null = null): Promise<string | undefined> {
+  const { bucket } = await new BackupPath(store, null).choose(untilMs);
+  return (await bucket.cluster())?.founding;
+}
+
+test("a cluster that replaces production goes on at its path, and touches none of its objects", async () => {
+  await runFor(3 * HOUR_MS, start("n1"));
+  const before = new Map(store.objects);
+  const next = startRestored("a", "stated");
+  await runFor(30 * HOUR_MS, next);
+  expect(said(next).filter((what) => what === "backups-promoted")).toHaveLength(1);
+  expect(said(next)).toContain("backups-deleted");
+  expect(await restored()).toBe(next.id);
+  for (const [key, object] of before) expect(store.objects.get(key), key).toBe(object);
+});
+
+test("a restore refuses while a trial has the newest backup, and then names it", async () => {
+  const production = start("n1");
+  await runFor(2 * HOUR_MS, production);
+  const trial = startRestored("b");
+  await runFor(MINUTE_MS, trial);
+  await expect(restored()).rejects.toThrow(
+    new RegExp(`backups/.*production.*clusters/${trial.id}/backups/`, "s"),
+  );
+  await runFor(2 * HOUR_MS, production);
+  const { bucket, others } = await new BackupPath(store, null).choose(null);
+  expect([bucket.name, others.map(({ founding }) => founding)]).toEqual(["memory", [trial.id]]);
+});
+
+test("old machines that return do not take the path back, and a restore does not pass over them", async () => {
+  await runFor(HOUR_MS, start("n1"));
+  const second = startRestored("a", "stated");
+  await runFor(HOUR_MS, second);
+  const third = startRestored("b", "stated");
+  await runFor(HOUR_MS, third);
+  await runFor(2 * HOUR_MS, second.restart());
+  expect(await new BackupPath(store, null).production()).toBe(third.id);
+  await expect(restored()).rejects.toThrow(/not of the cluster that is marked as production/);
+});
+
+test("a recovery in place takes over from production, but not from a trial", async () => {
+  await runFor(HOUR_MS, start("n1"));
+  const trial = startRestored("a");
+  await runFor(HOUR_MS, trial);
+  await runFor(HOUR_MS, startRestored("b", { heirOf: trial.id }));
+  expect(await new BackupPath(store, null).production()).toBe(first.founding);
+  const heir = startRestored("c", { heirOf: first.founding });
+  await runFor(HOUR_MS, heir);
+  expect(await restored()).toBe(heir.id);
+});
+
+test("while the mark cannot be written, backups go on and a restore refuses", async () => {
+  await runFor(HOUR_MS, start("n1"));
+  store.before = (operation, key) => {
+    if (operation === "put" && key === "production.json") throw new Error("access denied");
+  };
+  const next = startRestored("a", "stated");
+  await runFor(2 * HOUR_MS + MINUTE_MS, next);
+  expect(said(next)).toEqual(Array(3).fill("backup-stored"));
+  await expect(restored()).rejects.toThrow(/not of the cluster that is marked/);
+  store.before = () => undefined;
+  await runFor(MINUTE_MS, next);
+  expect(await restored()).toBe(next.id);
+});
+
+test("a restore to a time takes the cluster that was production then", async () => {
+  const beganMs = store.nowMs;
+  await runFor(3 * HOUR_MS, start("n1"));
+  const lostMs = store.nowMs;
+  await pass(HOUR_MS);
+  const next = startRestored("a", "stated");
+  await runFor(3 * HOUR_MS, next);
+  expect(await restored(beganMs + HOUR_MS)).toBe(first.founding);
+  // The first cluster's backups end before this time.
+  expect(await restored(lostMs)).toBe(next.id);
+  expect(await restored(store.nowMs - 2 * HOUR_MS)).toBe(next.id);
+});
+
+test("a cluster keeps its folder when the first cluster's backups are deleted", async () => {
+  await runFor(HOUR_MS, start("n1"));
+  const next = startRestored("a", "stated");
+  await runFor(HOUR_MS, next);
+  const isKept = (key: string) => key.startsWith("clusters/") || key === "production.json";
+  for (const key of [...store.objects.keys()]) if (!isKept(key)) await store.remove(key);
+  await runFor(2 * HOUR_MS, next);
+  expect([...store.objects.keys()].every(isKept)).toBe(true);
+  expect(await restored()).toBe(next.id);
+  await expect(new BackupPath(store, null).bucketOf("e1".repeat(16))).rejects.toThrow(
+    /another path/,
+  );
 });

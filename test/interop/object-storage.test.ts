@@ -21,7 +21,7 @@ import { S3Store, s3PlaceOf } from "../../src/adapters/object-store/s3-store.ts"
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { BACKUP_MANIFEST_FILE } from "../../src/api/backup-format/manifest.ts";
 import type { BackupBucket } from "../../src/backup/bucket/bucket.ts";
-import { openBucket, randomSuffix } from "../../src/backup/bucket/open.ts";
+import { openBackupPath, randomSuffix } from "../../src/backup/bucket/open.ts";
 import { bucketSource, chosenBackup } from "../../src/backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../src/backup/bucket/upload.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
@@ -139,10 +139,11 @@ async function open(
 ): Promise<BackupBucket> {
   const endpoint = `http://127.0.0.1:${proxyPort}`;
   const place = { address: `s3://${bucket}/${where}`, named: "--to", endpoint, keyFile: null };
-  return openBucket(place, {
+  const path = await openBackupPath(place, {
     signal: stopped.signal,
     failed: (error) => failures.push(error),
   });
+  return path.first;
 }
 
 function take(bucket: BackupBucket, log: BackedUpLog, member = 1): Promise<TakenBackup> {

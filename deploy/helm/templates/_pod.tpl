@@ -70,6 +70,9 @@ spec:
         {{- with .Values.restore.until }}
         - {{ printf "--until=%s" . | quote }}
         {{- end }}
+        {{- if .Values.restore.production }}
+        - --production
+        {{- end }}
         {{- if .Values.restore.allowMissing }}
         - --allow-missing
         {{- end }}

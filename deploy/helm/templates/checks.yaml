@@ -21,8 +21,8 @@
 {{- if and $restore.until (not $restore.from) }}
 {{- fail "restore.until: needs restore.from" }}
 {{- end }}
-{{- if and $restore.from (eq (trimSuffix "/" ($restore.from | default "")) (trimSuffix "/" .Values.backups.to)) }}
-{{- fail "backups.to: a restored cluster is a new one, and needs another path than restore.from" }}
+{{- if and $restore.from (not $restore.production) (eq (trimSuffix "/" ($restore.from | default "")) (trimSuffix "/" .Values.backups.to)) }}
+{{- fail "backups.to: a trial needs another path than restore.from; if it replaces that cluster, set restore.production=true" }}
 {{- end }}
 {{- $offload := .Values.offload | default dict }}
 {{- range $name := list "allTopics" "localRetention" "localRetentionBytes" "credentialsSecret" "keySecret" }}

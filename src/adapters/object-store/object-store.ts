@@ -18,7 +18,7 @@ export interface ObjectPage {
   readonly next: string | null;
 }
 
-/** Also true for addresses that openBucket refuses: they are no names of directories. */
+/** Also true for addresses that openBackupPath refuses: they are no names of directories. */
 export function isBucketAddress(address: string): boolean {
   return /^[a-z][a-z0-9+.-]+:\//i.test(address);
 }

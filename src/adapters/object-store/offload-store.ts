@@ -23,6 +23,8 @@ type KeyFile = readonly (ObjectKey | null)[];
 export interface OffloadStoreOptions {
   /** Reads the key file; the first key encrypts. Absent: objects are not encrypted. */
   readonly readKeys?: (() => KeyFile) | undefined;
+  /** Refuses to write or delete objects. */
+  readonly isReadOnly?: boolean;
   /** A read that gets no byte for this long is tried again, as the connection may be dead. */
   readonly readSilenceMs?: number;
   /** Like `readSilenceMs`, for other operations. */
@@ -51,6 +53,7 @@ export class OffloadStore implements ObjectStorePort {
   readonly #store: RangeStore;
   readonly #readKeys: (() => KeyFile) | null;
   readonly #limits: Readonly<Record<"get" | "put" | "other", SilenceLimit>>;
+  readonly #isReadOnly: boolean;
   readonly #closed = new AbortController();
   #keys: KeyFile;
   #inbox: StoreInbox | null = null;
@@ -59,6 +62,7 @@ export class OffloadStore implements ObjectStorePort {
   /** Throws what `readKeys` throws. */
   constructor(store: RangeStore, options: OffloadStoreOptions = {}) {
     this.#store = store;
+    this.#isReadOnly = options.isReadOnly === true;
     this.#readKeys = options.readKeys ?? null;
     const { readSilenceMs = 3000, silenceMs = 30_000 } = options;
     this.#limits = {
@@ -90,6 +94,8 @@ export class OffloadStore implements ObjectStorePort {
 
   /** Performs an operation for a command. It never rejects. */
   async perform(operation: StoreOperation): Promise<StoreResult> {
+    if (this.#isReadOnly && (operation.kind === "put" || operation.kind === "delete"))
+      return failure("unavailable", `${this.name} was opened only for reading`);
     try {
       switch (operation.kind) {
         case "put":

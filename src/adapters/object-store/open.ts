@@ -80,15 +80,16 @@ function uploadOptionsOf({ s3Encryption, s3StorageClass }: UploadSettings): Uplo
 
 /**
  * The store of offloaded records, in a bucket or a folder. A node, which `writes`, creates its
- * folder. Close the store afterwards.
+ * folder. For all others the store refuses changes. Close the store afterwards.
  */
 export async function openOffloadStore(place: StorePlace, writes = false): Promise<OffloadStore> {
   const { address, keyFile } = place;
   const readKeys = keyFile ? () => readObjectKeys(keyFile.path, keyFile.named) : undefined;
+  const options = { readKeys, isReadOnly: !writes };
   if (isBucketAddress(address))
-    return new OffloadStore(await openS3(place, new AbortController().signal), { readKeys });
+    return new OffloadStore(await openS3(place, new AbortController().signal), options);
   const folder = new FolderStore(address);
-  const store = new OffloadStore(folder, { readKeys });
+  const store = new OffloadStore(folder, options);
   // A folder that hangs or fails must not keep the node from starting. Uploads report it.
   if (writes)
     await Promise.race([

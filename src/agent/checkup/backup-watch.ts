@@ -4,6 +4,7 @@
 import type { DirectStore } from "../../api/service/requests/offload.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf } from "../../backup/bucket/manifest.ts";
+import { type BackupPath, PathTaken } from "../../backup/bucket/path.ts";
 import { writerOf } from "../../core/entries/offload.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
 import type { StoreResult } from "../../core/ports/object-store.ts";
@@ -80,22 +81,27 @@ export class BackupWatch {
     this.#dueMs = startMs + EVERY_MS;
     this.#failures = 0;
     try {
-      const bucket = await this.#backups.openForChecks(() => {
+      const path = await this.#backups.openForChecks(() => {
         if (++this.#failures >= FAILURES_MAX) this.problems = [UNREADABLE];
       });
-      this.problems = await this.#examine(bucket, founding);
-    } catch {
-      this.problems = [UNREADABLE];
+      this.problems = await this.#examine(path, founding);
+    } catch (error) {
+      this.problems = [error instanceof PathTaken ? { what: "backup-path-taken" } : UNREADABLE];
     }
     const endMs = performance.now();
     if (endMs - startMs >= SLOW_MS) this.#reusedUntilMs = endMs + REUSED_MS;
     if (this.problems.length > 0) this.#dueMs = Math.min(this.#dueMs, endMs + ASKED_EVERY_MS);
   }
 
-  async #examine(bucket: BackupBucket, founding: string): Promise<Warning[]> {
+  async #examine(path: BackupPath, founding: string): Promise<Warning[]> {
+    const problems = await this.#examineNewest(await path.bucketOf(founding));
+    // A restored cluster becomes production with its first backup.
+    if (this.newestMs === 0 || (await path.production()) === founding) return problems;
+    return [...problems, { what: "backup-not-production" }];
+  }
+
+  async #examineNewest(bucket: BackupBucket): Promise<Warning[]> {
     const hadBackup = this.#backups.newestMs() > 0;
-    const owner = await bucket.cluster();
-    if (owner !== null && owner.founding !== founding) return [{ what: "backup-path-taken" }];
     const newest = (await bucket.backups()).at(-1);
     this.newestMs = newest !== undefined && newest.timeMs <= Date.now() ? newest.timeMs : 0;
     if (newest === undefined)

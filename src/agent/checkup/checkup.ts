@@ -16,10 +16,12 @@ import {
   keyOfFinding,
 } from "../../core/base/problems.ts";
 import { isClusterSetting, withStandards } from "../../core/entries/cluster-settings.ts";
+import { UNLIMITED } from "../../core/entries/topics.ts";
+import { isKeepChosen } from "../../core/node/duties/object-keep.ts";
 import type { Survey } from "../../core/node/health/setups.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
-import { sizeText } from "../../terminal/notation/topic-settings.ts";
+import { sizeText, timeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { messageShortfall } from "../config/memory-shares.ts";
 import { reservedBatchBytes } from "../config/node-options.ts";
@@ -225,6 +227,10 @@ export class Checkup {
     const { config, host } = this.#parts;
     if (messageBytesMax >= reservedBatchBytes(config))
       yield { what: "reserve-too-small", detail: `up to ${sizeText(messageBytesMax)}` };
+    const keepMs = withStandards(settings)["offload-keep-ms"];
+    const needsObjects = config.backup !== null && config.offloadTo !== null;
+    if (needsObjects && isKeepChosen(settings) && keepMs < (config.backupKeep ?? UNLIMITED))
+      yield { what: "offload-keep-short", detail: timeText(keepMs) };
     const isDoubtful = unlimitedTopics.length > 0 || host.status().endOffset === 0;
     if (isDoubtful && this.#next.retentionMs !== null && !("topic-retention-ms" in settings))
       yield { what: "retention-only-default", detail: "retention-ms" };

@@ -1,4 +1,4 @@
-// The backups in one path of object storage: lists, reads and deletes them.
+// The backups of one cluster in object storage: lists, reads and deletes them.
 
 import type {
   ObjectPage,
@@ -32,6 +32,17 @@ export const BACKUP_MS_MAX = 24 * HOUR_MS;
  */
 const UNNAMED_MS = 3 * BACKUP_MS_MAX;
 const DEMAND_MS = 24 * HOUR_MS;
+
+export async function listAll(store: ObjectStore, prefix: string): Promise<StoredObject[]> {
+  const all: StoredObject[] = [];
+  let token: string | null = null;
+  do {
+    const page: ObjectPage = await store.list(prefix, token);
+    all.push(...page.objects);
+    token = page.next;
+  } while (token !== null);
+  return all;
+}
 
 export class BackupBucket {
   readonly store: ObjectStore;
@@ -76,7 +87,7 @@ export class BackupBucket {
    * may have made an older backup, which then counts as old as the next one.
    */
   async backups(): Promise<ListedBackup[]> {
-    const found = (await this.#all(BACKUPS_PREFIX)).map(listedBackup);
+    const found = (await listAll(this.store, BACKUPS_PREFIX)).map(listedBackup);
     const listed = found.filter((backup) => backup !== null);
     listed.sort((a, b) => a.lastIndex - b.lastIndex || a.timeMs - b.timeMs);
     let nextMs = Number.POSITIVE_INFINITY;
@@ -88,7 +99,8 @@ export class BackupBucket {
   }
 
   async files(): Promise<Map<string, StoredObject>> {
-    return new Map((await this.#all(FILES_PREFIX)).map((object) => [object.key, object]));
+    const objects = await listAll(this.store, FILES_PREFIX);
+    return new Map(objects.map((object) => [object.key, object]));
   }
 
   /** Null if it was deleted meanwhile. */
@@ -103,17 +115,6 @@ export class BackupBucket {
       if (error instanceof Failure) return null;
       throw error;
     });
-  }
-
-  async #all(prefix: string): Promise<StoredObject[]> {
-    const all: StoredObject[] = [];
-    let token: string | null = null;
-    do {
-      const page: ObjectPage = await this.store.list(prefix, token);
-      all.push(...page.objects);
-      token = page.next;
-    } while (token !== null);
-    return all;
   }
 
   /** For a day, no member deletes younger backups, not even one in a copy of the cluster. Null: none at all. */
@@ -137,7 +138,7 @@ export class BackupBucket {
     const newest = backups.at(-1);
     if (newest === undefined) return 0;
     const nowMs = Math.min(newest.writtenMs, newest.timeMs + BACKUP_MS_MAX);
-    const demands = (await this.#all(KEEP_PREFIX)).filter(
+    const demands = (await listAll(this.store, KEEP_PREFIX)).filter(
       ({ writtenMs }) => writtenMs > nowMs - DEMAND_MS,
     );
     const keepMs = Math.max(

@@ -1,4 +1,4 @@
-// The objects of the backups in one path of object storage, and what the manifest of a backup says
+// The objects of one cluster's backups in object storage, and what the manifest of a backup says
 // (docs/internals/formats.md). Backups share the files of the log; each manifest names all that belong to it.
 //
 // cluster.json the cluster of these backups
@@ -22,6 +22,9 @@ export const UNFINISHED_KEY = "unfinished.json";
 export const BACKUPS_PREFIX = "backups/";
 export const KEEP_PREFIX = "keep/";
 export const FILES_PREFIX = "files/";
+/** See path.ts for these two. */
+export const CLUSTERS_PREFIX = "clusters/";
+export const PRODUCTION_KEY = "production.json";
 /** Segments in the bucket belong to no particular member. */
 export const NO_INSTANCE = "0".repeat(32);
 const VERSION = 2;
@@ -79,6 +82,12 @@ export type BucketPoint = z.infer<typeof point>;
 const cluster = z.object({ version: z.literal(1), founding: id, clusterId: id });
 export type BucketCluster = z.infer<typeof cluster>;
 
+/** `sinceMs`: from then on, it had production's records. */
+const successor = z.object({ founding: id, sinceMs: count });
+const production = z.object({ version: z.literal(1), successors: z.array(successor).readonly() });
+export type Successor = z.infer<typeof successor>;
+type Production = z.infer<typeof production>;
+
 const sealed = z.object({
   crc32c: z.string(),
   keyId: key.optional(),
@@ -87,7 +96,10 @@ const sealed = z.object({
 });
 
 /** With a key the text is authenticated, so that nobody without the key can change it. */
-export function encodeObject(content: BucketBackup | BucketCluster, by: BackupKey | null): string {
+export function encodeObject(
+  content: BucketBackup | BucketCluster | Production,
+  by: BackupKey | null,
+): string {
   const text = JSON.stringify(content);
   const mac = by === null ? {} : { keyId: by.id, mac: macOf(by, text) };
   return `${JSON.stringify({ crc32c: sumOf(text), ...mac, content })}\n`;
@@ -99,6 +111,10 @@ export function decodeBackup(named: string, bytes: Uint8Array, keys: BackupKeys 
 
 export function decodeCluster(named: string, bytes: Uint8Array): BucketCluster {
   return decode(cluster, named, bytes, null);
+}
+
+export function decodeProduction(named: string, bytes: Uint8Array): Production {
+  return decode(production, named, bytes, null);
 }
 
 /** `named` is the object's address, for errors. Throws a Failure. */

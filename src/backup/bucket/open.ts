@@ -5,9 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RetryingStore, type StoreError } from "../../adapters/object-store/object-store.ts";
 import { openS3, type StorePlace } from "../../adapters/object-store/open.ts";
 import { Failure } from "../../core/base/failure.ts";
-import { BackupBucket } from "./bucket.ts";
 import { BackupKeys } from "./keys.ts";
 import { splitBackupAddress } from "./manifest.ts";
+import { BackupPath } from "./path.ts";
 
 export interface BucketUse {
   /** Ends all requests. */
@@ -17,10 +17,10 @@ export interface BucketUse {
 }
 
 /** Sends nothing yet. Throws a Failure about wrong settings. */
-export async function openBucket(
+export async function openBackupPath(
   place: StorePlace,
   { signal, failed }: BucketUse,
-): Promise<BackupBucket> {
+): Promise<BackupPath> {
   const { address, named, keyFile } = place;
   const store = await openS3(place, signal);
   const { base, key } = splitBackupAddress(address);
@@ -33,7 +33,7 @@ export async function openBucket(
     sleep: (ms: number) => sleep(ms, undefined, { signal }),
     random: Math.random,
   };
-  return new BackupBucket(new RetryingStore(store, time, failed), keys);
+  return new BackupPath(new RetryingStore(store, time, failed), keys);
 }
 
 /** 8 hex digits. */

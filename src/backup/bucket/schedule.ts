@@ -5,6 +5,8 @@
 import { describeError } from "../../core/base/failure.ts";
 import type { Notice } from "../../core/base/notice.ts";
 import type { BackupBucket } from "./bucket.ts";
+import type { Successor } from "./manifest.ts";
+import type { BackupPath } from "./path.ts";
 import type { TakenBackup } from "./upload.ts";
 
 export interface BackupSchedule {
@@ -22,13 +24,20 @@ export interface ScheduleTime {
   random(): number;
 }
 
+/** A cluster that was restored or recovered as production. See `BackupPath.promoteOnce`. */
+export interface Promotion extends Successor {
+  readonly heirOf: string | null;
+}
+
 export interface ScheduledParts {
-  readonly bucket: BackupBucket;
+  readonly path: BackupPath;
   readonly nodeName: string;
   /** The identity of this node's cluster; null while it has none. */
   readonly founding: () => string | null;
+  /** Null unless this node began such a cluster. */
+  readonly promotion: () => Promotion | null;
   /** `received` is to be awaited for each part of the log. */
-  readonly take: (received: () => Promise<void>) => Promise<TakenBackup>;
+  readonly take: (bucket: BackupBucket, received: () => Promise<void>) => Promise<TakenBackup>;
   /** Null while this node cannot be copied. A leader lets the others go first. */
   readonly role: () => "leader" | "other" | null;
   readonly notice: (notice: Notice) => void;
@@ -51,6 +60,8 @@ const RETRY_MS_MAX = 3_600_000;
 export class ScheduledBackups {
   readonly #schedule: BackupSchedule;
   readonly #parts: ScheduledParts;
+  /** This cluster's part of the path, as of the last check. */
+  #bucket: BackupBucket;
   #newestMs: number | null = null;
   #notedMs = 0;
   #demandedMs = Number.NEGATIVE_INFINITY;
@@ -58,6 +69,7 @@ export class ScheduledBackups {
   constructor(schedule: BackupSchedule, parts: ScheduledParts) {
     this.#schedule = schedule;
     this.#parts = parts;
+    this.#bucket = parts.path.first;
   }
 
   /** When the newest backup in the bucket began, of any member; null while none is known. */
@@ -67,7 +79,7 @@ export class ScheduledBackups {
 
   /** Never resolves; rejects when `sleep` does. */
   async run(): Promise<never> {
-    const { time, notice, bucket } = this.#parts;
+    const { time, notice, path } = this.#parts;
     for (let failures = 0; ; ) {
       try {
         await this.#waitUntilDue();
@@ -77,7 +89,7 @@ export class ScheduledBackups {
         const pauseMs = Math.min(RETRY_MS * 2 ** failures++, RETRY_MS_MAX, this.#schedule.everyMs);
         // Rejects if the agent stops, which is then the reason of the error, too.
         await time.sleep(0);
-        const facts = { to: bucket.name, why: describeError(error), retryInMs: pauseMs };
+        const facts = { to: path.name, why: describeError(error), retryInMs: pauseMs };
         notice({ level: "error", what: "backup-failed", facts });
         await time.sleep(pauseMs);
       }
@@ -99,11 +111,14 @@ export class ScheduledBackups {
   }
 
   async #dueInMs(): Promise<number> {
-    const { bucket, time, nodeName, founding } = this.#parts;
+    const { path, time, nodeName, founding } = this.#parts;
     const nowMs = time.now();
+    const bucket = await path.bucketOf(founding());
+    this.#bucket = bucket;
     const backups = await bucket.backups();
-    const isOwn = await bucket.checkOwner(founding());
-    if (isOwn && Math.abs(nowMs - this.#demandedMs) >= DEMAND_EVERY_MS) await this.#demand(nowMs);
+    if (backups.length > 0) await this.#promote();
+    if (backups.length > 0 && Math.abs(nowMs - this.#demandedMs) >= DEMAND_EVERY_MS)
+      await this.#demand(nowMs);
     this.#newestMs = backups.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
     const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
     if (dueInMs > 0) return dueInMs;
@@ -111,9 +126,19 @@ export class ScheduledBackups {
     return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
   }
 
+  /** A failure does not hold up the backup. The doctor reports it, and the next check tries again. */
+  async #promote(): Promise<void> {
+    const { path, promotion, notice } = this.#parts;
+    const wanted = promotion();
+    if (wanted === null) return;
+    const { heirOf, ...successor } = wanted;
+    if (await path.promoteOnce(successor, heirOf).catch(() => false))
+      notice({ level: "info", what: "backups-promoted", facts: { to: this.#bucket.name } });
+  }
+
   /** A failure does not hold up the backup. Members write the same object, which some stores throttle. */
   async #demand(nowMs: number): Promise<void> {
-    const demanding = this.#parts.bucket.demandKeep(this.#schedule.keepMs);
+    const demanding = this.#bucket.demandKeep(this.#schedule.keepMs);
     this.#demandedMs = await demanding.then(
       () => nowMs,
       () => this.#demandedMs,
@@ -121,12 +146,14 @@ export class ScheduledBackups {
   }
 
   async #takeOne(): Promise<void> {
-    const { bucket, take, notice, time } = this.#parts;
+    const { take, notice, time } = this.#parts;
+    const bucket = this.#bucket;
     await this.#note(time.now());
     try {
-      const { key, backup, files, bytes } = await take(async () => {
+      const { key, backup, files, bytes } = await take(bucket, async () => {
         if (time.now() - this.#notedMs >= RUNNING_EVERY_MS) await this.#note(time.now());
       });
+      await this.#promote();
       this.#newestMs = Date.parse(backup.time);
       const { index: lastIndex, endOffset } = backup.end;
       const facts = { backup: `${bucket.name}/${key}`, lastIndex, endOffset, files, bytes };
@@ -139,7 +166,7 @@ export class ScheduledBackups {
   }
 
   async #prune(): Promise<void> {
-    const { bucket, notice } = this.#parts;
+    const [bucket, { notice }] = [this.#bucket, this.#parts];
     const { keepMs } = this.#schedule;
     if (keepMs === null) return;
     const from = bucket.name;
@@ -155,10 +182,10 @@ export class ScheduledBackups {
 
   /** Says that this member is taking a backup at this time; 0 once it is not. */
   async #note(atMs: number): Promise<void> {
-    const { bucket, nodeName } = this.#parts;
+    const { nodeName } = this.#parts;
     this.#notedMs = atMs;
     const text = JSON.stringify({ node: nodeName, atMs });
-    await bucket.store.put(RUNNING_KEY, Buffer.from(text));
+    await this.#bucket.store.put(RUNNING_KEY, Buffer.from(text));
   }
 }
 

@@ -1,4 +1,4 @@
-// The commands that run nodes: agent, kafka-start, dev and demo.
+// The commands that run nodes: agent, kafka-start, dev and demo; and init, which prepares their machines.
 
 import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
@@ -47,6 +47,28 @@ export function addKafkaStart(root: Command, { version }: Program): void {
       const { runKafkaStart } = await import("../../agent/kafka-start/kafka-start.ts");
       await runKafkaStart(args, flags, version);
     });
+}
+
+export function addInit(root: Command): void {
+  root
+    .command("init [NODES...]")
+    .summary("write the secrets and settings of a cluster")
+    .description(
+      "Write certificates, keys, cairn.yaml and a profile into this folder, and a bundle for each " +
+        "machine. A node is NAME=HOST. Repeat it to add nodes or to pack changes: no secret is replaced.",
+    )
+    .option("--backup-to <ADDRESS>", "s3://bucket/path, for hourly backups that stay 30 days")
+    .option("--s3-endpoint <URL>", "its server [Amazon's]")
+    .option("--retention <TIME>", "topics delete older records, such as 7d [never]")
+    .option("--compose", "the machines use Docker Compose instead of systemd")
+    .option("--renew", "issue new certificates for another year")
+    .option("--json", "print the names of the files as one JSON object")
+    .notes(`The bucket's key is taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+
+Example:
+  cairn init n1=10.0.0.1 --compose --retention 7d --backup-to s3://vault/cairn
+  cairn init --renew`)
+    .action(async (nodes, flags) => (await import("../init/init.ts")).runInit(nodes, flags));
 }
 
 export function addLocalClusters(root: Command, program: Program): void {

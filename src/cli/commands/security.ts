@@ -108,6 +108,7 @@ export function addAccess(root: Command): void {
     "Add a user, or change the password. It is read from standard input.",
     "add-user shop",
   )
+    .option("--generate", "print a random password instead of reading one")
     .option("--like <OLD>", "also copy the rules that the log has for OLD")
     .action(async (name, flags) => (await loadAccess()).runAddUser(name, flags));
   add(

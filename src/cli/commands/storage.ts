@@ -78,6 +78,8 @@ export function addBackup(root: Command, version: string): void {
     )
     .configureHelp({ subcommandTerm: (command) => command.name() })
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
+    .option("--config-file <FILE>", "the agent's; gives --to, its store and its keys")
+    .addOption(rare("--production", "make restores from that path take this cluster's backups"))
     .option("--rate <BYTES>", "limit per second, such as 20M [none]")
     .option("--json", "print one JSON object at the end");
   withBucket(backup)
@@ -89,7 +91,7 @@ export function addBackup(root: Command, version: string): void {
   cairn backup --to s3://backups/orders --key-file backup.key`)
     .action(async (flags) => (await import("../storage/backup.ts")).runBackup(flags, version));
   const verify = backup
-    .command("verify <PATH>")
+    .command("verify [PATH]")
     .summary("check every byte of a backup")
     .description(
       "Check every byte of a backup: a directory, a tar file, the newest at s3://bucket/path, or - " +
@@ -100,9 +102,9 @@ export function addBackup(root: Command, version: string): void {
     .action(async (from, _flags, command: Command) =>
       (await import("../storage/restore.ts")).runVerifyBackup(from, command.optsWithGlobals()),
     );
-  withObjects(withBucket(verify));
+  withObjects(withBucket(withConfigFile(verify)));
   const list = backup
-    .command("list <ADDRESS>")
+    .command("list [ADDRESS]")
     .summary("list the backups at s3://bucket/path")
     .description("List the complete backups at s3://bucket/path, the oldest first.")
     .option("--json", "one JSON object per backup")
@@ -110,7 +112,47 @@ export function addBackup(root: Command, version: string): void {
     .action(async (from, _flags, command: Command) =>
       (await import("../storage/bucket.ts")).runListBackups(from, command.optsWithGlobals()),
     );
-  withBucket(list);
+  withBucket(withConfigFile(list));
+  addTrials(backup, version);
+}
+
+/** The commands that restore a temporary copy. */
+function addTrials(backup: Command, version: string): void {
+  const withCopy = (command: Command): Command =>
+    withObjects(withBucket(withConfigFile(command)))
+      .option("--dir <DIR>", "has room for the copy [the system's temporary folder]")
+      .option("--json", "print one JSON object");
+  withCopy(backup.command("try [PATH]"))
+    .summary("restore a temporary copy, and read every record")
+    .description(
+      "Prove a backup: restore it into a temporary folder, read every topic, and remove the " +
+        "folder. It changes no backup and no offloaded object.",
+    )
+    .addOption(rare("--until <TIME>", "try a restore to this time"))
+    .notes("Example:\n  cairn backup try --config-file cairn.yaml")
+    .action(async (from, _flags, command: Command) =>
+      (await import("../trial/try.ts")).runTry(from, command.optsWithGlobals()),
+    );
+  const topic = backup
+    .command("restore-topic <NAME>")
+    .summary("bring back a deleted topic")
+    .description("Copy a topic, as it was at a time, from the backups into the running cluster.")
+    .option("--until <TIME>", "before the deletion: 2026-01-31T12:00:00Z, or 10m ago")
+    .option("--into <NAME>", "the new topic [the same name]")
+    .addOption(rare("--from <PATH>", "a backup or a path [backup-to, after a new backup]"));
+  withCluster(withCopy(topic))
+    .notes("Example:\n  cairn backup restore-topic orders --until 10m --config-file cairn.yaml")
+    .action(async (name, _flags, command: Command) =>
+      (await import("../trial/restore-topic.ts")).runRestoreTopic(
+        name,
+        command.optsWithGlobals(),
+        version,
+      ),
+    );
+}
+
+function withConfigFile(command: Command): Command {
+  return command.option("--config-file <FILE>", "the agent's; gives the path, stores and keys");
 }
 
 /** The options of commands that use backups in object storage. */
@@ -144,6 +186,7 @@ export function addRestore(root: Command): void {
         "cluster id. DIR is filled only if the whole backup is intact.",
     )
     .option("--config-file <FILE>", "the agent's; gives the name, address, stores and keys")
+    .option("--production", "it replaces the old cluster: later restores take its backups")
     .option("--until <TIME>", "only records up to this time, such as 2026-01-31T12:00:00Z")
     .addOption(
       rare("--exact", "refuse an --until that cannot be restored exactly").conflicts(
@@ -181,6 +224,12 @@ export function addRecover(root: Command): void {
         "replace the log of a single node; its old files are kept",
       ).conflicts("into"),
     )
+    .addOption(
+      new Option("--majority-lost", "like --in-place, for a member whose peers are gone for good")
+        .implies({ inPlace: true })
+        .conflicts("into"),
+    )
+    .addOption(rare("--production", "with --into: later restores take this cluster's backups"))
     .option("--into <DIR>", "the new data directory [the chosen one's name, -recovered]")
     .option("--backup <BACKUP>", "fill the gaps of a single node from this backup")
     .option("--config-file <FILE>", "the agent's; gives the store and keys of that backup")
@@ -188,6 +237,7 @@ export function addRecover(root: Command): void {
       new Option("--delete-old", "delete the old files that --in-place has kept").conflicts([
         "into",
         "inPlace",
+        "majorityLost",
         "backup",
         "part",
       ]),

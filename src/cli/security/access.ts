@@ -1,5 +1,6 @@
 // `cairn access`: changes, lists and explains the users and rules in the log.
 
+import { randomBytes } from "node:crypto";
 import { revokeCommand } from "../../api/service/rights/commands.ts";
 import { inFile } from "../../api/service/rights/validation.ts";
 import type { AccessChanges, AccessList } from "../../client/access.ts";
@@ -44,11 +45,12 @@ export async function runAct(act: "enable" | "resume", flags: OutputFlags): Prom
 
 export async function runAddUser(
   name: string,
-  flags: OutputFlags & { readonly like?: string },
+  flags: OutputFlags & { readonly like?: string; readonly generate?: boolean },
 ): Promise<void> {
   const { like } = flags;
   if (like === name) throw new CommandError("--like: expected another user", EXIT.usage);
-  const setUsers = [{ name, password: await readNewPassword() }];
+  const generated = flags.generate === true ? randomBytes(24).toString("hex") : null;
+  const setUsers = [{ name, password: generated ?? (await readNewPassword()) }];
   let addRules: AccessRule[] = [];
   const { users, fileUsers } = await change(flags, (before) => {
     if (like !== undefined) addRules = copyRules(before, like, name);
@@ -61,11 +63,14 @@ export async function runAddUser(
       `warning: the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${name}\` on every member`,
     );
   const isNew = !users.includes(name);
-  await printResult(
-    flags,
-    like === undefined ? { user: name, isNew } : { user: name, isNew, rules: addRules },
-    [`${isNew ? "added" : "changed the password of"} ${name}`, ...addRules.map(describeRule)],
-  );
+  const facts = { user: name, isNew, ...(like !== undefined && { rules: addRules }) };
+  const lines = [
+    `${isNew ? "added" : "changed the password of"} ${name}`,
+    ...addRules.map(describeRule),
+  ];
+  if (generated === null) return printResult(flags, facts, lines);
+  printNote(lines.join("\n"));
+  await printResult(flags, { ...facts, password: generated }, generated);
 }
 
 /** The grants and denials of `from`, for `to`. Throws unless both then have the same rules. */

@@ -112,7 +112,7 @@ async function issue(
 const HOST_NAME = /^(?:\*\.)?(?:[A-Za-z0-9_-]{1,63}\.)*(?=[^.]*[A-Za-z])[A-Za-z0-9_-]{1,63}$/;
 
 /** Without --host, a renewed certificate keeps the names of the old one, `base`.pem. */
-function hostsOf(flags: CertsFlags, base: string): readonly string[] {
+export function hostsOf(flags: CertsFlags, base: string): readonly string[] {
   const hosts = (flags.host ?? [])
     .flatMap((host) => host.split(","))
     .map((host) => host.trim().replace(/^\[(.*)\]$/, "$1"))
@@ -132,7 +132,7 @@ function hostsOf(flags: CertsFlags, base: string): readonly string[] {
 }
 
 /** The names and addresses in a certificate that clients dial. None if there is no certificate. */
-function hostsIn(file: string): readonly string[] {
+export function hostsIn(file: string): readonly string[] {
   if (!existsSync(file)) return [];
   const names = certificatesIn(file)[0]?.subjectAltName ?? "";
   return names

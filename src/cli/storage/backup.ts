@@ -4,6 +4,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
+import type { BackupBucket } from "../../backup/bucket/bucket.ts";
+import type { TakenBackup } from "../../backup/bucket/upload.ts";
 import { BackupCheck } from "../../backup/check.ts";
 import { objectsNeededBy } from "../../backup/objects.ts";
 import { filesAndBytes, mebibytes } from "../../backup/offline/log-files.ts";
@@ -19,10 +21,13 @@ import { grouped, Progress, printNote, printResult, Rate } from "../../terminal/
 import { findTarget, type Target, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
 import { type BucketFlags, backUpTo, describeReach, printTaken, withBucket } from "./bucket.ts";
+import { withConfigFile } from "./config-flags.ts";
 import { describeNeeds } from "./offloaded.ts";
 
 export interface BackupFlags extends ClusterFlags, BucketFlags {
   readonly to?: string;
+  readonly configFile?: string;
+  readonly production?: boolean;
   readonly rate?: string;
   readonly json?: boolean;
 }
@@ -30,17 +35,21 @@ export interface BackupFlags extends ClusterFlags, BucketFlags {
 /** With a lower rate the node would close the stream, as if the client had gone. */
 const RATE_MIN = 64 * 1024;
 
-export async function runBackup(flags: BackupFlags, version: string): Promise<void> {
+export async function runBackup(given: BackupFlags, version: string): Promise<void> {
+  const flags = await withConfigFile(given);
   if (flags.to === undefined) {
     throw new CommandError(
       "--to: name a directory, s3://bucket/path, or - for standard output",
       EXIT.usage,
     );
   }
+  if (flags.production === true && !isBucketAddress(flags.to))
+    throw new CommandError("--production: it is only for an s3:// path", EXIT.usage);
   const rate = rateOf(flags.rate);
   const cluster = findTarget(flags);
   if (isBucketAddress(flags.to)) {
-    await backUpToBucket(flags.to, flags, cluster, { version, rate });
+    const { bucket, backup } = await backUpToBucket(flags.to, flags, cluster, { version, rate });
+    await printTaken(bucket, backup, flags.json === true);
     return;
   }
   const interrupted = stopperOf(undefined, ["SIGINT"]);
@@ -63,13 +72,13 @@ export async function runBackup(flags: BackupFlags, version: string): Promise<vo
   }
 }
 
-async function backUpToBucket(
+export async function backUpToBucket(
   to: string,
   flags: BackupFlags,
   cluster: Target,
   { version, rate }: Omit<CopyOptions, "signal">,
-): Promise<void> {
-  const taken = await withBucket(to, "--to", flags, async (bucket, signal) => {
+): Promise<{ readonly bucket: BackupBucket; readonly backup: TakenBackup }> {
+  return withBucket(to, "--to", flags, async (path, signal) => {
     let pace: RateLimit | null = null;
     const received = async (bytes: number, head: BackupHead) => {
       pace ??= new RateLimit(rate, head.bytes, signal);
@@ -78,16 +87,33 @@ async function backUpToBucket(
     try {
       const parts = { version, received, signal };
       return await withClient(cluster, {}, async (client) => {
+        const founding = await foundingOf(client);
+        const bucket = founding === null ? path.first : await path.bucketOf(founding);
         const backup = await backUpTo(bucket, client, parts).catch(async (error: unknown) => {
           throw await withAdvice(error, client);
         });
+        const own = backup.backup.founding;
+        if (flags.production === true) await path.promote({ founding: own, sinceMs: Date.now() });
+        else if ((await path.production()) !== own) printNote(NOT_PRODUCTION);
         return { bucket, backup };
       });
     } finally {
       (pace as RateLimit | null)?.stop();
     }
   });
-  await printTaken(taken.bucket, taken.backup, flags.json === true);
+}
+
+const NOT_PRODUCTION =
+  "warning: this path marks another cluster as production; if this one replaces it, repeat the command with --production";
+
+/** Null if it is not known. The backup itself checks that its folder is this cluster's. */
+async function foundingOf(client: CairnClient): Promise<string | null> {
+  try {
+    return (await client.status()).founding || null;
+  } catch (error) {
+    if (error instanceof CairnError && error.code === "permission-denied") return client.cluster;
+    throw error;
+  }
 }
 
 /** Another member's copy may be fine. */

@@ -6,7 +6,8 @@ import type { UploadSettings } from "../../adapters/object-store/open.ts";
 import type { BackupMessage } from "../../api/service/requests/backups.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
-import { openBucket, randomSuffix } from "../../backup/bucket/open.ts";
+import { openBackupPath, randomSuffix } from "../../backup/bucket/open.ts";
+import type { BackupPath } from "../../backup/bucket/path.ts";
 import { namedBackup } from "../../backup/bucket/source.ts";
 import { type TakenBackup, takeBackup } from "../../backup/bucket/upload.ts";
 import { filesAndBytes } from "../../backup/offline/log-files.ts";
@@ -15,6 +16,7 @@ import type { BackupHead, CairnClient } from "../../client/client.ts";
 import { CairnError } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Output, printNote } from "../../terminal/terminal.ts";
+import { backupOf, withConfigFile } from "./config-flags.ts";
 
 export interface BucketFlags extends UploadSettings {
   readonly s3Endpoint?: string;
@@ -29,7 +31,7 @@ export async function withBucket<Result>(
   address: string,
   named: string,
   { s3Endpoint, s3CredentialsDir, keyFile, ...uploads }: BucketFlags,
-  use: (bucket: BackupBucket, signal: AbortSignal) => Promise<Result>,
+  use: (path: BackupPath, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const interrupted = stopperOf(undefined, ["SIGINT"]);
   const { signal } = interrupted;
@@ -49,7 +51,7 @@ export async function withBucket<Result>(
     uploads,
   };
   try {
-    return await use(await openBucket(place, { signal, failed }), signal);
+    return await use(await openBackupPath(place, { signal, failed }), signal);
   } catch (error) {
     if (signal.aborted) throw new CommandError("interrupted", EXIT.interrupted);
     throw error instanceof StoreError ? new CommandError(error.message) : error;
@@ -109,22 +111,42 @@ export async function printTaken(
 }
 
 export async function runListBackups(
-  address: string,
-  flags: BucketFlags & { readonly json?: boolean },
+  path: string | undefined,
+  given: BucketFlags & { readonly configFile?: string; readonly json?: boolean },
 ): Promise<void> {
+  const flags = await withConfigFile(given);
+  const address = backupOf(path, flags);
   const { base, key: only } = splitBackupAddress(address);
-  await withBucket(base, address, flags, async (bucket) => {
-    const backups = (await bucket.backups()).filter(({ key }) => only === null || key === only);
+  await withBucket(base, address, flags, async (path) => {
+    const clusters = only === null ? await path.clusters() : [];
+    const production = clusters.length > 1 ? await path.production() : clusters[0]?.founding;
+    // Production comes last, where scripts look for the newest backup.
+    const others = clusters.filter(({ founding }) => founding !== production);
+    const inOrder = [...others, ...clusters.filter(({ founding }) => founding === production)];
+    const backups = [];
+    for (const { bucket } of only === null ? inOrder : [{ bucket: path.first }]) {
+      const isProduction = others.every((other) => other.bucket !== bucket);
+      for (const backup of await bucket.backups())
+        if (only === null || backup.key === only) backups.push({ ...backup, bucket, isProduction });
+    }
     if (backups.length === 0) throw new CommandError(`${address} has no complete backup`);
     const output = new Output();
-    for (const { key, timeMs, lastIndex } of backups) {
+    for (const { bucket, isProduction, key, timeMs, lastIndex } of backups) {
       const time = new Date(timeMs).toISOString();
       const keys = bucket.keys === null ? null : await keysOf(bucket, key);
-      const json = { backup: key, address: `${bucket.name}/${key}`, time, lastIndex, ...keys };
+      const json = {
+        backup: key,
+        address: `${bucket.name}/${key}`,
+        time,
+        lastIndex,
+        ...keys,
+        ...(others.length > 0 && { isProduction }),
+      };
       const words = [
         time,
         `up to entry ${grouped(lastIndex)}`,
         ...describeKeys(keys),
+        ...(isProduction ? [] : ["not production"]),
         json.address,
       ];
       await output.line(flags.json === true ? JSON.stringify(json) : words.join("  "));

@@ -58,16 +58,27 @@ export async function checkRoom(into: string, logBytes: number): Promise<void> {
   ]);
 }
 
-export function describeInPlace(directory: string, isSuspended: boolean): string[] {
+export function describeInPlace(
+  directory: string,
+  isSuspended: boolean,
+  lostMembers: readonly string[] = [],
+): string[] {
   const command = `${programName()} recover ${quoted(directory)} --delete-old`;
   return [
     `${directory} is recovered. The next steps:`,
-    "- If the agent has backup-to, give it a new path: the recovered log has a new identity.",
+    ...(lostMembers.length === 0 ? [] : describeLost(lostMembers)),
     "- Start the node as usual, restart the applications, and run `cairn doctor`.",
     ...(isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
     `- The old files are in ${oldFolders(directory).at(-1)}. When all is well, delete them with`,
     `  ${command}`,
     "  Until then, you can recover from them again, with --into and another --backup.",
+  ];
+}
+
+function describeLost(members: readonly string[]): string[] {
+  return [
+    `- Make sure that the old machines of ${members.join(" and ")} never return with their agents running.`,
+    "- Once this node is up, start each of them with an empty directory, and run `cairn admin add NAME ADDRESS`.",
   ];
 }
 

@@ -12,7 +12,13 @@ export interface NewNode {
   /** The settings for borrowed objects. Each flag begins with a space. */
   readonly storeFlags: string;
   readonly isSuspended: boolean;
+  readonly isProduction: boolean;
 }
+
+const NOT_PRODUCTION = [
+  "- Without --production, restores from backup-to go on taking the old cluster's backups. If this cluster",
+  "  replaces it, run `cairn backup --production` once it is up. Otherwise give it its own backup-to.",
+];
 
 export function describeNextSteps(node: NewNode): string[] {
   const { name, address, directory, configFile, storeFlags } = node;
@@ -22,7 +28,7 @@ export function describeNextSteps(node: NewNode): string[] {
   return [
     "Use it on one machine only. The next steps (in full: docs/operate/runbooks.md):",
     "- If this replaces the old cluster, make sure that none of its machines returns with its agent running.",
-    "- If the agents have backup-to, give all a new path: the old one belongs to the old cluster.",
+    ...(node.isProduction ? [] : NOT_PRODUCTION),
     "- Start this node first: with its usual unit or command, if that has this name and directory, or else with",
     `  ${programName()} agent --node-name ${name} --data-dir ${quoted(directory)} \\`,
     `    ${settings}${storeFlags}`,

@@ -6,6 +6,8 @@ import type { BucketFlags } from "./bucket.ts";
 export interface RecoverFlags extends ConfirmFlags, BucketFlags {
   readonly into?: string;
   readonly inPlace?: boolean;
+  readonly production?: boolean;
+  readonly majorityLost?: boolean;
   readonly deleteOld?: boolean;
   /** Where a backup is that fills the gaps of a single node. */
   readonly backup?: string;

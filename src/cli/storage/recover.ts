@@ -133,7 +133,7 @@ export async function recover(
     for (const line of describePlan(plan)) remark(line);
     if (plan.isInPlace) await checkRoom(plan.into, (await DirectoryFiles.open(plan.into)).bytes);
     await confirm("Create the new cluster?", "nothing was written", flags);
-    const { state, gaps } = await make(plan);
+    const { state, gaps } = await make(plan, flags);
     return { ...plan, objects: objectsNeededBy(state), gaps, suspended: suspendedIn(state) };
   } finally {
     for (const found of surveyed.filter(isUsable)) await found.close();
@@ -185,7 +185,7 @@ async function planFor(
     );
   }
   const chosen = greatest(found);
-  if (flags.inPlace) checkAlone(chosen);
+  if (flags.inPlace && !flags.majorityLost) checkAlone(chosen);
   await checkNoQuorum(chosen, found);
   const { lacking, ...kept } = await partFor(chosen, found, flags);
   return {
@@ -220,13 +220,17 @@ function areOfOneCluster(one: SurveyedLog, other: SurveyedLog): boolean {
 }
 
 /** A member that is recovered in place would start with its usual flags, as a second cluster. */
-function checkAlone({ membership, member }: SurveyedLog): void {
-  const others = membership.members.filter(({ id }) => id !== member).map(({ id }) => nameOf(id));
+function checkAlone(log: SurveyedLog): void {
+  const others = otherMembersIn(log);
   if (others.length === 0) return;
   throw new CommandError([
     `--in-place is for a single node, but this log has other members: ${others.join(", ")}`,
-    "start the node, which repairs damage with their help; if they are lost for good, leave the flag out",
+    "start the node, which repairs damage with their help; if they are lost for good, add --majority-lost",
   ]);
+}
+
+function otherMembersIn({ membership, member }: SurveyedLog): string[] {
+  return membership.members.filter(({ id }) => id !== member).map(({ id }) => nameOf(id));
 }
 
 /** Throws if the nodes still have a quorum: then nothing needs to be lost. */
@@ -397,14 +401,14 @@ const placeIn = ({ file, position }: Damage): string => `${file} at byte ${posit
 // ---- the new cluster ----
 
 /** Copies every frame unchanged, and adds the membership of the new cluster. */
-async function make(plan: Plan): Promise<PartCopy> {
+async function make(plan: Plan, flags: RecoverFlags): Promise<PartCopy> {
   const { chosen, into, identity, term, filled, part } = plan;
   const copy = new PartCopy(chosen, filled, part, plan.archive);
   const fill = async (to: NewLog) => {
     const checkpoint = await copy.run(to);
     return { end: { term, address: addressOf(plan), record: recordOf(plan), checkpoint } };
   };
-  await makeCluster(into, identity, fill, plan.isInPlace);
+  await makeCluster(into, identity, fill, flags);
   return copy;
 }
 
@@ -446,7 +450,7 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
   if (plan.isInPlace)
     return printResult(flags, facts, [
       ...borrowed.lines,
-      ...describeInPlace(into, suspended !== null),
+      ...describeInPlace(into, suspended !== null, otherMembersIn(plan.chosen)),
     ]);
   await printResult(flags, facts, [
     `${into} is a cluster of one.`,
@@ -457,6 +461,7 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
       directory: into,
       storeFlags: borrowed.flags,
       isSuspended: suspended !== null,
+      isProduction: flags.production === true,
     }),
   ]);
 }

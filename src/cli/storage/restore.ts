@@ -4,9 +4,9 @@
 import { randomBytes } from "node:crypto";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
-import type { SettingValues } from "../../agent/config/settings.ts";
 import type { BackupSource } from "../../api/backup-format/source.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
+import { describeNewest } from "../../backup/bucket/path.ts";
 import {
   bucketSource,
   type ChosenBackup,
@@ -25,6 +25,7 @@ import {
 import { filesAndBytes, mebibytes } from "../../backup/offline/log-files.ts";
 import { makeCluster } from "../../backup/offline/new-cluster.ts";
 import { freeDirectory, hasLogEntries } from "../../backup/offline/new-directory.ts";
+import type { NewLog } from "../../backup/offline/new-log.ts";
 import { finish } from "../../backup/offline/procedure.ts";
 import {
   endsBefore,
@@ -48,6 +49,7 @@ import type { Identity } from "../../core/log/protocol.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
+import { backupOf, flagsOfAgent, withConfigFile } from "./config-flags.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import {
   describeBorrowed,
@@ -62,6 +64,7 @@ export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly allowMissing?: boolean;
   readonly until?: string;
   readonly exact?: boolean;
+  readonly production?: boolean;
   readonly ifEmpty?: boolean;
   readonly ifNode?: string;
   readonly nodeName?: string;
@@ -75,6 +78,7 @@ interface Sources extends RestoreSources {
 }
 
 export interface VerifyBackupFlags extends BucketFlags, ObjectFlags {
+  readonly configFile?: string;
   readonly json?: boolean;
 }
 
@@ -87,7 +91,12 @@ const CHECKED: Readonly<Record<string, string>> = {
   none: "the objects were not checked",
 };
 
-export async function runVerifyBackup(from: string, flags: VerifyBackupFlags): Promise<void> {
+export async function runVerifyBackup(
+  path: string | undefined,
+  given: VerifyBackupFlags,
+): Promise<void> {
+  const flags = await withConfigFile(given);
+  const from = backupOf(path, flags);
   const { json } = flags;
   const { manifest, check, objects } = await verifyBackup(from, flags);
   if (check.missing !== null) throw new CommandError(`${from}: ${check.missing}`);
@@ -134,7 +143,14 @@ export function withSources<Result>(
   if (!isBucketAddress(from))
     return sourceOf(from).then((source) => use({ source, again: () => sourceOf(from) }));
   const { base, key } = splitBackupAddress(from);
-  return withBucket(base, from, flags, async (bucket) => {
+  return withBucket(base, from, flags, async (path) => {
+    const { bucket, others } =
+      key === null ? await path.choose(untilMs) : { bucket: path.first, others: [] };
+    if (others.length > 0) {
+      const what =
+        "warning: other clusters have backed up to this path at the same time as production:";
+      printNote([what, ...others.map((each) => describeNewest(each))].join("\n"));
+    }
     const backup: ChosenBackup =
       key === null ? await chosenBackup(bucket, untilMs) : await namedBackup(bucket, key);
     const keyIds = keyIdsOf(backup);
@@ -153,12 +169,22 @@ export function withSources<Result>(
     const sources = { source: bucketSource(bucket, backup), olderIndex, earlier, again };
     return use(sources, older).catch((error: unknown) => {
       if (!(error instanceof Failure) || backup.older === undefined) throw error;
-      throw new Failure([...error.lines, olderHint(backup.older)], error.reason);
+      throw new OlderBackupExists(error, backup.older);
     });
   });
 }
 
 const olderHint = (address: string): string => `the last backup before that time is ${address}`;
+
+/** A restore to a time has failed, but there is a backup from before that time. */
+export class OlderBackupExists extends Failure {
+  readonly older: string;
+
+  constructor({ lines, reason }: Failure, older: string) {
+    super([...lines, olderHint(older)], reason);
+    this.older = older;
+  }
+}
 
 export async function runRestore(
   from: string,
@@ -171,39 +197,6 @@ export async function runRestore(
   if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
   if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
   await printRestored(await restore(from, directory, flags, warnOf), flags);
-}
-
-/** What the agent with `--config-file` would use on this machine. */
-export async function flagsOfAgent({
-  configFile,
-  nodeName,
-  address,
-}: RestoreFlags): Promise<RestoreFlags> {
-  if (configFile === undefined) return {};
-  const { loadAgentConfig } = await import("../../agent/config/config.ts");
-  const own: Record<string, unknown> = { "config-file": configFile };
-  if (nodeName !== undefined) own["node-name"] = nodeName;
-  // A node with a name and address of its own, as for a trial, need not be among the file's peers.
-  if (nodeName !== undefined && address !== undefined) {
-    const { GivenSettings } = await import("../../agent/config/given-settings.ts");
-    const { values, problems } = new GivenSettings(own, process.env, (key) => `--${key}`);
-    if (problems.length > 0) throw new CommandError(problems, EXIT.usage);
-    return storeFlagsOf(values);
-  }
-  const config = loadAgentConfig(own, process.env);
-  return { ...storeFlagsOf(config), nodeName: config.nodeName, address: config.address };
-}
-
-function storeFlagsOf(settings: SettingValues): RestoreFlags {
-  const {
-    s3Endpoint,
-    s3CredentialsDir,
-    backupKeyFile: keyFile,
-    offloadTo,
-    offloadKeyFile,
-  } = settings;
-  const flags = { s3Endpoint, s3CredentialsDir, keyFile, offloadTo, offloadKeyFile };
-  return Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== null));
 }
 
 export interface Restored extends RestoredLog {
@@ -236,13 +229,14 @@ export async function restore(
     withSources(from, flags, ms, (sources, older) => {
       const identity = newIdentity(sources.source, flags);
       const source = withProgress("restored", sources.source);
-      return makeCluster(into, identity, async (log) => {
+      const fill = async (log: NewLog) => {
         const restored = await finish(
           restoreInto(log, { ...sources, source }, { ...options, objects }),
         );
         warn(restored);
         return { ...restored, into, identity, older };
-      });
+      };
+      return makeCluster(into, identity, fill, { production: flags.production });
     }),
   );
 }
@@ -259,7 +253,7 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
   return { clusterId, nodeName, instanceId: randomBytes(16).toString("hex") };
 }
 
-function warnOf(losses: Omit<Losses, "trims">): void {
+export function warnOf(losses: Omit<Losses, "trims">): void {
   const warnings = describeLosses(losses);
   const compacted = losses.compacted.map(describeGap);
   if (compacted.length > 0)
@@ -324,6 +318,7 @@ async function printRestored(
       address: end.address,
       directory: into,
       configFile: flags.configFile,
+      isProduction: flags.production === true,
       storeFlags: borrowed.flags,
       isSuspended: losses.suspended !== undefined,
     }),

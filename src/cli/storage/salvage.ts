@@ -30,11 +30,12 @@ import { describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import { flagsOfAgent } from "./config-flags.ts";
 import { checkRoom, describeInPlace, lockDirectory } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
 import type { RecoverFlags } from "./recover-flags.ts";
-import { flagsOfAgent, newCheck, withProgress, withSources } from "./restore.ts";
+import { newCheck, withProgress, withSources } from "./restore.ts";
 
 /** The log's entry about the recovery lists at most this many losses. */
 const RECORDED_MAX = 1000;
@@ -257,7 +258,7 @@ async function write(
     await finish(plan.copy(log));
     return { end: { ...end, resumesAccess: plan.keepsAccess } };
   };
-  await makeCluster(into, identity, fill, flags.inPlace);
+  await makeCluster(into, identity, fill, flags);
   return record;
 }
 
@@ -284,7 +285,11 @@ async function print(
       : [
           `${directory} is a cluster of one.`,
           ...borrowed.lines,
-          ...describeNextSteps({ ...node, storeFlags: borrowed.flags }),
+          ...describeNextSteps({
+            ...node,
+            storeFlags: borrowed.flags,
+            isProduction: flags.production === true,
+          }),
         ],
   );
 }

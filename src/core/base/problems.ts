@@ -148,8 +148,12 @@ export const AGENT_PROBLEMS = {
     "check its s3-endpoint and credentials, and the bucket",
   ),
   "backup-path-taken": fault(
-    "its backup-to has the backups of another cluster, as after a restore",
+    "its backup-to has the backups of an unrelated cluster",
     "set backup-to to a new path on every member, and restart them one at a time",
+  ),
+  "backup-not-production": fault(
+    "its backup-to marks another cluster as production, so a restore would not take this one's backups",
+    "if this cluster is production, run `cairn backup --production` with its --config-file; otherwise give it its own backup-to",
   ),
   "backup-damaged": fault(
     "the newest backup cannot be restored",
@@ -206,6 +210,10 @@ export const AGENT_PROBLEMS = {
   "backup-keep-short": warning(
     "its backup-keep is at most an hour, or shorter than backup-every",
     "give it in days, such as 90d: m means minutes",
+  ),
+  "offload-keep-short": warning(
+    "older backups will lack their offloaded records, because offload-keep-ms is shorter than backup-keep",
+    "run `cairn settings set offload-keep-ms=default`, which follows backup-keep, or lower backup-keep",
   ),
   "keys-readable": warning(
     "every user of its machine may read files with private keys",

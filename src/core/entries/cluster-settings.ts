@@ -146,7 +146,7 @@ const ROWS = {
     standard: 7 * DAY_MS,
     low: 1000,
     high: UNLIMITED,
-    help: "how long an expired object stays, for backups",
+    help: "how long an expired object stays; follows backup-keep",
     deletes: "expired objects that backups may need",
   },
   "offload-backlog-bytes": {

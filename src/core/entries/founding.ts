@@ -94,6 +94,12 @@ export function inheritedDigits({ id, madeOf }: Founding): string | null {
   return madeOf?.startsWith(digits) || madeOf?.endsWith(digits) ? digits : null;
 }
 
+/** Whether the cluster `id` descends from `other`, or from one of its ancestors. */
+export function sharesAncestor(id: string, other: string): boolean {
+  const digits = id.slice(-INHERITED_DIGITS);
+  return other.startsWith(digits) || other.endsWith(digits);
+}
+
 /** Whether `ours` was restored or recovered from `theirs`, or later than it from a common ancestor. */
 export function supersedes(ours: Founding, theirs: Founding): boolean {
   if (ours.madeOf === theirs.id) return true;

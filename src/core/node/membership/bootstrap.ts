@@ -323,9 +323,9 @@ export class Bootstrap implements Duty {
       cluster: founding,
       why: `${place} has backups of this cluster, and no member of it answers`,
       remedy:
-        `if all its members are lost, stop this node and run: cairn restore ${place} DIR; ` +
-        "add --key-file and --s3-endpoint if this node has such settings; " +
-        "a restored or new cluster needs another backup-to",
+        `if all its members are lost, stop this node and run: cairn restore ${place} DIR --production --config-file FILE; ` +
+        "without a configuration file, add this node's --key-file and --s3-endpoint instead; " +
+        "a new, empty cluster needs another backup-to",
     });
   }
 }

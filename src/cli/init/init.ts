@@ -1,0 +1,195 @@
+// `cairn init`: writes a cluster's secrets, configuration and profile into the current folder, and one
+// bundle for each machine. It only adds what is missing, so it is also how nodes are added, changed
+// settings are packed, and certificates are renewed. The configuration is written after the secrets.
+
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
+import {
+  AUTHORITY_BASE,
+  certificateFiles,
+  clientBase,
+} from "../../agent/security/certificate-files.ts";
+import { PROFILE_PATH } from "../../client/profile.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { printNote, printResult } from "../../terminal/terminal.ts";
+import { programName } from "../hints.ts";
+import { readProfile, writeProfile } from "../profile.ts";
+import {
+  createAuthority,
+  createClientCertificate,
+  createNodeCertificate,
+  openAuthority,
+} from "../security/certificate-authority.ts";
+import { hostsIn } from "../security/certs.ts";
+import { COMPOSE_FILE, composeText, writeBundle } from "./bundle.ts";
+import {
+  CERTS_DIR,
+  CONFIG_FILE,
+  type ConfigFlags,
+  Configuration,
+  type Node,
+} from "./configuration.ts";
+
+export interface InitFlags extends ConfigFlags {
+  readonly compose?: boolean;
+  readonly renew?: boolean;
+  readonly json?: boolean;
+}
+
+const KEY_FILE = "backup.key";
+const CREDENTIALS_DIR = "s3";
+const CREDENTIALS = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] as const;
+const ROOT = "root";
+
+export async function runInit(typed: readonly string[], flags: InitFlags): Promise<void> {
+  const config = Configuration.read();
+  checkFolder(config, typed, flags);
+  const added = config.addNodes(typed);
+  config.apply(flags);
+  config.check();
+  const written = await writeCertificates(config.nodes, flags.renew === true);
+  if (flags.backupTo !== undefined) written.push(...(await writeBackupSecrets(config)));
+  if (flags.compose === true && !existsSync(COMPOSE_FILE)) {
+    await replaceFiles({ file: COMPOSE_FILE, content: composeText(process.env), mode: 0o644 });
+    written.push(COMPOSE_FILE);
+  }
+  if (await config.write()) written.push(CONFIG_FILE);
+  if (await addToProfile(config.nodes)) written.push(PROFILE_PATH);
+  const isCompose = existsSync(COMPOSE_FILE);
+  const bundles: string[] = [];
+  for (const { name } of config.nodes) bundles.push(await writeBundle(name, config, isCompose));
+  if (config.get("backup-to") === undefined)
+    printNote(
+      "warning: the cluster makes no backups; to change that, repeat this with --backup-to",
+    );
+  await printResult(flags, { written, bundles }, [
+    `wrote ${[...written, ...bundles].join(", ")}`,
+    ...describeNextSteps(config, added, isCompose),
+  ]);
+}
+
+/** Refuses what would replace a lost secret with a new one, or take over another program's files. */
+function checkFolder(config: Configuration, typed: readonly string[], flags: InitFlags): void {
+  const refusal = (...lines: string[]) => new CommandError(lines, EXIT.usage);
+  const authority = certificateFiles(CERTS_DIR, AUTHORITY_BASE).cert;
+  if (config.isNew) {
+    if (typed.length === 0 || flags.renew === true)
+      throw refusal(
+        `this folder has no ${CONFIG_FILE}`,
+        "go to the folder of your cluster, or name the nodes of a new one, such as n1=10.0.0.1",
+      );
+    const isOurs = flags.compose === true && existsSync(authority);
+    const foreign = [PROFILE_PATH, ...(isOurs ? [] : [COMPOSE_FILE])].find((file) =>
+      existsSync(file),
+    );
+    if (foreign !== undefined) throw refusal(`${foreign} exists already: use an empty folder`);
+    return;
+  }
+  const missing = [authority, ...config.files.values()].find((file) => !existsSync(file));
+  if (missing !== undefined)
+    throw refusal(
+      `${CONFIG_FILE} needs ${missing}, which is missing`,
+      "put it back from your safe copy of this folder",
+    );
+}
+
+/** Returns the files that it wrote. It needs the authority's key only then. */
+async function writeCertificates(nodes: readonly Node[], renew: boolean): Promise<string[]> {
+  const filesOf = (base: string) => certificateFiles(CERTS_DIR, base);
+  const isDue = (base: string): boolean => renew || !existsSync(filesOf(base).key);
+  const written: string[] = [];
+  if (!existsSync(filesOf(AUTHORITY_BASE).cert)) {
+    await createAuthority(CERTS_DIR, "Cairn CA");
+    written.push(filesOf(AUTHORITY_BASE).cert);
+  }
+  const [due, isRootDue] = [nodes.filter(({ name }) => isDue(name)), isDue(clientBase(ROOT))];
+  if (due.length === 0 && !isRootDue) return written;
+  const authority = await openAuthority(CERTS_DIR);
+  for (const { name, hosts } of due) {
+    const all = new Set([...hostsIn(filesOf(name).cert), ...hosts, "localhost", "127.0.0.1"]);
+    written.push(
+      (await createNodeCertificate(authority, CERTS_DIR, name, [...all], { renew })).cert,
+    );
+  }
+  if (isRootDue)
+    written.push((await createClientCertificate(authority, CERTS_DIR, ROOT, { renew })).cert);
+  return written;
+}
+
+/** Adds the key of the backups and the bucket's credentials, unless the configuration has its own. */
+async function writeBackupSecrets(config: Configuration): Promise<string[]> {
+  const written: string[] = [];
+  const writeOnce = async (file: string, secret: string): Promise<void> => {
+    if (existsSync(file)) return;
+    await makeDirectory(path.dirname(file), 0o700);
+    await replaceFiles({ file, content: `${secret}\n`, mode: 0o600 });
+    written.push(file);
+  };
+  if (config.get("backup-key-file") === undefined) {
+    await writeOnce(KEY_FILE, randomBytes(32).toString("hex"));
+    config.set("backup-key-file", KEY_FILE);
+  }
+  if (config.get("s3-credentials-dir") !== undefined) return written;
+  const { env } = process;
+  // Credentials with a session token would expire.
+  if (CREDENTIALS.every((name) => env[name]) && !env["AWS_SESSION_TOKEN"]) {
+    for (const name of CREDENTIALS)
+      await writeOnce(path.join(CREDENTIALS_DIR, name), `${env[name]}`);
+    config.set("s3-credentials-dir", CREDENTIALS_DIR);
+  } else {
+    const what = `the environment has no lasting ${CREDENTIALS.join(" and ")}`;
+    printNote(
+      `warning: ${what}, so the machines need a role for the bucket; or set both, and repeat this`,
+    );
+  }
+  return written;
+}
+
+/** False if the profile has all nodes already. */
+async function addToProfile(nodes: readonly Node[]): Promise<boolean> {
+  const addresses = Object.fromEntries(nodes.map(({ name, address }) => [name, address]));
+  const before = existsSync(PROFILE_PATH) ? readProfile(PROFILE_PATH) : null;
+  if (nodes.every(({ name }) => before?.addresses[name] !== undefined)) return false;
+  const ca = certificateFiles(CERTS_DIR, AUTHORITY_BASE).cert;
+  const subjects = { [ROOT]: certificateFiles(CERTS_DIR, clientBase(ROOT)) };
+  const profile = { ca, subjects, as: ROOT, ...before };
+  await writeProfile(PROFILE_PATH, {
+    ...profile,
+    addresses: { ...addresses, ...before?.addresses },
+  });
+  return true;
+}
+
+function describeNextSteps(
+  config: Configuration,
+  added: readonly Node[],
+  isCompose: boolean,
+): string[] {
+  const cairn = programName();
+  const unpack = isCompose ? "tar -xf NAME.tar" : "tar -xf NAME.tar -C /etc";
+  const start = isCompose ? "docker compose up --detach --wait" : "systemctl enable --now cairn";
+  const page = `docs/operate/${isCompose ? "one-node" : "production"}.md`;
+  const install = isCompose ? "" : "install Cairn and its unit, ";
+  const copy =
+    "- Keep a copy of this folder in a safe place. It has the only keys of the backups and the certificates.";
+  const title = `The next steps (in full: ${page}):`;
+  if (added.length === 0)
+    return [
+      title,
+      copy,
+      `- On each machine, as root: ${unpack}`,
+      `- Run \`${cairn} doctor\`, which says whether an agent needs a restart.`,
+    ];
+  const machines = added.map(({ name }) => name).join(", ");
+  const setUp = `- On ${machines}, as root: ${install}unpack its bundle with \`${unpack}\`, and run \`${start}\`.`;
+  if (config.isNew) return [title, copy, setUp, `- Run \`${cairn} doctor\`.`];
+  return [
+    title,
+    copy,
+    setUp,
+    ...added.map(({ name, address }) => `- Run \`${cairn} admin add ${name} ${address}\`.`),
+    "- Unpack the new bundles on the other machines, too.",
+  ];
+}

@@ -1,0 +1,78 @@
+// `cairn init` is repeated for each change, and never replaces a secret.
+
+import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { expect, test } from "vitest";
+import { cairn, shell, useFolder, useProgram } from "../program.ts";
+
+useProgram();
+const cwd = useFolder();
+const env = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret", AWS_SESSION_TOKEN: "" };
+const init = (line: string, folder = cwd) =>
+  cairn(["init", ...line.split(" ").filter(Boolean)], { cwd: folder, env });
+const at = (file: string) => path.join(cwd, file);
+const read = (...files: string[]) => files.map((file) => readFileSync(at(file), "utf8"));
+const SECRETS = ["backup.key", "certs/ca-key.pem", "s3/AWS_SECRET_ACCESS_KEY"];
+
+test("wrong input writes nothing", async () => {
+  const folder = at("wrong");
+  mkdirSync(folder);
+  const lines = [
+    "--renew",
+    "n1=a/b",
+    "n1=10.0.0.1 --retention 7",
+    "n1=10.0.0.1 n2=10.0.0.1",
+    "n1=10.0.0.1 --backup-to /mnt",
+  ];
+  for (const { code, stderr } of await Promise.all(lines.map((line) => init(line, folder))))
+    expect(code, stderr).toBe(64);
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+test("a cluster is created, grown and renewed, and keeps its secrets and its edits", async () => {
+  const created = await init("n1=10.0.0.1 --retention 7d --backup-to s3://vault/cairn");
+  expect(created.stdout).toContain("tar -xf NAME.tar -C /etc");
+  const [secrets, first] = [read(...SECRETS), read("certs/n1.pem")];
+  for (const file of [...SECRETS, "n1.tar"]) expect(statSync(at(file)).mode & 0o077, file).toBe(0);
+
+  writeFileSync(
+    at("cairn.yaml"),
+    "# ours\noffload-to: s3://vault/objects\noffload-key-file: backup.key\n",
+    { flag: "a" },
+  );
+  expect((await init("n1=10.0.0.1 n2=10.0.0.2 n3=n3.example.org:8500")).stdout).toContain(
+    "admin add n3 n3.example.org:8500",
+  );
+  expect(read("certs/n1.pem")).toEqual(first);
+  expect(read(".cairn/profile.yaml").join()).toContain("n3.example.org:8500");
+  const listed = (await shell("tar -tf n2.tar", { cwd })).stdout
+    .split("\n")
+    .filter((name) => /[^/]$/.test(name));
+  const own = [
+    "backup.key",
+    "cairn.yaml",
+    "certs/ca.pem",
+    "certs/n2-key.pem",
+    "certs/n2.pem",
+    "s3/AWS_ACCESS_KEY_ID",
+    "s3/AWS_SECRET_ACCESS_KEY",
+  ];
+  expect(listed.sort()).toEqual(own.map((file) => `cairn/${file}`));
+  const { stdout: packed } = await shell("tar -xOf n2.tar cairn/cairn.yaml", { cwd });
+  expect(packed).toMatch(/# ours.*offload-key-file: \/etc\/cairn\/backup.key\nnode-name: n2/s);
+
+  expect((await init("--renew")).code).toBe(0);
+  expect(read("certs/n1.pem")).not.toEqual(first);
+  renameSync(at("backup.key"), at("away.key"));
+  const [lost, moved] = await Promise.all([
+    init("--backup-to s3://vault/cairn"),
+    init("", at("wrong")),
+  ]);
+  expect([lost.code, lost.stderr]).toEqual([
+    64,
+    expect.stringContaining("needs backup.key, which is missing"),
+  ]);
+  expect(moved.code).toBe(64);
+  renameSync(at("away.key"), at("backup.key"));
+  expect(read(...SECRETS)).toEqual(secrets);
+}, 120_000);
