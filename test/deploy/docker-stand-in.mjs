@@ -73,9 +73,16 @@ const line = words.join(" ");
 if (words[0] === "run") {
   const at = words.indexOf("cairn");
   const text = { type: "string" };
-  const options = { rm: { type: "boolean" }, user: text, v: text, w: text };
-  const { user, v, w } = parseArgs({ args: words.slice(1, at), options }).values;
-  run({ user, volumes: [v], working_dir: w }, words.slice(at + 1));
+  const options = {
+    rm: { type: "boolean" },
+    user: text,
+    v: text,
+    w: text,
+    e: { ...text, multiple: true },
+  };
+  const { user, v, w, e = [] } = parseArgs({ args: words.slice(1, at), options }).values;
+  const environment = Object.fromEntries(e.map((name) => [name, process.env[name]]));
+  run({ user, environment, volumes: [v], working_dir: w }, words.slice(at + 1));
 } else {
   const service = parse(readFileSync("compose.yaml", "utf8")).services.cairn;
   if (line.startsWith("compose run --rm cairn ")) run(service, words.slice(4));

@@ -57,12 +57,10 @@ test("one node survives damage and the loss of its disk, and grows to three unde
   await on(n1, ...stepsOf("Set up"), addUser);
   await produce("saved");
   await backupIsStored();
-  expect(await on(n1, ...stepsOf("Check it"))).toContain("no faults");
+  expect(await on(n1, ...stepsOf("Check it"))).toMatch(/every record was read.*no faults/s);
 
   // The scheduled backup may be older than the record.
-  const backUp = `cairn backup --to "$(backups)" --key-file backup.key \
-    --s3-endpoint http://10.0.0.9:9000 --s3-credentials-dir s3`;
-  await on(n1, backUp);
+  await on(n1, "cairn backup --config-file cairn.yaml");
   await produce("damaged");
   await produce("intact");
   await on(

@@ -19,7 +19,9 @@ export async function type(machine: Machine, ...blocks: string[]): Promise<strin
 
 /** Serves the test's bucket on port 9000 of a machine. Machines share only /dev with this process. */
 export async function serveBucketOn(machine: Machine): Promise<void> {
-  const port = Number(new URL((await serveS3()).endpoint).port);
+  const { endpoint, store } = await serveS3();
+  Object.defineProperty(store, "nowMs", { get: () => Date.now() });
+  const port = Number(new URL(endpoint).port);
   const socket = `/dev/shm/cairn-bucket-${process.pid}`;
   const relay = createServer((from) =>
     pipeline(from, connect(port, "127.0.0.1"), from, () => undefined),

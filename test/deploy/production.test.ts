@@ -26,7 +26,7 @@ const [install = "", , unpack = "", start = ""] = blocksOf("On each machine", PA
 const STAND_INS = `npm() { if [ $1 = install ]; then ${INSTALL}; else command npm "$@"; fi; }
 systemctl() {
   case $1 in
-    start)
+    enable)
       rm -f /root/log
       env -i PATH="$PATH" AWS_EC2_METADATA_DISABLED=true setpriv --reuid cairn --regid cairn --clear-groups ${command} &> /root/log &
       echo $! > /root/pid
@@ -37,7 +37,7 @@ systemctl() {
   esac
 }`;
 
-/** Copies the machine's archive to it, and runs these steps there. */
+/** Copies the machine's bundle to it, and runs these steps there. */
 function setUp(machine: Machine, operator: Machine, ...steps: string[]): Promise<string> {
   const archive = `${machine.name}.tar`;
   machine.run(`echo ${operator.run(`base64 -w0 cluster/${archive}`)} | base64 -d > ${archive}`);
@@ -48,21 +48,20 @@ function lose(machine: Machine): void {
   machine.run("kill -KILL $(< pid); rm -r /etc/cairn /var/lib/cairn");
 }
 
-/** Deletes `orders`, and follows both ways of the runbook. Later steps find the topic and its rules. */
+/** Deletes `orders` twice, and follows the runbook. Later steps find the topic and its rules. */
 async function copyTopicBack(run: (...blocks: string[]) => Promise<string>): Promise<void> {
-  const [backUp = "", , toTime = "", ofOlder = "", ...copy] = blocksOf(
-    "A topic was deleted",
-    RUNBOOKS,
-  );
-  const accident = "topic=orders before=$(date -u +%FT%T.%3NZ); cairn topics delete orders --yes";
+  const [restore = ""] = blocksOf("A topic was deleted", RUNBOOKS);
+  const accident = "before=$(date -u +%FT%T.%3NZ); cairn topics delete orders --yes";
+  const atThatTime = restore.replace("10m", '"$before"');
   const records = () => run("cairn consume --topic orders | sort");
-  const [older] = /s3:\S+json/.exec(await run(backUp)) ?? [];
-  await run(accident, backUp, `older=${older}`, ofOlder, ...copy);
+  // The members free the space of the only topic at once.
+  await run(accident, "sleep 10", atThatTime);
   expect(await records()).toBe("hello\n");
 
   // Another topic keeps the segment, so a record that is in no backup yet comes back, too.
+  const backUp = "cairn backup --config-file cairn.yaml";
   await run("cairn topics create audit; echo kept | cairn produce --topic audit", backUp);
-  await run("echo late | cairn produce --topic orders", accident, backUp, toTime, ...copy, backUp);
+  await run("echo late | cairn produce --topic orders", accident, atThatTime, backUp);
   expect(await records()).toBe("hello\nlate\n");
 }
 
@@ -83,21 +82,20 @@ test("three empty machines become a cluster without a finding, and again after e
     promtool() { ${promtool} "$@"; }`;
   const step = (heading: string) => type(operator, prelude, ...blocksOf(heading, PAGE));
 
-  await step("1. Create the secrets");
-  await step("2. Write the configuration");
+  await step("1. Write the secrets and settings");
   const add = (n: number) => network.add(`n${n}`, `10.0.0.${n}`);
   const machines = [await add(1), await add(2), await add(3)] as const;
   const [n1, n2, n3] = machines;
   for (const machine of machines) await setUp(machine, operator, install, unpack, start);
-  expect(await step("3. Add a topic and a user")).toMatch(/^hello$/m);
-  expect(await step("4. Set up alerts")).toMatch(/\d\d rules found/);
+  expect(await step("2. Add a topic and a user")).toMatch(/^hello$/m);
+  expect(await step("3. Set up alerts")).toMatch(/\d\d rules found/);
   const scrape = `node -e 'fetch("http://" + process.argv[1] + "/metrics").then((r) => r.text()).then(console.log)'`;
   const metrics = await type(
     operator,
     `grep -o '10[0-9.:]*' cluster/prometheus.yml | xargs -n1 ${scrape}`,
   );
   expect(metrics.match(/^cairn_node_knows_leader 1$/gm)).toHaveLength(3);
-  expect(await step("5. Try a restore, and check the cluster")).toMatch(/^hello$.*^no faults/ms);
+  expect(await step("4. Check the cluster")).toMatch(/^orders +3 +1 .*^no faults/ms);
 
   const doctorSays = (text: string) =>
     expect
@@ -118,11 +116,14 @@ test("three empty machines become a cluster without a finding, and again after e
   for (const machine of machines) await setUp(machine, operator, unpack);
   await doctorSays(CONTENT);
 
+  const [canStop = "", wait = ""] = blocksOf("Restart a member", PAGE);
+  await type(operator, prelude, canStop);
+  await type(n1, STAND_INS, "systemctl stop", start);
+  await type(operator, prelude, wait);
+
   const startNewCluster = async (value: string): Promise<string> => {
-    const [newPath = "", ...rest] = blocksOf("Start the new cluster", RUNBOOKS);
-    await type(operator, prelude, newPath);
-    for (const machine of machines) await setUp(machine, operator, unpack, start);
-    await type(operator, prelude, ...rest);
+    for (const machine of machines) await type(machine, STAND_INS, start);
+    await type(operator, prelude, ...blocksOf("Start the new cluster", RUNBOOKS));
     await doctorSays(CONTENT);
     expect(machines.map((machine) => machine.run("cat log")).join()).toContain('"backup-stored"');
     const produce = `echo ${value} | cairn produce --topic orders --user shop --password-file shop.password > /dev/null`;
@@ -148,14 +149,17 @@ test("three empty machines become a cluster without a finding, and again after e
   for (const machine of [n2, n3]) await setUp(machine, operator, install, unpack);
   expect(await startNewCluster("survived")).toBe("hello\nlate\nrestored\nsurvived\n");
 
+  const tried = await type(operator, prelude, ...blocksOf("4. Check the cluster", PAGE));
+  expect(tried).toMatch(/^orders +3 +4 /m);
+
   // Mistakes that need a bucket, or another user, to show.
   await type(n3, STAND_INS, "systemctl stop; chown root /var/lib/cairn/*.store");
   expect(await type(n3, `! runuser -u cairn -- ${command} --check 2>&1`)).toContain("chown -R");
   n3.run(
-    "chown -R cairn /var/lib/cairn; sed -i 's|vault/cairn-.*|vault/cairn|' /etc/cairn/cairn.yaml",
+    "chown -R cairn /var/lib/cairn; sed -i 's|vault/cairn|vault/other|' /etc/cairn/cairn.yaml",
   );
   await type(n3, STAND_INS, start);
   n2.run("echo wrong | tee /etc/cairn/s3/*");
-  for (const code of ["backup-paths-differ", "backup-path-taken", "backup-path-unreadable"])
+  for (const code of ["backup-paths-differ", "backup-path-unreadable"])
     await doctorSays(`[${code}]`);
 });

@@ -29,7 +29,8 @@ test("the page's steps start a node, and systemd has no complaint", async () => 
     mkfs.ext4 -q -L cairn /dev/disk/by-id/virtio-data
     cairn certs cluster n1=127.0.0.1
     echo '${settings?.replace("10.0.0.1", "127.0.0.1")}' > cairn.yaml
-    tar -cf n1.tar cairn.yaml certs/ca.pem certs/n1*
+    tar -cf n1.tar --transform 's,^,cairn/,' --group cairn:0 --mode g+r cairn.yaml certs/ca.pem certs/n1*
+    install -d -m 755 /etc/cairn /etc/cairn/certs
     ${install.replace(/^npm install.*/m, "")}${mount}${start.join("")}`);
   expect(await guest.run("journalctl --sync; journalctl -u cairn -o cat")).toContain(
     '"msg":"serving"',
