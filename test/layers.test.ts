@@ -44,9 +44,10 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   offline: HOST,
   backup: [...HOST, "offline", "type proto"],
   notation: [...BASE, "terminal", "type client"],
+  effects: [...BASE, "terminal", "client", "notation"],
   agent: [...HOST, "offline", "backup", "notation"],
   mirror: [...BASE, "terminal", "client", "proto"],
-  console: [...BASE, "terminal", "client", "proto", "notation", "adapters"],
+  console: [...BASE, "terminal", "client", "proto", "notation", "effects", "adapters"],
   // It loads the mutants from test/.
   sim: [...HOST, "offline", "backup", "proto", "client", "test"],
   testing: [...HOST, "agent", "client", "notation", "sim"],
@@ -58,6 +59,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "backup",
     "agent",
     "notation",
+    "effects",
     "mirror",
     "console",
     "testing",
@@ -71,7 +73,7 @@ const FOLDERS = [
   ...["core", "api", "client", "terminal", "adapters", "backup"],
   ...["agent", "mirror", "console", "testing", "cli", "exports"],
 ];
-const NESTED = /^src\/(?:(?:core|api)\/([^/]+)|terminal\/(notation)|backup\/(offline))\//;
+const NESTED = /^src\/(?:(?:core|api)\/([^/]+)|terminal\/(notation|effects)|backup\/(offline))\//;
 
 function layerOf(file: string): string {
   const [top = "", folder] = path.dirname(file).split(path.sep);

@@ -227,10 +227,11 @@ export class Checkup {
     const { config, host } = this.#parts;
     if (messageBytesMax >= reservedBatchBytes(config))
       yield { what: "reserve-too-small", detail: `up to ${sizeText(messageBytesMax)}` };
-    const keepMs = withStandards(settings)["offload-keep-ms"];
-    const needsObjects = config.backup !== null && config.offloadTo !== null;
-    if (needsObjects && isKeepChosen(settings) && keepMs < (config.backupKeep ?? UNLIMITED))
-      yield { what: "offload-keep-short", detail: timeText(keepMs) };
+    if (config.backup !== null && config.offloadTo !== null && isKeepChosen(settings)) {
+      const keepMs = withStandards(settings)["offload-keep-ms"];
+      if (keepMs < (config.backupKeep ?? UNLIMITED))
+        yield { what: "offload-keep-short", detail: timeText(keepMs) };
+    }
     const isDoubtful = unlimitedTopics.length > 0 || host.status().endOffset === 0;
     if (isDoubtful && this.#next.retentionMs !== null && !("topic-retention-ms" in settings))
       yield { what: "retention-only-default", detail: "retention-ms" };

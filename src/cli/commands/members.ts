@@ -108,11 +108,11 @@ export function addUpgrade(root: Command): void {
 
 function addRestartChecks(admin: Command): void {
   const module = () => import("../restarts.ts");
-  const safe = "Say whether stopping a member is safe now. The exit code is 1 if it is not.";
+  const safe = "Check that a member may stop now. The exit code is 1 if it is not.";
   adderTo(admin)("can-stop <NAME>", safe, "can-stop n1").action(async (name, flags) =>
     (await module()).runCanStop(name, flags),
   );
-  adderTo(admin)("wait [NAME]", "Wait until a member has caught up, or all have.", "wait n1")
+  adderTo(admin)("wait [NAME]", "Wait until a member has caught up. Without NAME, all must.", "wait n1")
     .option("--timeout <TIME>", "fail after this time [10m]")
     .action(async (name, flags) => (await module()).runWait(name, flags));
 }

@@ -80,14 +80,13 @@ export function addBackup(root: Command, version: string): void {
     .option("--to <PATH>", "a new directory, s3://bucket/path, or - for a tar stream")
     .option("--config-file <FILE>", "the agent's; gives --to, its store and its keys")
     .addOption(rare("--production", "make restores from that path take this cluster's backups"))
-    .option("--rate <BYTES>", "limit per second, such as 20M [none]")
-    .option("--json", "print one JSON object at the end");
+    .addOption(rare("--rate <BYTES>", "limit per second, such as 20M [none]"))
+    .addOption(rare("--json", "print one JSON object at the end"));
   withBucket(backup)
     .addOption(rare("--s3-encryption <NAME>", "AES256, aws:kms or aws:kms=KEY [the bucket's]"))
     .addOption(rare("--s3-storage-class <NAME>", "such as STANDARD_IA [the bucket's]"));
   withCluster(backup)
     .notes(`Example:
-  cairn backup --to - | ssh vault 'cat > monday.tar'
   cairn backup --to s3://backups/orders --key-file backup.key`)
     .action(async (flags) => (await import("../storage/backup.ts")).runBackup(flags, version));
   const verify = backup
