@@ -12,7 +12,7 @@ export interface NewNode {
   /** The settings for borrowed objects. Each flag begins with a space. */
   readonly storeFlags: string;
   readonly isSuspended: boolean;
-  readonly isProduction: boolean;
+  readonly isProduction?: boolean;
 }
 
 const NOT_PRODUCTION = [

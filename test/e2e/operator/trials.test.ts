@@ -104,7 +104,7 @@ test("backups are proved without a trace, bring a topic back, and go on after a 
   const [object] = [...store.objects].filter(
     ([key]) => key.startsWith("objects/") && !key.includes("/claims/"),
   );
-  const flip = (bytes = new Uint8Array(0)) =>
+  const flip = (bytes: Uint8Array = new Uint8Array(0)) =>
     bytes.set([~(bytes[bytes.length >> 1] ?? 0)], bytes.length >> 1);
   flip(object?.[1].bytes);
   const damaged = await attempt(`backup try ${CONFIG} --dir scratch`);
