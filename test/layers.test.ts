@@ -46,7 +46,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   notation: [...BASE, "terminal", "type client"],
   effects: [...BASE, "terminal", "client", "notation"],
   agent: [...HOST, "offline", "backup", "notation"],
-  mirror: [...BASE, "terminal", "client", "proto"],
+  mirror: [...BASE, "terminal", "effects", "client", "proto"],
   console: [...BASE, "terminal", "client", "proto", "notation", "effects", "adapters"],
   // It loads the mutants from test/.
   sim: [...HOST, "offline", "backup", "proto", "client", "test"],

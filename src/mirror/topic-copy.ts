@@ -3,8 +3,14 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
+import {
+  type CairnClient,
+  CairnError,
+  type Cursor,
+  type TopicDescription,
+} from "../client/client.ts";
 import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../core/entries/topics.ts";
+import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
 import { Positions, topicPrefix } from "./positions.ts";
@@ -119,6 +125,7 @@ export class TopicCopy {
       }
     }
     // Only now is it certain that the source is the right one.
+    if (!isDeepStrictEqual(from.settings, this.#settings)) await this.#warnOfDeletions();
     await this.#configure(from.settings);
   }
 
@@ -146,6 +153,13 @@ export class TopicCopy {
     const copies = this.#partitions.map((partition) => partition.catchUp(topic, signal));
     await Promise.allSettled(copies);
     await Promise.all(copies);
+  }
+
+  async #warnOfDeletions(): Promise<void> {
+    const { from, to } = this.#pair;
+    const predict = (client: CairnClient) => predictConfiguring(client, to.name, from.settings);
+    for (const effect of await this.#session.target.call(predict))
+      this.#notice("target-deletes", `target: as at the source, ${effect}`);
   }
 
   async #configure(settings: Partial<TopicSettings>): Promise<void> {

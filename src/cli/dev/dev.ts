@@ -13,12 +13,14 @@ import { clusterIdOf } from "../../agent/config/member-names.ts";
 import { PROFILE_PATH } from "../../client/profile.ts";
 import { type ConsoleServer, serveConsole } from "../../console/server.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
+import { warnAndAsk } from "../../terminal/confirm.ts";
+import { predictSettings } from "../../terminal/effects/deletions.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../terminal/signals.ts";
 import { Output, paint, printNote } from "../../terminal/terminal.ts";
 import { endOffsetOf, findTarget, withClient } from "../connect.ts";
 import { programName, quoted } from "../hints.ts";
-import { writeProfile } from "../profile.ts";
+import { readProfile, writeProfile } from "../profile.ts";
 import { changesOf } from "../settings.ts";
 import { type DemoText, readText } from "./demo-text.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS, LocalCluster } from "./local-cluster.ts";
@@ -55,6 +57,7 @@ export async function runDev(flags: DevFlags, mainFile: string): Promise<void> {
   const profileFile = path.resolve(flags.dir, PROFILE_PATH);
   const folder = path.dirname(profileFile);
   if (flags.startAgain === true) return startAgain(profileFile);
+  refuseForeignProfile(profileFile);
   const lock = await lockDataDirectory(folder).catch((error: unknown) => {
     throw new CommandError(
       `a development cluster is already running here: ${describeError(error)}`,
@@ -66,6 +69,14 @@ export async function runDev(flags: DevFlags, mainFile: string): Promise<void> {
   } finally {
     await lock.release();
   }
+}
+
+/** The folder of `cairn init` has production's profile in the same place. */
+function refuseForeignProfile(file: string): void {
+  const hasSecrets = existsSync(path.join(file, "../../certs/ca.pem"));
+  if (!hasSecrets || !existsSync(file) || readProfile(file).ca.startsWith(path.dirname(file)))
+    return;
+  throw new CommandError(`${file} belongs to another cluster: use another --dir`, EXIT.usage);
 }
 
 async function runCluster(profileFile: string, mainFile: string, flags: DevFlags): Promise<void> {
@@ -97,9 +108,10 @@ async function runCluster(profileFile: string, mainFile: string, flags: DevFlags
     if (endOffset === null) return;
     // The agents' flags count only for settings that the data of an earlier run does not have.
     if (flags.set !== undefined)
-      await withClient(findTarget({ profile: profileFile }), {}, (client) =>
-        client.changeSettings(changes),
-      );
+      await withClient(findTarget({ profile: profileFile }), {}, async (client) => {
+        await warnAndAsk(await predictSettings(client, changes), { yes: true });
+        await client.changeSettings(changes);
+      });
     const text = findText();
     page = await serveConsole(findTarget({ profile: profileFile }), 0, EXPECTED_PROBLEMS);
     const shown = {

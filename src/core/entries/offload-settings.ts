@@ -1,7 +1,7 @@
 // Which topics offload their old records to object storage, and how much of them stays local.
 // A topic's own settings come first, then the cluster's defaults.
 
-import type { ClusterSettings } from "./cluster-settings.ts";
+import { type ClusterSettings, formatSetting } from "./cluster-settings.ts";
 import type { Draft } from "./entry.ts";
 import {
   CLUSTER_DEFAULT,
@@ -39,7 +39,8 @@ export function validateOffload(settings: TopicSettings, hasObjects: boolean): s
   if (offload !== true) return null;
   if (obstacle !== null) return `a topic that offloads cannot ${obstacle}`;
   if (!localMs || localMs === UNLIMITED || !retentionMs || localMs <= retentionMs) return null;
-  return `the local retention (${localMs} ms) is longer than the retention (${retentionMs} ms)`;
+  const text = (ms: number): string => formatSetting("topic-retention-ms", ms);
+  return `the local retention (${text(localMs)}) is longer than the retention (${text(retentionMs)})`;
 }
 
 function obstacleIn({ cleanup = "delete", retentionBytes }: Partial<TopicSettings>): string | null {

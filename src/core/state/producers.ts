@@ -196,7 +196,7 @@ export class ProducerTable {
     }
     if (batch.count === count) return { kind: "duplicate", batch };
     if (isKafka(known.id)) return refuseGap(known.nextSequence, sequence, lastBatch(known).index);
-    const what = `sequence ${sequence} was used for ${batch.count} records before`;
+    const what = `sequence ${sequence} was used for ${batch.count} records before; retry a batch unchanged, or begin a higher epoch`;
     return {
       kind: "refused",
       fault: { code: "malformed", what, storedCount: batch.count },

@@ -73,6 +73,7 @@ test("a cluster is created, grown and renewed, and keeps its secrets and its edi
     expect.stringContaining("needs backup.key, which is missing"),
   ]);
   expect(moved.code).toBe(64);
+  expect((await cairn(["dev", "--fresh"], { cwd })).stderr).toContain("belongs to another cluster");
   renameSync(at("away.key"), at("backup.key"));
   expect(read(...SECRETS)).toEqual(secrets);
 }, 120_000);
