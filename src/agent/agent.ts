@@ -38,6 +38,7 @@ import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { explainFailure } from "./failure-advice.ts";
 import { sizeHeap } from "./heap-size.ts";
 import { IdleMemory, ownMemory } from "./idle-memory.ts";
+import { setMark } from "./kafka-start/mark.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
 import { type PodName, StatefulSet } from "./stateful-set.ts";
@@ -92,6 +93,7 @@ export async function runAgent(
   const nextConfig = () => (isInFile ? loadAgentConfig(flags, process.env) : config);
   const shared = { log, version, watch, nextConfig };
   try {
+    setMark(dataDir, config.followsSettings === true);
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
     await watch.started();

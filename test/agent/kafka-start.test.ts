@@ -4,7 +4,8 @@ import { cpSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { CLUSTER_NAME, planStart, type Start } from "../../src/agent/kafka-start/plan.ts";
+import { setMark } from "../../src/agent/kafka-start/mark.ts";
+import { planStart, type Start } from "../../src/agent/kafka-start/plan.ts";
 import { parseMounts } from "../../src/agent/kafka-start/volumes.ts";
 import { localAgentFlags } from "../../src/cli/local-agent.ts";
 import { createNode } from "../../src/exports/node.ts";
@@ -16,15 +17,9 @@ const logs = { agent: path.join(folder, "agent"), kafka: path.join(folder, "kafk
 beforeAll(async () => {
   for (const [kind, dataDir] of Object.entries(logs)) {
     const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
-    const id = kind === "kafka" && { clusterId: CLUSTER_NAME };
-    const node = await createNode({
-      name: "old",
-      dataDir,
-      address,
-      peers: { old: address },
-      ...id,
-    });
+    const node = await createNode({ name: "old", dataDir, address, peers: { old: address } });
     await node.stop();
+    setMark(dataDir, kind === "kafka");
   }
 });
 

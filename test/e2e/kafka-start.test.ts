@@ -1,7 +1,7 @@
 // `cairn kafka-start` and the stand-ins for Kafka's tools as real processes, through the image's entry
 // point. test/machine/image.test.ts runs them under Docker.
 
-import { existsSync, symlinkSync } from "node:fs";
+import { existsSync, rmSync, symlinkSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
@@ -71,4 +71,21 @@ test("a raised retention saves the records that expired while the node was down"
   expect(versions.stdout).toMatch(/^localhost:\d+ \(id: 1 .*\n\tProduce\(0\): /);
   second.child.kill("SIGTERM");
   expect(await second.ended).toMatchObject({ code: 0 });
+});
+
+test("it starts its log after a recovery, but not once an agent has run it", async () => {
+  const serve = async (line: string) => {
+    const node = enter(line);
+    await node.says(/"serving"/);
+    node.child.kill("SIGTERM");
+    await node.ended;
+  };
+  rmSync(path.join(SERVICE.CAIRN_DATA_DIR, "manifest"));
+  expect(await enter("recover data --in-place --yes").ended).toMatchObject({ code: 0 });
+  await serve("kafka-start");
+  await serve("agent");
+  expect(await enter("kafka-start --or-agent").ended).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining("command: agent"),
+  });
 });

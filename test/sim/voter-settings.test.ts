@@ -132,6 +132,17 @@ describe.each(SEEDS)("seed %s", (seed) => {
     });
   });
 
+  test("a log that was begun in another way follows no value that deletes", async () => {
+    await runScript({ seed, options, nodes: 1 }, async (tools) => {
+      const { restartWith, lead } = verbsOf(tools);
+      await tools.send({ kind: "create-topic", topic: 0, retentionMs: 0 });
+      await restartWith("n0", { firstSettings: HOUR, followsSettings: true });
+      const { settings, pendingSettings } = await lead("n0");
+      expect(settings).toEqual({});
+      expect(pendingSettings?.[0]).toContain("is held back");
+    });
+  });
+
   test("the retention of default needs a majority, and then applies under any leader", async () => {
     const shorten = (node: number, atMs: number) =>
       ({ kind: "shorten-retention", node, atMs, retentionMs: 300, downMs: 10 }) as const;

@@ -8,7 +8,7 @@ import { runAgent } from "../agent.ts";
 import { runAgentCheck } from "../agent-check.ts";
 import type { GivenBy } from "../config/config.ts";
 import type { SettingName } from "../config/settings.ts";
-import { CLUSTER_NAME, planStart } from "./plan.ts";
+import { planStart } from "./plan.ts";
 import { type Container, checkWritable, OWN_VOLUME, parseMounts } from "./volumes.ts";
 
 export interface KafkaStartFlags {
@@ -17,7 +17,7 @@ export interface KafkaStartFlags {
 }
 
 /** Kafka's single broker never gets a peer, so it need not wait for an older cluster. */
-const ALONE = { bootstrap: true, "bootstrap-wait-ms": 0, "cluster-id": CLUSTER_NAME };
+const ALONE = { bootstrap: true, "bootstrap-wait-ms": 0 };
 
 export async function runKafkaStart(
   command: readonly string[],

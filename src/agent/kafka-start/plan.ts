@@ -2,20 +2,14 @@
 // not at all. It reads the environment and the volumes, and writes nothing.
 
 import path from "node:path";
+import { isEmptyDirectory } from "../../backup/offline/new-directory.ts";
 import { CLUSTER_SETTING_NAMES } from "../../core/entries/cluster-settings.ts";
 import { defaultDataDir, identityOfLog } from "../config/data-dir.ts";
-import { clusterIdOf } from "../config/member-names.ts";
 import { environmentName, SETTINGS, type SettingName } from "../config/settings.ts";
+import { isMarked, markFileIn } from "./mark.ts";
 import { type KafkaSetup, translate } from "./translate.ts";
 import { brokerVariablesIn, SETUPS_PAGE } from "./variables.ts";
 import { type Choice, type Container, FOLDER, OWN_VOLUME, Volumes } from "./volumes.ts";
-
-/**
- * The cluster id marks a log as begun by kafka-start. Kafka's defaults delete old records and admit
- * everyone, so they must not reach any other log. Backups and recoveries keep the id.
- */
-export const CLUSTER_NAME = "kafka-start";
-const CLUSTER_ID = clusterIdOf(`name ${CLUSTER_NAME}`);
 
 /** These go with Kafka's variables. Every other setting is for a node that `cairn agent` runs. */
 const COMPATIBLE: ReadonlySet<SettingName> = new Set([
@@ -65,9 +59,10 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
   };
   const { dataDir, origin } = (isChosen && volumes?.choose(logDirs)) || named;
   stops.push(...(volumes?.stops ?? []));
-  if (isOfAgent(dataDir))
+  // A folder that this user cannot read would pass for an agent's.
+  if (!volumes?.stops.length && isOfAgent(dataDir))
     stops.push(
-      `volumes: ${dataDir} has a log of \`cairn agent\`, and Kafka's defaults would delete its old records and admit everyone; set command: agent and CAIRN_DATA_DIR=${dataDir}, or mount a new volume`,
+      `volumes: ${dataDir} has files that kafka-start did not write, and Kafka's defaults would delete old records and admit everyone. For a log of Cairn, set command: agent and CAIRN_DATA_DIR=${dataDir}. If it was restored from kafka-start's, create the empty file ${markFileIn(dataDir)}`,
     );
   if (stops.length > 0) return { kind: "stop", stops };
 
@@ -80,12 +75,12 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
 
 /** An agent beside a log that kafka-start keeps in another volume would look empty. */
 function planAgent(dataDir: string, volumes: Volumes | null): Plan {
-  const hidden = volumes?.logs.find((log) => identityOfLog(log)?.clusterId === CLUSTER_ID);
-  if (hidden === undefined || identityOfLog(dataDir) !== null) return { kind: "agent" };
+  const hidden = volumes?.logs.find(isMarked);
+  if (hidden === undefined || !isEmptyDirectory(dataDir)) return { kind: "agent" };
   const stop = `CAIRN_DATA_DIR: Cairn's own settings start \`cairn agent\` in ${dataDir}, but the records are in ${hidden}; set it to that`;
   return { kind: "stop", stops: [stop] };
 }
 
 function isOfAgent(dataDir: string): boolean {
-  return (identityOfLog(dataDir)?.clusterId ?? CLUSTER_ID) !== CLUSTER_ID;
+  return !isEmptyDirectory(dataDir) && !isMarked(dataDir);
 }

@@ -29,7 +29,9 @@ test.skipIf(kafkajs === null)("the example runs against cairn dev --kafka", asyn
   const dev = start(["dev", "--kafka", `${port}`], { cwd });
   await dev.says(/Kafka brokers/);
   const [, program = ""] =
-    /```js\n(.*?)```/s.exec(readFileSync(`${repository}docs/build/kafka.md`, "utf8")) ?? [];
+    /## Without a container.*?```js\n(.*?)```/s.exec(
+      readFileSync(`${repository}docs/build/kafka.md`, "utf8"),
+    ) ?? [];
   writeFileSync(`${cwd}/try.mjs`, program.replace("9092", `${port}`));
   symlinkSync(`${kafkajs}/node_modules`, `${cwd}/node_modules`);
   await new Running(process.execPath, ["try.mjs"], { cwd }).says(/ann: 2 apples/);

@@ -77,11 +77,15 @@ export class FirstSettings implements Duty {
     return this.#follows && this.#changed.length > 0;
   }
 
+  /** A log that has topics but no notes was begun in another way, so it does not follow. */
   get #follows(): boolean {
     const { options, replica } = this.#context;
-    const { membership, latestFeatureLevel } = replica.state;
+    if (options.followsSettings !== true) return false;
+    const { membership, latestFeatureLevel, settings, topics } = replica.state;
+    const known = settings.changesAt();
+    const hasNotes = CLUSTER_SETTING_NAMES.some((name) => Object.hasOwn(known, givenName(name)));
     const isAble = membership.voters.length === 1 && latestFeatureLevel >= AGEING_LEVEL;
-    return options.followsSettings === true && isAble;
+    return isAble && (hasNotes || !topics.hasCreated);
   }
 
   /** The values that differ from those of the last start. Null for one that is no longer given. */
@@ -113,6 +117,8 @@ export class FirstSettings implements Duty {
     const { state, founding } = this.#context.replica;
     const objections = this.#voters.objections(name);
     if (objections.length > 0) return `waits because ${objections.join(" and ")}`;
+    if (this.#context.options.followsSettings === true && deletedBy(name, value) !== null)
+      return "is held back, because this log was begun with other settings";
     // The other voters of the earlier cluster may have held this value back.
     const isRestoredAlone = founding?.madeOf != null && state.membership.voters.length === 1;
     return isRestoredAlone && deletedBy(name, value) !== null

@@ -1,0 +1,20 @@
+// A hidden file marks a data directory as that of `cairn kafka-start`. Kafka's defaults delete old records
+// and admit everyone, so they must not reach any other log. A recovery in place keeps the file.
+
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import path from "node:path";
+
+export function markFileIn(dataDir: string): string {
+  return path.join(dataDir, ".kafka-start");
+}
+
+export function isMarked(dataDir: string): boolean {
+  return existsSync(markFileIn(dataDir));
+}
+
+/** `cairn agent` removes the mark, because it may add users and keep records for longer. */
+export function setMark(dataDir: string, isOfKafkaStart: boolean): void {
+  if (isMarked(dataDir) === isOfKafkaStart) return;
+  if (isOfKafkaStart) writeFileSync(markFileIn(dataDir), "");
+  else rmSync(markFileIn(dataDir));
+}
