@@ -93,7 +93,7 @@ export async function runAgent(
   const nextConfig = () => (isInFile ? loadAgentConfig(flags, process.env) : config);
   const shared = { log, version, watch, nextConfig };
   try {
-    setMark(dataDir, config.followsSettings === true);
+    await setMark(dataDir, config.followsSettings === true);
     await finishRestore(config.dataDir);
     await finishSettingAside(config.dataDir);
     await watch.started();

@@ -19,7 +19,7 @@ beforeAll(async () => {
     const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
     const node = await createNode({ name: "old", dataDir, address, peers: { old: address } });
     await node.stop();
-    setMark(dataDir, kind === "kafka");
+    await setMark(dataDir, kind === "kafka");
   }
 });
 
