@@ -84,7 +84,7 @@ function goalOf(fault: Fault): string {
   return `${fault.kind} ${fault.afterMs ? "during the work" : describePoint(fault)}`;
 }
 
-function warningsOf({ recording, results, plans, failures }: Search, habits: Habits): string[] {
+function warningsOf({ recording, results, plans, isOutOfTime }: Search, habits: Habits): string[] {
   const ofRuns = [recording ?? [], results].flat().flatMap(({ warnings }) => warnings);
   const warnings = [
     ...warningsAboutWork(habits),
@@ -92,8 +92,10 @@ function warningsOf({ recording, results, plans, failures }: Search, habits: Hab
     ...warningsAboutRuns(results),
   ];
   const left = plans.length - results.length;
-  if (left > 0 && failures.length === 0)
-    warnings.push(`The test has ended before ${left} of its ${plans.length} planned runs.`);
+  if (isOutOfTime)
+    warnings.push(
+      `The test has ended before ${left} of its ${plans.length} planned runs (--time-limit).`,
+    );
   return warnings;
 }
 
@@ -110,10 +112,13 @@ export function warningsAboutWork({ workMs, isWorkTimed, points }: Habits): stri
 
 function warningsAboutRuns(results: readonly RunResult[]): string[] {
   const unsettled = results.filter(({ verdict }) => verdict === "unsettled");
-  if (unsettled.length === 0) return [];
+  const [first] = unsettled;
+  if (first === undefined) return [];
   const hints = new Set(unsettled.flatMap((result) => result.hints));
   const finding = `In ${unsettled.length} of the runs, the check has passed although the program has not caught up.`;
-  return [[finding, ...hints].join(" ")];
+  const lastLine = first.output[0]?.lines.at(-1);
+  const example = `It may hang after ${first.plan.map(formatFault).join(" ")}${lastLine ? `, where its last output is "${lastLine}"` : ""}.`;
+  return [[finding, example, ...hints].join(" ")];
 }
 
 function unseenBy({ options }: Search, { points, groups, quietMs, isJob }: Habits): string[] {

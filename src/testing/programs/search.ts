@@ -17,6 +17,8 @@ export class Search {
   readonly plans: Plan[] = [];
   /** The runs of the plans, in the order of their ends. */
   readonly results: RunResult[] = [];
+  /** Whether `--time-limit` has left plans out. */
+  isOutOfTime = false;
   readonly #signal: AbortSignal;
   readonly #onResult: (result: RunResult) => void;
   readonly #latePoints = new Set<string>();
@@ -68,10 +70,10 @@ export class Search {
     setMaxListeners(0, signal);
     const errors: unknown[] = [];
     let next = 0;
-    const hasTime = (): boolean =>
-      next === 0 || performance.now() - this.#begunAt < this.options.timeLimitMs;
     const work = async (): Promise<void> => {
-      while (next < this.plans.length && hasTime() && !signal.aborted) {
+      while (next < this.plans.length && !signal.aborted) {
+        this.isOutOfTime = next > 0 && performance.now() - this.#begunAt > this.options.timeLimitMs;
+        if (this.isOutOfTime) return;
         const result = await this.#run(habits, this.plans[next++] as Plan, signal);
         if (signal.aborted) return removeFolder(result.folder);
         this.results.push(result);
