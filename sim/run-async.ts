@@ -11,8 +11,11 @@ import type { OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer } from "./observe/observer.ts";
 import type { Plan } from "./plan/plan.ts";
 import { ConsumerGroup } from "./programs/consumer-group.ts";
+import { FencedWriter } from "./programs/fenced-writer.ts";
 import { KafkaAdmin } from "./programs/kafka/kafka-admin.ts";
 import { KafkaGroup } from "./programs/kafka/kafka-group.ts";
+import { KafkaLogins } from "./programs/kafka/kafka-logins.ts";
+import { operate } from "./programs/kafka/kafka-operator.ts";
 import { KafkaProducer } from "./programs/kafka/kafka-producer.ts";
 import { KafkaReader } from "./programs/kafka/kafka-reader.ts";
 import { Producer } from "./programs/producer.ts";
@@ -84,6 +87,11 @@ export function preparePrograms(
       programs.set(name, (env) => new TopicOwner(env, planned, LAST_CLIENT - nth, served).run());
     else if (planned.kind === "kafka-admin")
       programs.set(name, (env) => new KafkaAdmin(env, planned, LAST_CLIENT - nth, served).run());
+    else if (planned.kind === "kafka-operator") programs.set(name, (env) => operate(env, planned));
+    else if (planned.kind === "kafka-logins")
+      programs.set(name, (env) => new KafkaLogins(env, planned, LAST_CLIENT - nth, served).run());
+    else if (planned.kind === "fenced-writer")
+      programs.set(name, (env) => new FencedWriter(env, planned, LAST_CLIENT - nth).run());
     else if (planned.kind === "kafka-reader")
       programs.set(name, (env) => new KafkaReader(env, planned, served).run());
     else if (planned.kind === "kafka-group")

@@ -16,7 +16,7 @@ import { ATTEMPT_MICROS, type Caller, RETRY_FAULTS } from "./sim-caller.ts";
 /** The most requests for one call. */
 const ATTEMPTS_MAX = 12;
 /** Longer than any run. A number is added to make each value unique. */
-const FOR_EVER_MS = 1_000_000_000_000;
+export const FOR_EVER_MS = 1_000_000_000_000;
 
 type PlannedCommit = Extract<PlannedOperation, { kind: "commit-cursor" }>;
 type PlannedFetch = Extract<PlannedOperation, { kind: "fetch-cursor" }>;

@@ -10,6 +10,7 @@ import type { Prng } from "../../src/core/base/prng.ts";
 import { nameOf as nameOfMember } from "../../src/core/entries/cluster-members.ts";
 import type { SettingChanges } from "../../src/core/entries/cluster-settings.ts";
 import type { Founding } from "../../src/core/entries/founding.ts";
+import { NEW_TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import type { GossipStatus } from "../../src/core/gossip/protocol.ts";
 import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
 import { createNode } from "../../src/core/node/create-node.ts";
@@ -165,6 +166,9 @@ export class SimComputer extends SimServer implements Computer {
     this.#parts = parts;
     this.#clusterPlan = clusterPlanOf(parts.plan, place);
     this.member = nameOf(place - this.#clusterPlan.first + this.#clusterPlan.namedFrom);
+    this.declaredTopics = parts.plan.declaredTopics?.map((name) => {
+      return { name, partitions: 1, settings: NEW_TOPIC_SETTINGS };
+    });
   }
 
   get isUp(): boolean {

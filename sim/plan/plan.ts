@@ -784,6 +784,8 @@ const planForm = z
     hasKafka: z.boolean().optional(),
     /** By place. Kafka's consumers of a rack read from the followers there. */
     racks: z.array(z.string().max(60)).optional(),
+    /** All nodes have these topics in their settings, each with one partition. */
+    declaredTopics: z.array(z.string().min(1)).optional(),
     second: second.nullable().default(null),
     mishaps: z.array(fault),
     /**

@@ -40,6 +40,8 @@ export const TRANSACTION_FAULTS = [
  * itself, so they are not in the history, and that program checks them.
  */
 export const WORKERS_PREFIX = "jobs-";
+/** The program "fenced-writer" checks its records itself too, so its topic has that prefix. */
+export const FENCED_TOPIC = "jobs-fenced";
 /** What a worker's handler does with a record. "flaky": it throws at the first attempt. */
 export const HANDLER_WAYS = [
   "returns",
@@ -129,6 +131,12 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("kafka-reader"), ...common }),
   /** Each time it changes topics, records, groups or transactions, and asks two brokers about them. */
   z.strictObject({ kind: z.literal("kafka-admin"), ...common }),
+  /** Each time it asks any broker about the quorum, placement, settings, quotas and the like. */
+  z.strictObject({ kind: z.literal("kafka-operator"), ...common }),
+  /** Creates users. Each time one reads, one guesses a password, and one sends forbidden requests. */
+  z.strictObject({ kind: z.literal("kafka-logins"), ...common }),
+  /** Each time it fences FENCED_TOPIC, appends, and moves a cursor. The plan must declare that topic. */
+  z.strictObject({ kind: z.literal("fenced-writer"), ...common }),
   /** Each time it calls Produce a few times at every member, and cancels some of the calls. */
   z.strictObject({ kind: z.literal("single-records"), ...common }),
   /** Each time they hold all memory for responses at every node, for up to half a second. */

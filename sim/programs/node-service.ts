@@ -12,6 +12,8 @@ import {
 import { grpcMethods } from "../../src/adapters/grpc/grpc-methods.ts";
 import { grpcStatusOf } from "../../src/adapters/grpc/grpc-status.ts";
 import { UnreadAnswers } from "../../src/adapters/grpc/method-kinds.ts";
+import { Sasl } from "../../src/adapters/kafka/sasl.ts";
+import { scramKeys, type Users } from "../../src/adapters/kafka/users.ts";
 import { Broker, type BrokerLimits } from "../../src/api/kafka/broker/broker.ts";
 import { TimeIndex } from "../../src/api/kafka/broker/records/time-index.ts";
 import { CLUSTER_METADATA } from "../../src/api/proto/rpc-messages.ts";
@@ -42,6 +44,8 @@ const SLOW_MICROS = 1500;
 /** One service in this many has so little memory for responses that its readers wait for it. */
 const TIGHT_EVERY = 5;
 const TIGHT_BYTES = 8192;
+/** There is no file of users. */
+const NO_USERS: Users = new Map();
 const NEW_METHODS = ["/cairn.v1.Log/AppendBatches", "/cairn.v1.Log/Fetch"];
 /** The plan administers the cluster, so programs may call only the Admin methods for settings. */
 const FOR_OPERATORS = /^\/cairn\.v1\.Admin\/(?!\w+Settings$)/;
@@ -93,6 +97,8 @@ export class NodeService {
   readonly #isSlow: boolean;
   /** Whether the plan has rules in the log. The service then works without requests, too. */
   readonly #hasRights: boolean;
+  /** Whether the plan has users. The broker then checks its connections regularly, as in production. */
+  readonly #hasLogins: boolean;
   /** The calls with a response that is on its way. */
   readonly #sending = new Set<ServedCall>();
   #isExpiring = false;
@@ -100,10 +106,12 @@ export class NodeService {
   /** `nth` counts the services of a run, from 1. */
   constructor(computer: SimComputer, host: NodeHost, nth: number, stage: Stage, loop: EventLoop) {
     const { recordBytesMax, batchBytesMax } = stage.plan.options;
+    const kinds = stage.plan.programs?.map(({ kind }) => kind) ?? [];
     this.computer = computer;
     this.#host = host;
     this.#loop = loop;
-    this.#hasRights = stage.plan.programs?.some(({ kind }) => kind === "rights") ?? false;
+    this.#hasRights = kinds.includes("rights") || kinds.includes("kafka-logins");
+    this.#hasLogins = kinds.includes("kafka-logins");
     const clock = { now: () => stage.now, wall: () => computer.wall };
     const service = new LogService(
       {
@@ -133,6 +141,7 @@ export class NodeService {
       offer,
       status: () => host.status(),
       raft: () => host.raft(),
+      offload: () => host.offload(),
       partition: host.partition.bind(host),
       producer: host.producer?.bind(host),
       ...(this.#hasRights && { access: () => host.access?.() }),
@@ -149,12 +158,20 @@ export class NodeService {
         times: new TimeIndex(),
         createsTopics: false,
         sessionMs: 1500,
+        scramKeys,
         random: () => prng.uint32(),
         after: (ms, task) => this.#after(ms, task),
       },
       BROKER_LIMITS,
       {
-        passwords: null,
+        passwords: this.#hasLogins
+          ? new Sasl(
+              () => NO_USERS,
+              () => false,
+              service.rights.lease,
+              (ms) => new Promise((done) => this.#after(ms, done)),
+            )
+          : null,
         watcher: null,
         disconnected: () => undefined,
         failed: (error) => loop.fail(error),
@@ -212,6 +229,7 @@ export class NodeService {
     const expire = () => {
       this.#isExpiring = false;
       this.#service.expire();
+      if (this.#hasLogins) this.broker.expire();
       if (this.#service.inFlight > 0 || this.#hasRights) this.#expireLater();
     };
     this.#loop.after(EXPIRE_MICROS, () => this.run(expire));

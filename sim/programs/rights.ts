@@ -12,10 +12,16 @@ import { type Environment, sleep } from "./program-host.ts";
 import { report, servicesOf, within } from "./schedule.ts";
 
 /** As docs/start/guarantees.md promises. */
-const REVOCATION_MS = 10_000;
+export const REVOCATION_MS = 10_000;
 const READ_EVERY_MS = 400;
 const RETRY_MS = 100;
-const OVER_TLS = { method: "", peer: null, requestId: null, isSecure: true, span: null };
+export const OVER_TLS = {
+  method: "",
+  peer: null,
+  requestId: null,
+  isSecure: true,
+  span: null,
+} as const;
 
 interface Subject {
   readonly name: string;

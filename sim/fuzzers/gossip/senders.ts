@@ -27,12 +27,12 @@ export class Senders {
   readonly #asked = new Map<GossipRequestId, Asked>();
   #events = 0;
 
-  constructor(seed: string, size: number) {
+  constructor(seed: string, size: number, compresses: (nth: number) => boolean = () => false) {
     this.fleet = new Fleet(seed);
     this.prng = new Prng(seed);
     for (let at = 1; at <= size; at++) {
       const tags = new Map([["role", at % 3 === 0 ? "db" : "web"]]);
-      const node = this.fleet.start(`n${at}`, { tags });
+      const node = this.fleet.start(`n${at}`, { tags, compress: compresses(at) });
       if (at > 1) this.fleet.join(node, this.fleet.nodes[0] as FleetNode);
     }
   }

@@ -1,5 +1,6 @@
 // Runs Serf's events and queries while members crash, leave, pause and are cut off, and packets are
-// lost. After the faults, the members must find each other again, and all must get every new event.
+// lost. After the faults, the members must find each other again, and all must get every new event
+// and tag. Last, a newcomer takes a member's name, and must lose it.
 
 import type { Micros } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
@@ -19,7 +20,7 @@ export class SerfRun {
 
   constructor(prng: Prng) {
     this.#prng = prng;
-    this.senders = new Senders(`${prng.uint32()}`, prng.between(4, 7));
+    this.senders = new Senders(`${prng.uint32()}`, prng.between(4, 7), () => prng.chance(1, 3));
     this.senders.run(seconds(8));
   }
 
@@ -38,13 +39,32 @@ export class SerfRun {
     const { fleet } = senders;
     this.#heal();
     const events = Array.from({ length: 6 }, () => senders.fire(prng.pick(fleet.nodes)));
+    const tagged = prng.pick(fleet.nodes);
+    const tags = new Map([...tagged.options.tags, ["zone", "west"]]);
+    fleet.ask(tagged, (requestId) => ({ kind: "set-tags", requestId, tags }));
     senders.run(DISSEMINATION);
     for (const node of fleet.nodes) {
+      const known = node.gossip.status().members.find((member) => member.node === tagged.name);
+      demand(known?.tags.get("zone") === "west", "every member gets new tags", node.name);
+      const roundTrip = node.gossip.roundTrip(id(node.name), id(tagged.name));
+      demand(Number.isFinite(roundTrip), "every member can estimate a round trip", node.name);
       const missed = events.filter((one) => !senders.sentTo(node).has(one));
       demand(missed.length === 0, "every member gets every event", node.name, missed);
     }
     for (const { asker, life, ends } of senders.asked)
       demand(asker.life !== life || ends === 1, "a query ends", asker.name);
+    this.#contestName();
+  }
+
+  #contestName(): void {
+    const { fleet } = this.senders;
+    const [owner, contact] = this.#prng.shuffled(fleet.nodes) as [FleetNode, FleetNode];
+    const newcomer = fleet.start(owner.name);
+    fleet.join(newcomer, contact);
+    const hasLost = fleet.runUntil(() => !isRunning(newcomer), DISSEMINATION);
+    demand(hasLost && isRunning(owner), "only the newcomer loses a contested name", owner.name);
+    fleet.kill(newcomer);
+    fleet.nodes.pop();
   }
 
   #strike(node: FleetNode): void {

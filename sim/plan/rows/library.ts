@@ -2,8 +2,8 @@
 // topic, which may be compacted, limited by retention, trimmed or given more partitions. Kafka's
 // producers and consumers get such a topic too.
 
-import { AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
-import { HANDLER_WAYS } from "../programs.ts";
+import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
+import { FENCED_TOPIC, HANDLER_WAYS } from "../programs.ts";
 import type { Rows, Script } from "../script.ts";
 import { cut } from "./parts.ts";
 import { maybeAddRacks } from "./racks.ts";
@@ -121,6 +121,24 @@ export const LIBRARY = {
       // Records then arrive while earlier ones with their key wait and run.
       ...(isByKey && !s.oneIn(3) && { arrivalMs: s.pick(60, 150), workMs: 400 }),
     });
+  },
+
+  "kafka-operator"(s) {
+    s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= ACCESS_LEVEL);
+    s.claim("client library");
+    // Users need their level.
+    s.exclude("upgrade");
+    s.programs.push({ kind: "kafka-operator", atMs: 0, ...s.spread(6) });
+    s.programs.push({ kind: "kafka-logins", atMs: 0, ...s.spread(4) });
+  },
+
+  "fenced-writer"(s) {
+    s.require(s.settings.bounded !== false && (s.options.featureLevelMax ?? 0) >= AGEING_LEVEL);
+    s.require(s.has("topics"));
+    s.claim("client library");
+    s.exclude("upgrade");
+    s.set({ declaredTopics: [FENCED_TOPIC] });
+    s.programs.push({ kind: "fenced-writer", atMs: 0, ...s.spread(5) });
   },
 
   "single-records"(s) {

@@ -25,6 +25,22 @@ const TIMEOUT_MS = 2500;
 /** The program goes on without the responses after this time. */
 const WAIT_MS = 150;
 
+/** A tool that knows nothing yet. `id` is its number in the history. */
+export function toolOf(environment: Environment, id: number, served: ServedRecords): Tool {
+  const [{ prng }, name] = [environment, `tool-${id}`];
+  const producer = { producerId: 1, producerEpoch: 0 };
+  return {
+    ...{ prng, name, producer, topicId: NO_UUID, leaderEpoch: -1 },
+    reads: { topic: name, group: name, id: name },
+    marker: { ...producer, topics: [{ name, partitionIndexes: [0] }] },
+    newSend: (partition) => {
+      // The tool relies on no earlier offset or sequence, so a restored cluster may serve it.
+      environment.context.history.beginAnew(id);
+      return new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 });
+    },
+  };
+}
+
 export class KafkaAdmin {
   readonly #environment: Environment;
   readonly #planned: ProgramOf<"kafka-admin">;
@@ -40,20 +56,9 @@ export class KafkaAdmin {
     id: number,
     served: ServedRecords,
   ) {
-    const [{ prng }, name] = [environment, `tool-${id}`];
-    const producer = { producerId: 1, producerEpoch: 0 };
     this.#environment = environment;
     this.#planned = planned;
-    this.#tool = {
-      ...{ prng, name, producer, topicId: NO_UUID, leaderEpoch: -1 },
-      reads: { topic: name, group: name, id: name },
-      marker: { ...producer, topics: [{ name, partitionIndexes: [0] }] },
-      newSend: (partition) => {
-        // The tool relies on no earlier offset or sequence, so a restored cluster may serve it.
-        environment.context.history.beginAnew(id);
-        return new Send(environment, served, id, { topic: name, partition, count: 2, bytes: 16 });
-      },
-    };
+    this.#tool = toolOf(environment, id, served);
   }
 
   async run(): Promise<void> {

@@ -2,6 +2,7 @@
 // random places. The connection may break at any time, also after the broker has acted.
 
 import type { Connection as BrokerSide } from "../../../src/api/kafka/broker/connection.ts";
+import type { Listener } from "../../../src/api/kafka/broker/listener.ts";
 import {
   decodeResponse,
   encodeRequest,
@@ -44,7 +45,12 @@ export class KafkaSocket {
   readonly #waiting: ((response: unknown) => void)[] = [];
   #correlationId = 0;
 
-  constructor(service: NodeService, parts: ChannelParts, observers?: Observers) {
+  constructor(
+    service: NodeService,
+    parts: ChannelParts,
+    observers?: Observers,
+    listener?: Listener,
+  ) {
     const { prng, loop, context } = parts;
     this.#parts = parts;
     this.#arrived = (asked) => observers?.notify("kafkaAsked", service.computer, asked);
@@ -66,6 +72,7 @@ export class KafkaSocket {
         setPaused: () => undefined,
         close: () => this.#wire.send("client", () => this.close()),
       },
+      listener,
     );
   }
 

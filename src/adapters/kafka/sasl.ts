@@ -35,6 +35,7 @@ export class Sasl implements Passwords {
   readonly #users: () => Users;
   readonly #isRole: (name: string) => boolean;
   readonly #lease: RightsLease | undefined;
+  readonly #wait: (ms: number) => Promise<void>;
   readonly #secret = randomBytes(32);
   readonly #hashesSecret = randomBytes(32);
   /** The last right password of each user, as a key of `#hashes`. Wrong ones never displace it. */
@@ -46,7 +47,13 @@ export class Sasl implements Passwords {
   readonly #hashes = new Map<string, Promise<Credential>>();
 
   /** `users` are those of the file. They hide the users of the log, which `lease` has. */
-  constructor(users: () => Users, isRole: (name: string) => boolean, lease?: RightsLease) {
+  constructor(
+    users: () => Users,
+    isRole: (name: string) => boolean,
+    lease?: RightsLease,
+    wait: (ms: number) => Promise<void> = sleep,
+  ) {
+    this.#wait = wait;
     this.#lease = lease;
     this.#isRole = isRole;
     this.#users = users;
@@ -97,10 +104,15 @@ export class Sasl implements Passwords {
 
   /** Clients take a refusal as final, so it must not come from users that were out of date. */
   #confirmed(step: SaslStep, version: unknown): SaslStep | Promise<SaslStep> {
-    if (step.kind !== "refused" || this.#lease === undefined) return delayRefusal(step);
-    return Promise.all([this.#lease.knowsAllUsers(), delayRefusal(step)]).then(([isCurrent]) =>
-      isCurrent && version === this.#version ? step : { kind: "busy", isBehind: true },
+    if (step.kind !== "refused" || this.#lease === undefined) return this.#delayRefusal(step);
+    return Promise.all([this.#lease.knowsAllUsers(), this.#delayRefusal(step)]).then(
+      ([isCurrent]) =>
+        isCurrent && version === this.#version ? step : { kind: "busy", isBehind: true },
     );
+  }
+
+  #delayRefusal(step: SaslStep): SaslStep | Promise<SaslStep> {
+    return step.kind === "refused" ? this.#wait(REFUSAL_DELAY_MS).then(() => step) : step;
   }
 
   #find(user: string): Credentials | undefined {
@@ -112,7 +124,7 @@ export class Sasl implements Passwords {
   #plain(message: string, host: string): SaslStep | Promise<SaslStep> {
     const [actsAs, user, password, ...rest] = message.split("\0");
     if (!user || !password || rest.length > 0 || (actsAs !== "" && actsAs !== user))
-      return delayRefusal(MALFORMED);
+      return this.#delayRefusal(MALFORMED);
     return this.verify(user, password, host);
   }
 
@@ -160,10 +172,6 @@ export class Sasl implements Passwords {
     const key = randomBytes(keyBytes);
     return { iterations: ITERATIONS, salt, storedKey: key, serverKey: key };
   }
-}
-
-function delayRefusal(step: SaslStep): SaslStep | Promise<SaslStep> {
-  return step.kind === "refused" ? sleep(REFUSAL_DELAY_MS, step) : step;
 }
 
 /** A full map forgets the entry that was set longest ago. */

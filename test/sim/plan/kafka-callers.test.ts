@@ -35,8 +35,11 @@ const SCENARIO = new URL(
   import.meta.url,
 );
 
-/** The APIs without a simulated caller, by reason. */
-const NOT_CALLED = {
+/**
+ * The APIs without a rule in sim/checks/kafka, by reason. The programs kafka-operator and kafka-logins
+ * call these, and check the responses themselves.
+ */
+const WITHOUT_RULE = {
   "the response does not depend on the state of the cluster": [
     ...["DescribeClientQuotas", "AlterClientQuotas"],
     ...["CreateDelegationToken", "RenewDelegationToken", "ExpireDelegationToken"],
@@ -66,7 +69,7 @@ test("each handler has a simulated caller and a rule for its responses, or a rea
   expect(report.violation).toBeNull();
   const namesOf = (apis: Iterable<Api>) => [...apis].map(({ name }) => name).sort();
   const uncalled = HANDLERS.map(({ api }) => api).filter((api) => !called.has(api));
-  expect(namesOf(uncalled)).toEqual(Object.values(NOT_CALLED).flat().sort());
+  expect(namesOf(uncalled)).toEqual(Object.values(WITHOUT_RULE).flat().sort());
   expect(namesOf(RULES.keys())).toEqual(namesOf(called.keys()));
   const inOneVersion = [...called].filter(
     ([{ versions }, used]) => used.size === 1 && versions[1] - versions[0] > 2,

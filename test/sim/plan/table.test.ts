@@ -72,6 +72,15 @@ test("most default seeds have topics, and most have the client library", () => {
   expect(kinds.filter(({ size }) => size >= 3).length).toBeGreaterThan(100);
 });
 
+test("default seeds have what users run: Kafka's groups, and gossip", () => {
+  const plans = plansOf("quick", 200);
+  const percentWith = (has: (plan: Plan) => unknown) => plans.filter(has).length / 2;
+  expect(
+    percentWith(({ programs }) => programs?.some(({ kind }) => kind === "kafka-group")),
+  ).toBeGreaterThan(15);
+  expect(percentWith(({ discovery }) => discovery)).toBeGreaterThan(2);
+});
+
 test("a row changes only the plans that have it", () => {
   const before = plansOf("quick", 40);
   const { clog } = FAULTS;
