@@ -49,6 +49,14 @@ describe("limits", () => {
     expect(unpackedWith({ "memory-bytes": "128M" })).toBe(4);
   });
 
+  test("of a message size the reserve, whichever setting raises them", () => {
+    const reservedMibWith = (flags: Record<string, unknown>) =>
+      Number(nodeOptionsOf(load(flags)).reserveEntriesBytes) / 2 ** 20;
+    expect(reservedMibWith({})).toBe(8);
+    expect(reservedMibWith({ "record-bytes-max": "16M" })).toBe(34);
+    expect(reservedMibWith({ "topic-message-bytes": "50M" })).toBe(102);
+  });
+
   test("that are not given have their defaults", () => {
     expect(load({}).limits).toEqual(DEFAULT_LIMITS);
   });
