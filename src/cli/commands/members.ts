@@ -112,7 +112,11 @@ function addRestartChecks(admin: Command): void {
   adderTo(admin)("can-stop <NAME>", safe, "can-stop n1").action(async (name, flags) =>
     (await module()).runCanStop(name, flags),
   );
-  adderTo(admin)("wait [NAME]", "Wait until a member has caught up. Without NAME, all must.", "wait n1")
+  adderTo(admin)(
+    "wait [NAME]",
+    "Wait until a member has caught up. Without NAME, all must.",
+    "wait n1",
+  )
     .option("--timeout <TIME>", "fail after this time [10m]")
     .action(async (name, flags) => (await module()).runWait(name, flags));
 }

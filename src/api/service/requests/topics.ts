@@ -5,9 +5,9 @@ import type { Fault } from "../../../core/base/faults.ts";
 import type { Offset, WallMs } from "../../../core/base/ids.ts";
 import { shownSettingsOf, withImpliedOffload } from "../../../core/entries/offload-settings.ts";
 import {
+  CLUSTER_DEFAULT,
   kafkaBytesMaxOf,
   messageLimitOf,
-  CLUSTER_DEFAULT,
   NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
   type PartitionInfo,
