@@ -23,7 +23,12 @@ interface Rule {
 }
 
 function isLocalBackup({ name, args, values }: Call): boolean {
-  const flag = { backup: "to", "backup restore-topic": "from", recover: "backup" }[name];
+  const flag = {
+    backup: "to",
+    init: "backupTo",
+    "backup restore-topic": "from",
+    recover: "backup",
+  }[name];
   const place = flag === undefined ? args[0] : values[flag];
   return typeof place === "string" && !isBucketAddress(place);
 }

@@ -30,7 +30,9 @@ test("wrong input writes nothing", async () => {
 });
 
 test("a cluster is created, grown and renewed, and keeps its secrets and its edits", async () => {
-  const created = await init("n1=10.0.0.1 --retention 7d --backup-to s3://vault/cairn");
+  const created = await init(
+    "n1=10.0.0.1 --retention 7d --backup-to s3://vault/cairn --s3-endpoint http://10.0.0.9:9000",
+  );
   expect(created.stdout).toContain("tar -xf NAME.tar -C /etc");
   const [secrets, first] = [read(...SECRETS), read("certs/n1.pem")];
   for (const file of [...SECRETS, "n1.tar"]) expect(statSync(at(file)).mode & 0o077, file).toBe(0);
