@@ -63,7 +63,7 @@ export interface AssemblyParts {
   readonly measured: (disk: Disk) => Disk;
   /** Creates the recorder of every turn. Null for none. */
   readonly recorder: ((options: NodeOptions, seed: string) => Recorder) | null;
-  /** For tests: wraps the links to peers, and replaces options that have no setting. */
+  /** For tests and trials: wraps the links to peers, and replaces options that have no setting. */
   readonly network?: (links: Network) => Network;
   readonly overrides?: Partial<NodeOptions>;
 }

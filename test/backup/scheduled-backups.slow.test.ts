@@ -308,3 +308,35 @@ test("a cluster keeps its folder when the first cluster's backups are deleted", 
     /another path/,
   );
 });
+
+test("a drill that had the mark for a while is not taken for the past", async () => {
+  const production = start("n1");
+  await runFor(HOUR_MS, production);
+  const drillMs = store.nowMs + MINUTE_MS;
+  await runFor(2 * HOUR_MS, startRestored("a", "stated"));
+  await new BackupPath(store, null).promote({ founding: first.founding, sinceMs: store.nowMs });
+  await runFor(2 * HOUR_MS, production);
+  expect([await restored(), await restored(drillMs)]).toEqual([first.founding, first.founding]);
+});
+
+test("a trial without backups passes no mark on to its recovery", async () => {
+  await runFor(HOUR_MS, start("n1"));
+  await runFor(
+    HOUR_MS,
+    startRestored("b", { heirOf: "a".repeat(14) + first.founding.slice(0, 18) }),
+  );
+  expect(await new BackupPath(store, null).production()).toBe(first.founding);
+});
+
+test("after a disk was rolled back, the schedule holds, and a restore does not take the longer log unasked", async () => {
+  first.entries.splice(3);
+  const node = start("n1");
+  await runFor(MINUTE_MS, node);
+  first.entries.splice(2);
+  await runFor(3 * HOUR_MS, node);
+  expect(said(node)).toEqual(Array(4).fill("backup-stored"));
+  await expect(restored()).rejects.toThrow(/rolled back.*0003-.*0002-/s);
+  first.append(2);
+  await runFor(2 * HOUR_MS, node);
+  expect(await restored()).toBe(first.founding);
+});

@@ -52,7 +52,7 @@ function lose(machine: Machine): void {
 async function copyTopicBack(run: (...blocks: string[]) => Promise<string>): Promise<void> {
   const [restore = ""] = blocksOf("A topic was deleted", RUNBOOKS);
   const accident = "before=$(date -u +%FT%T.%3NZ); cairn topics delete orders --yes";
-  const atThatTime = restore.replace("10m", '"$before"');
+  const atThatTime = restore.replace("2026-01-31T12:00:00Z", '"$before"');
   const records = () => run("cairn consume --topic orders | sort");
   // The members free the space of the only topic at once.
   await run(accident, "sleep 10", atThatTime);

@@ -44,6 +44,22 @@ export async function listAll(store: ObjectStore, prefix: string): Promise<Store
   return all;
 }
 
+/**
+ * The latest backup that has a shorter log than the newest, although it began after that one was
+ * complete. The node's disk was then rolled back. `backups` is the result of `BackupBucket.backups`.
+ */
+export function afterRollback(backups: readonly ListedBackup[]): ListedBackup | null {
+  const newest = backups.at(-1);
+  if (newest === undefined) return null;
+  const later = backups
+    .filter(
+      ({ lastIndex, writtenMs }) => lastIndex < newest.lastIndex && writtenMs > newest.writtenMs,
+    )
+    .flatMap((backup) => listedBackup({ ...backup, bytes: 0 }) ?? [])
+    .filter(({ timeMs }) => timeMs > Math.max(newest.writtenMs, newest.timeMs));
+  return later.sort((a, b) => a.writtenMs - b.writtenMs).at(-1) ?? null;
+}
+
 export class BackupBucket {
   readonly store: ObjectStore;
   readonly keys: BackupKeys | null;

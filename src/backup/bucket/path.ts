@@ -11,7 +11,7 @@ import type { ObjectStore, StoredObject } from "../../adapters/object-store/obje
 import { Subfolder } from "../../adapters/object-store/subfolder.ts";
 import { Failure } from "../../core/base/failure.ts";
 import { sharesAncestor } from "../../core/entries/founding.ts";
-import { BackupBucket, listAll } from "./bucket.ts";
+import { afterRollback, BackupBucket, listAll } from "./bucket.ts";
 import type { BackupKeys } from "./keys.ts";
 import {
   CLUSTERS_PREFIX,
@@ -28,6 +28,8 @@ export interface ClusterBackups {
   readonly bucket: BackupBucket;
   readonly oldest: ListedBackup;
   readonly newest: ListedBackup;
+  /** See `afterRollback`. */
+  readonly rolledBack: ListedBackup | null;
 }
 
 export interface ChosenCluster {
@@ -38,6 +40,8 @@ export interface ChosenCluster {
 
 /** The path has the backups of a cluster from which this one does not descend. */
 export class PathTaken extends Failure {}
+
+const CHOOSE = "give the address of the backup that you want instead of the path";
 
 export class BackupPath {
   /** The backups of the first cluster. */
@@ -87,7 +91,7 @@ export class BackupPath {
       return false;
     const production = await this.production();
     if (production === founding || !(await this.#hasBackups(founding))) return false;
-    if (heirOf !== null && heirOf !== production && (await this.#hasBackups(heirOf))) return false;
+    if (heirOf !== null && heirOf !== production) return false;
     await this.promote(successor);
     return true;
   }
@@ -102,7 +106,7 @@ export class BackupPath {
       if (oldest === undefined || newest === undefined) continue;
       // A corrupt cluster.json must not stand in the way of a restore.
       const founding = id ?? (await bucket.cluster().catch(nullIfCorrupt))?.founding ?? "unknown";
-      found.push({ founding, bucket, oldest, newest });
+      found.push({ founding, bucket, oldest, newest, rolledBack: afterRollback(backups) });
     }
     return found.sort((a, b) => a.oldest.writtenMs - b.oldest.writtenMs);
   }
@@ -115,16 +119,28 @@ export class BackupPath {
     const all = await this.clusters();
     const successors = await this.#successors();
     if (all.length === 0 && successors.length === 0) return { bucket: this.first, others: [] };
-    const line = [
-      { cluster: all.find(({ bucket }) => bucket === this.first), sinceMs: 0 },
-      ...successors.map(({ founding, sinceMs }) => {
-        return { cluster: all.find((each) => each.founding === founding), sinceMs };
-      }),
-    ];
+    const line = [{ cluster: all.find(({ bucket }) => bucket === this.first), sinceMs: 0 }];
+    for (const { founding, sinceMs } of successors) {
+      const cluster = all.find((each) => each.founding === founding);
+      // If a cluster has got the mark back, those in between were trials.
+      const earlier =
+        cluster === undefined ? -1 : line.findIndex((each) => each.cluster === cluster);
+      if (earlier === -1) line.push({ cluster, sinceMs });
+      else line.splice(earlier + 1);
+    }
     const production = line.at(-1)?.cluster;
     const newestMs = production?.newest.writtenMs ?? 0;
     if (production === undefined || all.some(({ newest }) => newest.writtenMs > newestMs))
       throw new Failure(this.#describeChoice(all, production), "bad-input");
+    if (production.rolledBack !== null) {
+      const lines = [
+        `${this.name}: a later backup has a shorter log than an earlier one, as after a disk was rolled back`,
+        describeNewest(production),
+        describeNewest({ ...production, newest: production.rolledBack }),
+        CHOOSE,
+      ];
+      throw new Failure(lines, "bad-input");
+    }
     const others = all.filter(
       (each) => each !== production && each.newest.writtenMs >= production.oldest.writtenMs,
     );
@@ -144,7 +160,7 @@ export class BackupPath {
     return [
       `${this.name}: ${what}`,
       ...all.map((each) => describeNewest(each, each === production)),
-      "give the address of the backup that you want instead of the path",
+      CHOOSE,
     ];
   }
 

@@ -4,7 +4,7 @@
 
 import { describeError } from "../../core/base/failure.ts";
 import type { Notice } from "../../core/base/notice.ts";
-import type { BackupBucket } from "./bucket.ts";
+import { afterRollback, type BackupBucket } from "./bucket.ts";
 import type { Successor } from "./manifest.ts";
 import type { BackupPath } from "./path.ts";
 import type { TakenBackup } from "./upload.ts";
@@ -119,7 +119,8 @@ export class ScheduledBackups {
     if (backups.length > 0) await this.#promote();
     if (backups.length > 0 && Math.abs(nowMs - this.#demandedMs) >= DEMAND_EVERY_MS)
       await this.#demand(nowMs);
-    this.#newestMs = backups.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
+    const inOrder = [...backups, afterRollback(backups) ?? []].flat();
+    this.#newestMs = inOrder.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
     const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
     if (dueInMs > 0) return dueInMs;
     const { node, atMs } = runningOf(await bucket.store.get(RUNNING_KEY));

@@ -108,7 +108,7 @@ export function addUpgrade(root: Command): void {
 
 function addRestartChecks(admin: Command): void {
   const module = () => import("../restarts.ts");
-  const safe = "Check that a member may stop now. The exit code is 1 if it is not.";
+  const safe = "Check that a member may stop now. Otherwise the exit code is 1.";
   adderTo(admin)("can-stop <NAME>", safe, "can-stop n1").action(async (name, flags) =>
     (await module()).runCanStop(name, flags),
   );

@@ -104,7 +104,7 @@ export async function backUpToBucket(
 }
 
 const NOT_PRODUCTION =
-  "warning: this path marks another cluster as production; if this one replaces it, repeat the command with --production";
+  "warning: this path marks another cluster as production; if this one replaces it, run `cairn backup --production`";
 
 /** Null if it is not known. The backup itself checks that its folder is this cluster's. */
 async function foundingOf(client: CairnClient): Promise<string | null> {

@@ -61,12 +61,13 @@ export async function runRestoreTopic(
       const restored = await restoreWith(name, trial, from, until);
       return trial.serve(restored, async (source) => {
         await source.checkTail();
-        const topic = await source
-          .describeTopic(name, { sizes: true })
-          .catch(nullIf("unknown-topic"));
+        const topic = await source.describeTopic(name).catch(nullIf("unknown-topic"));
         if (topic === null) throw await absenceOf(name, source, until);
         const partial = `the topic ${into} is incomplete: delete it, and repeat the command`;
-        await target.createTopic(into, { partitions: topic.partitions.length, ...firstOf(topic) });
+        await target.createTopic(into, {
+          partitions: topic.partitions.length,
+          settings: { ...topic.settings, ...KEEP_ALL },
+        });
         trial.interruption = `interrupted; ${partial}`;
         return copy(source, topic, target, into).catch((error: unknown) => {
           throw new CommandError([describeError(error), partial]);
@@ -75,7 +76,8 @@ export async function runRestoreTopic(
     });
   });
   await printResult(flags, { topic: into, records, until }, [
-    `the topic ${into} has the ${counted(records, "record")} of ${name}, at new offsets`,
+    `the topic ${into} has the ${counted(records, "record")} that ${name} had at ${until}, at new offsets`,
+    "records that were appended after that time are not in it",
     "its groups have no offsets in it; before you start their programs, choose where each continues:",
     `  ${hintOf("groups reset GROUP", flags)} --topic ${quoted(into)} --to begin`,
   ]);
@@ -129,21 +131,6 @@ async function absenceOf(name: string, source: CairnClient, until: string): Prom
   ]);
 }
 
-/** The settings during the copy. A retention that followed the cluster's goes on doing so. */
-function firstOf(topic: TopicDescription): { readonly settings: TopicDescription["settings"] } {
-  return { settings: withoutInherited(topic, { ...topic.settings, ...KEEP_ALL }) };
-}
-
-function withoutInherited(
-  { followsRetentionMs, followsRetentionBytes }: TopicDescription,
-  given: TopicDescription["settings"],
-): TopicDescription["settings"] {
-  const settings = { ...given };
-  if (followsRetentionMs === true) delete settings.retentionMs;
-  if (followsRetentionBytes === true) delete settings.retentionBytes;
-  return settings;
-}
-
 /** Each record keeps its partition, its order and its time. Returns their number. */
 async function copy(
   source: CairnClient,
@@ -155,7 +142,7 @@ async function copy(
   let count = 0;
   try {
     for (const partition of topic.partitions.keys()) {
-      const records = source.topic(topic.name).read({ partition, ifTrimmed: "earliest" });
+      const records = source.topic(topic.name).read({ partition });
       for await (const batch of batchesOf(records, IDLE_MS)) {
         if (batch.length === 0) continue;
         const timed = batch.map((each) => ({
@@ -170,7 +157,8 @@ async function copy(
   } finally {
     progress.stop();
   }
+  // The retention of that time becomes the topic's own, because the cluster's may be the mistake.
   const settings = { ...KEEP_ALL, recordBytesMax: null, ...topic.settings };
-  await target.configureTopic(into, { settings: withoutInherited(topic, settings) });
+  await target.configureTopic(into, { settings });
   return count;
 }

@@ -1,5 +1,5 @@
 // Restores a backup into a temporary folder, and serves it from a node in this process. The node has no
-// backup-to, its object store refuses writes, and only this process has a certificate for it.
+// backup-to, applies no retention, cannot write to its object store, and only this process has a certificate for it.
 
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -114,6 +114,7 @@ export class Trial {
       watchers: [],
       measured: (disk) => disk,
       recorder: null,
+      overrides: { ignoresRetention: true },
     });
     await node.listen();
     await node.servers.listen();

@@ -84,8 +84,7 @@ async function readAll(client: CairnClient): Promise<TopicFound[]> {
 }
 
 async function readTopic(client: CairnClient, found: TopicFound, read: () => void): Promise<void> {
-  // The copy applies the retention, as production has meanwhile.
-  const records = client.topic(found.name).read({ ifTrimmed: "earliest" });
+  const records = client.topic(found.name).read();
   try {
     for await (const { key, value, timestampMs } of records) {
       found.records++;

@@ -172,7 +172,7 @@ function buildSettings(context: NodeContext, links: Links) {
     replica,
     clocks,
     notice,
-    () => firstSettings.isChanging,
+    () => firstSettings.isChanging || context.options.ignoresRetention === true,
   );
   return {
     settingDuties: [voters, firstSettings, new ObjectKeep(context, voters)],

@@ -124,6 +124,8 @@ export interface NodeOptions
   readonly followsSettings?: boolean;
   /** How long this node's backups need an offloaded object after it has expired. See duties/object-keep.ts. */
   readonly backupNeedMs?: number;
+  /** For a temporary copy of a backup, which must keep the records that have expired since. */
+  readonly ignoresRetention?: boolean;
   /** See duties/declared-topics.ts. */
   readonly declaredTopics?: readonly DeclaredTopic[];
   /** Whether the leader replaces a member that lost its disk by the new instance at its address. */

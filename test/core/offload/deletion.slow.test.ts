@@ -254,3 +254,13 @@ test("objects expire and uploads go on although all objects are archived", () =>
   cluster.until(() => cluster.partition("t").startOffset === 60);
   expect(cluster.offsets("t")).toEqual(range(60, 80));
 });
+
+test("the copy of a backup keeps local and offloaded records beyond their retention", () => {
+  const cluster = new Cluster(1, { ignoresRetention: true });
+  cluster.create("t", { retentionMs: 16_000 });
+  cluster.put("t", 60);
+  cluster.offloadAll("t");
+  cluster.put("t", 10);
+  cluster.wait(60_000);
+  expect(cluster.offsets("t")).toEqual(range(0, 70));
+});

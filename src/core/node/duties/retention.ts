@@ -38,7 +38,7 @@ export class Retention implements Duty {
   #limits: RetentionLimits;
   readonly #replica: Replica;
   readonly #clocks: Clocks;
-  readonly #awaitsSettings: () => boolean;
+  readonly #isPaused: () => boolean;
   readonly #ages: AgeGuard;
   readonly #sweep: TopicRetention;
   /** When to check the node's own limits next. */
@@ -56,9 +56,9 @@ export class Retention implements Duty {
     replica: Replica,
     clocks: Clocks,
     notice: ReportNotice,
-    awaitsSettings: () => boolean = () => false,
+    isPaused: () => boolean = () => false,
   ) {
-    this.#awaitsSettings = awaitsSettings;
+    this.#isPaused = isPaused;
     this.#agreedLimits = agreedLimits;
     this.#limits = agreedLimits();
     this.#replica = replica;
@@ -82,6 +82,7 @@ export class Retention implements Duty {
 
   /** Whether the clocks can be trusted to say that a record is older than `ageMsMax`. */
   mayUseAge(now: Instant, ageMsMax: number): boolean {
+    if (this.#isPaused()) return false;
     return this.#ages.areClocksCompared && this.#ages.holdOf(now, ageMsMax) === null;
   }
 
@@ -139,7 +140,7 @@ export class Retention implements Duty {
 
   advance(now: Instant): void {
     const { raft, state } = this.#replica;
-    const isLeader = raft?.role === "leader" && !this.#awaitsSettings();
+    const isLeader = raft?.role === "leader" && !this.#isPaused();
     if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
     this.#followLimits(now);
     // Limits may begin to apply only after a leap of the clocks.
