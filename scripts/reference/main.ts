@@ -75,6 +75,7 @@ function kafkaVariables(): Row[] {
     ],
     ["scripts, such as `HOSTNAME_COMMAND`", stops],
     ...FAMILIES.map(({ about, refusal }): Row => [about, refusal === null ? isLogged : stops]),
+    ["misspellings of the names above", stops],
     ["all others", isLogged],
   ];
 }

@@ -226,3 +226,10 @@ test("commands find the agent that their environment describes", () => {
   expect(flagsIn(secured)).toEqual({ addr: "a:1,b:2", certsDir: "/certs" });
   expect(flagsIn(secured, { certsDir: "mine" })).toEqual({ addr: "a:1,b:2" });
 });
+
+test("a misspelled variable stops the start, because it may be meant to keep records", () => {
+  const env = { KAFKA_LOG_RETENTON_HOURS: "-1", KAFKA_CFG_LOG_RETENTION_HOUR: "1000" };
+  expect(outcomeOf({ env })).toMatch(
+    /mean KAFKA_LOG_RETENTION_HOURS.*mean KAFKA_CFG_LOG_RETENTION_HOURS/s,
+  );
+});

@@ -11,6 +11,7 @@ import {
   FAMILIES,
   FIXED,
   itemsOf,
+  keyMeantBy,
   SECURITY_DROPPED,
   SETUPS_PAGE,
   VALUES,
@@ -155,7 +156,10 @@ function judgeUnread(translation: Translation): void {
     const fixed = Object.hasOwn(FIXED, key) ? FIXED[key] : undefined;
     const otherwise = fixed && `Cairn always acts as with ${fixed}; delete it to accept that`;
     const refusal = FAMILIES.find(({ keys }) => keys.test(key))?.refusal ?? otherwise;
-    if (refusal === undefined || value.toLowerCase() === fixed?.toLowerCase())
+    const meant = keyMeantBy(key);
+    if (meant !== null)
+      translation.stop(key, `Kafka has no such setting; did you mean ${name.replace(key, meant)}?`);
+    else if (refusal === undefined || value.toLowerCase() === fixed?.toLowerCase())
       meaningless.push(name);
     else translation.stop(key, refusal);
   }

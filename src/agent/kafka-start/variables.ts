@@ -2,6 +2,7 @@
 // `cairn kafka-start`, the warning of `cairn agent`, and the reference. A key is a name without
 // `KAFKA_` or Bitnami's `KAFKA_CFG_`.
 
+import { editDistance } from "../../core/base/edit-distance.ts";
 import { isKubernetesVariable } from "../config/kubernetes-variables.ts";
 import type { SettingName } from "../config/settings.ts";
 
@@ -139,6 +140,12 @@ export function controllersIn(environment: NodeJS.ProcessEnv): string[] {
 export function settingMeantBy(name: string): SettingName | null {
   const meant = keyOf(name.replace(/^CAIRN_(KAFKA_)?/, "KAFKA_"));
   return APPLIED.find(({ key }) => key === meant)?.setting ?? null;
+}
+
+/** The key of which an unknown one looks like a misspelling. Short keys resemble too many others. */
+export function keyMeantBy(unknown: string): string | null {
+  const keys = [...VALUES.map(({ key }) => key), "ADVERTISED_LISTENERS"];
+  return keys.find((key) => editDistance(unknown, key) <= 2) ?? null;
 }
 
 export function itemsOf(list = ""): string[] {

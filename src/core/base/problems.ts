@@ -281,7 +281,7 @@ export const AGENT_PROBLEMS = {
   ),
   "everyone-allowed": warning(
     "every client may read, change and delete everything",
-    "remove allow-everyone, unless this is for development",
+    "unless this is for development, remove allow-everyone, or run `cairn agent` instead of kafka-start",
   ),
   "no-transport-security": warning(
     "without certificates no client of gRPC or REST can prove who it is, and every call is refused",

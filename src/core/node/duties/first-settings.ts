@@ -67,9 +67,22 @@ export class FirstSettings implements Duty {
     if (due.length === 0 || replica.state.latestFeatureLevel < AGEING_LEVEL) return;
     this.#retryAt = after(now, options.electionTimeoutMax);
     output.notice("info", "settings-proposed", { settings: due.map(describe).join(" ") });
+    if (this.#follows && replica.state.topics.hasCreated) this.#warnOfDeletions(due);
     const notes = this.#follows ? due.map(([name, value]) => [givenName(name), value]) : [];
     const changes = Object.fromEntries([...due, ...notes]);
     replica.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs), () => undefined);
+  }
+
+  #warnOfDeletions(changes: readonly Change[]): void {
+    const { replica, output } = this.#context;
+    for (const change of changes) {
+      const [name, value] = change;
+      const before = replica.state.settings.latest[name];
+      const deleted = value !== null && value < before ? deletedBy(name, value) : null;
+      if (deleted === null) continue;
+      const why = `it was ${formatSetting(name, before)}, so this deletes ${deleted}`;
+      output.notice("warn", "setting-lowered", { setting: describe(change), why });
+    }
   }
 
   /** Whether a changed value is not in the log yet. Retention waits, because it may be longer. */
