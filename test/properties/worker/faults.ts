@@ -67,7 +67,7 @@ export const FAULTS: readonly (Edit & { readonly seed: number; readonly error: s
     seed: 0,
     error: "identity:",
     file: `${FOLDER}/dead-letters/replay.ts`,
-    find: 'parseRetryTopic(this.#to ?? "")',
+    find: 'parseRetryTopic(to ?? "")',
     replace: "null",
   },
 ];
