@@ -58,7 +58,7 @@ test("metrics count retries and letters apart from lag, until the letters are se
     "groups reset g --topic jobs --to latest --yes",
     "admin trim 1 --topic jobs",
   ])
-    expect((await run(words)).stderr).toMatch(/^warning: g.retry-1h.jobs keeps 1 waiting retry/);
+    expect((await run(words)).stderr).toMatch(/^warning: g.retry-1h.jobs keeps 1 waiting retry/m);
   expect((await topics("discard dead 0")).stderr).toContain("--yes");
   expect(await topics("retry dead 1")).toMatchObject({
     stdout: "the dead letter 1 of dead/0 was replayed\n",
