@@ -59,10 +59,12 @@ describe("the clock of a paused process", () => {
       clock.wakeAt(at);
     };
     clock.attach({ alarm: () => void received.push("alarm"), fellDue });
-    const at = inMillis(3);
+    // After an immediate the loop runs its timers next, and only then polls.
+    await new Promise(setImmediate);
+    const at = inMillis(200);
     clock.wakeAt(at);
     near[0]?.write("x");
-    pauseUntil(inMillis(8));
+    pauseUntil(inMillis(210));
     await until(() => received.includes("alarm"));
     expect(received).toEqual(["due", "first", "alarm"]);
   });
