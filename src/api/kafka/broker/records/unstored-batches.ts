@@ -33,7 +33,7 @@ export interface SentBatch {
   readonly isFirst: boolean;
   /** False if an earlier batch has timed out, so that this one must not be acknowledged yet. */
   stored(): boolean;
-  /** The producer is told that it may or may not be stored. */
+  /** Call it when the producer gets a timeout for this batch. */
   timedOut(): void;
 }
 
