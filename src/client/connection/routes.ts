@@ -24,6 +24,8 @@ export interface Route {
   timeoutFactor(): number;
 }
 
+type Rank = (address: string) => number;
+
 /** After a pause this long, another attempt is made only if ATTEMPT_MS are left for it. */
 const LONG_PAUSE_MS = 1000;
 const ATTEMPT_MS = 250;
@@ -39,7 +41,9 @@ export class Routes implements ClusterCheck {
   #addresses: string[];
   readonly #health = new AddressHealth();
   #leader: string | null = null;
+  /** Where the next rotation begins. */
   #turn = 0;
+  readonly #nextToRefresh = this.#rotation();
   #isClosed = false;
   /** Null before the first call, and again when no address has answered. */
   #checking: Promise<void> | null = null;
@@ -132,14 +136,15 @@ export class Routes implements ClusterCheck {
   toLeader(): Route {
     let tried: string | null = null;
     const failures = new Backoff();
+    const rotate = this.#rotation();
     let ignored = 0;
     return {
       next: () => {
         const isLost = this.#leader !== null && this.#identity.isForeign(this.#leader);
         if (isLost) this.#leader = null;
-        // Any reachable server names the leader, if there is one.
+        // A reachable member names the leader. If only removed ones are reachable, `refresh` finds others.
         const isReachable = (address: string) => (this.#health.isReachable(address) ? 1 : 0);
-        tried = this.#leader ?? this.#rotate(isReachable);
+        tried = this.#leader ?? rotate(isReachable);
         return this.#channel(tried);
       },
       timedOut: () => this.#avoid(tried),
@@ -191,13 +196,14 @@ export class Routes implements ClusterCheck {
   }
 
   /** To the servers with the highest rank in turn; after a failure to all. */
-  #toBest(rank: (address: string) => number): Route {
+  #toBest(rank: Rank): Route {
     let hasFailed = false;
     let tried: string | null = null;
     const failures = new Backoff();
+    const rotate = this.#rotation();
     return {
       next: () => {
-        tried = this.#rotate(hasFailed ? () => 0 : rank);
+        tried = rotate(hasFailed ? () => 0 : rank);
         return this.#channel(tried);
       },
       timedOut: () => this.#avoid(tried),
@@ -233,7 +239,7 @@ export class Routes implements ClusterCheck {
     const [begunMs, timeoutMs] = [performance.now(), this.#refreshTimeoutMs];
     for (let attempt = 0; attempt < this.#addresses.length && !this.#isClosed; attempt++) {
       try {
-        this.remember(await this.#channel(this.#rotate()).servers(timeoutMs));
+        this.remember(await this.#channel(this.#nextToRefresh()).servers(timeoutMs));
         break;
       } catch (error) {
         if (!(error instanceof CairnError)) throw error;
@@ -279,14 +285,26 @@ export class Routes implements ClusterCheck {
     this.#channels.clear();
   }
 
-  /** The next address of our cluster in turn, of those that answer and have the highest rank. */
-  #rotate(rank: (address: string) => number = () => 0): string {
+  /**
+   * Returns a function that picks the addresses in turn. Each rotation counts its own turns: two that
+   * alternated on one counter would each skip every second server, which may be the leader.
+   */
+  #rotation(): (rank?: Rank) => string {
+    let turn: number | null = null;
+    return (rank = () => 0) => {
+      turn = turn === null ? this.#turn++ : turn + 1;
+      return this.#pick(turn, rank);
+    };
+  }
+
+  /** An address of our cluster, of those that answer and have the highest rank. */
+  #pick(turn: number, rank: Rank): string {
     const ours = this.#addresses.filter((address) => !this.#identity.isForeign(address));
     const answering = ours.filter((address) => !this.#health.isDown(address));
     const known = answering.length > 0 ? answering : ours;
     const highest = Math.max(...known.map(rank));
     const choice = known.filter((address) => rank(address) === highest);
-    const address = choice[this.#turn++ % choice.length];
+    const address = choice[turn % choice.length];
     if (address !== undefined) return address;
     const what = "no address to connect to";
     throw this.#identity.replaced() ?? new CairnError("unreachable", what);
