@@ -222,7 +222,20 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
     retention,
     loaded: (now, partitions) => fetches.loaded(now, partitions),
   });
-  const appends = new Appends(options, replica, diskGuard, clocks, forwarding, expiry, offloading);
+  const declared = new DeclaredTopics(
+    context,
+    () => diskGuard.refusal() !== null || standing.withoutTopics().length > 0,
+  );
+  const appends = new Appends(
+    options,
+    replica,
+    diskGuard,
+    clocks,
+    forwarding,
+    expiry,
+    offloading,
+    declared,
+  );
   const { requestsWaitingMax } = options;
   const fetches: Fetches = new Fetches(
     replica,
@@ -235,11 +248,7 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const backups = new Backups(replica, output, options.backupTimeout);
   const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
-  const declared = new DeclaredTopics(
-    context,
-    () => diskGuard.refusal() !== null || standing.withoutTopics().length > 0,
-  );
-  const requests: Requests = new Requests({ replica, output, standing, declared, ...handlers });
+  const requests: Requests = new Requests({ replica, output, standing, ...handlers });
   return { requests, declared, ...handlers };
 }
 
@@ -298,7 +307,7 @@ function standingOf(
     raisingFault: (wanted) => level.validateRaising(wanted),
     featureFault: (needed) => level.validate(needed),
     withoutTopics() {
-      if (replica.state.latestFeatureLevel > 0) return [];
+      if (replica.state.latestFeatureLevel > 0 || replica.state.topics.isUsed) return [];
       const others = replica.state.membership.members.filter(({ id }) => id !== replica.self);
       return others.filter(({ id }) => !links.knowsTopics(id)).map(({ id }) => nameOf(id));
     },

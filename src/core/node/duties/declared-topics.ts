@@ -2,16 +2,24 @@
 // voter. In a larger cluster, a restart must not bring back a deleted topic. Topics that exist are
 // never changed.
 
+import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER } from "../../base/ids.ts";
 import { withDefaults } from "../../entries/cluster-settings.ts";
-import { controlDraft } from "../../entries/control.ts";
+import { controlDraft, makesRoom } from "../../entries/control.ts";
+import type { Draft } from "../../entries/entry.ts";
+import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { NodeContext } from "../context.ts";
 import type { DeclaredTopic } from "../protocol.ts";
 import type { Duty } from "./duties.ts";
 
 /** A follower waits this long for its topics. Its leader may have another list, and never create them. */
 const FOLLOWER_WAIT = millis(10_000);
+const CREATING: Fault = {
+  code: "overloaded",
+  what: "the leader creates the declared topics first",
+  retryAfterMs: 50,
+};
 
 /** Whether all topics that were ever created are declared, still exist, and have had no record. */
 export function hasOnlyDeclaredTopics({ options, replica }: NodeContext): boolean {
@@ -32,7 +40,8 @@ export class DeclaredTopics implements Duty {
   readonly #mustWait: () => boolean;
   /** The topics that this process may still have to create. */
   readonly #due: Set<DeclaredTopic>;
-  #proposed = 0;
+  /** Those that it has appended, and that are not committed yet. */
+  readonly #proposed = new Set<DeclaredTopic>();
   #waitsUntil: Instant = NEVER;
   #hasStartedAlone = false;
   #hasStartedEmpty = false;
@@ -47,10 +56,10 @@ export class DeclaredTopics implements Duty {
   /** A member that only restarts does not wait: in a rolling update, its leader has the old settings. */
   get awaitsTopics(): boolean {
     const isWaiting = this.#hasStartedAlone || this.#hasStartedEmpty;
-    if (this.#due.size === 0 || !isWaiting || !this.#mayCreate) return false;
+    if (this.#due.size + this.#proposed.size === 0 || !isWaiting || !this.#mayCreate) return false;
     if (this.#context.now() >= this.#waitsUntil) return false;
     const { topics } = this.#context.replica.state;
-    return [...this.#due].some(({ name }) => topics.get(name) === null);
+    return [...this.#due, ...this.#proposed].some(({ name }) => topics.get(name) === null);
   }
 
   get #isAlone(): boolean {
@@ -59,8 +68,12 @@ export class DeclaredTopics implements Duty {
     return voters.length === 1 && voters[0] === self;
   }
 
+  get #isStillAlone(): boolean {
+    return this.#hasStartedAlone && this.#isAlone;
+  }
+
   get #mayCreate(): boolean {
-    return (this.#hasStartedAlone && this.#isAlone) || hasOnlyDeclaredTopics(this.#context);
+    return this.#isStillAlone || hasOnlyDeclaredTopics(this.#context);
   }
 
   start(): void {
@@ -68,23 +81,50 @@ export class DeclaredTopics implements Duty {
     this.#hasStartedEmpty = this.#context.replica.isEmpty;
   }
 
-  /** Also called before a client's change of a topic, which could create one with other settings. */
   advance(now: Instant): void {
     if (this.deadline <= now) this.deadline = NEVER;
-    if (this.#due.size === 0 || this.#proposed > 0) return;
-    const { replica, clocks } = this.#context;
+    if (this.#due.size === 0) return;
+    const { replica } = this.#context;
     replica.settleEvents();
     const isFollowing = replica.raft?.leader != null && replica.raft.role !== "leader";
     if (!isFollowing) this.#waitsUntil = NEVER;
     else if (this.#waitsUntil === NEVER) this.#waitsUntil = after(now, FOLLOWER_WAIT);
-    if (replica.raft?.role !== "leader" || this.deadline !== NEVER || clocks.mustWait(false))
-      return;
-    if (!this.#mayCreate) this.#due.clear();
-    else if (this.#mustWait()) this.#retryLater();
-    else for (const topic of this.#due) this.#create(now, topic);
+    if (replica.raft?.role === "leader" && this.deadline === NEVER) this.#createMissing(now);
   }
 
-  #create(now: Instant, topic: DeclaredTopic): void {
+  /**
+   * The leader calls this before it appends a client's entry to `topic`. Null if the entry may follow.
+   * It must not overtake a declared topic: it could take that name, or make the cluster count as used.
+   */
+  makeWay(now: Instant, draft: Draft, topic: string): Fault | null {
+    if (this.#due.size === 0) return null;
+    const isUse = draft.kind === "topic" || (draft.kind === "records" && topic !== DEFAULT_TOPIC);
+    if (!isUse || this.#createMissing(now)) return null;
+    // A full disk may need this deletion, and a lone voter can still create its topics afterwards.
+    return this.#isStillAlone && makesRoom(draft) ? null : CREATING;
+  }
+
+  /** False if a topic has to wait. */
+  #createMissing(now: Instant): boolean {
+    const { replica, clocks } = this.#context;
+    const { topics, committed } = replica.state;
+    // Until a leader has committed an entry, another one may replace those that it has inherited.
+    const isFinal = this.#isStillAlone || committed.term === replica.raft?.term;
+    const mayCreate = this.#mayCreate;
+    const missing: DeclaredTopic[] = [];
+    for (const topic of this.#due) {
+      if (mayCreate && topics.latest(topic.name) === null) missing.push(topic);
+      else if (isFinal) this.#due.delete(topic);
+    }
+    if (missing.length === 0) return true;
+    if (clocks.mustWait(false)) return false;
+    if (!this.#mustWait() && missing.every((topic) => this.#create(now, topic))) return true;
+    this.#retryLater();
+    return false;
+  }
+
+  /** False if Raft takes no entry now. */
+  #create(now: Instant, topic: DeclaredTopic): boolean {
     const { replica, clocks, output } = this.#context;
     const { topics, settings, latestFeatureLevel: level } = replica.state;
     const change = withDefaults(
@@ -95,20 +135,22 @@ export class DeclaredTopics implements Duty {
     const refusal = topics.checkTopic(change, level);
     if (refusal !== null) {
       this.#due.delete(topic);
-      if (topics.latest(topic.name) === null)
-        output.notice("warn", "declared-topic-refused", {
-          topic: topic.name,
-          fault: JSON.stringify(refusal.fault),
-        });
-      return;
+      output.notice("warn", "declared-topic-refused", {
+        topic: topic.name,
+        fault: JSON.stringify(refusal.fault),
+      });
+      return true;
     }
-    this.#proposed++;
     replica.propose(now, controlDraft({ kind: "topic", change }, clocks.stamp(now)), ({ kind }) => {
-      this.#proposed--;
-      if (kind !== "committed") return this.#retryLater();
-      this.#due.delete(topic);
-      output.notice("info", "declared-topic-created", { topic: topic.name });
+      if (kind === "refused") return;
+      this.#proposed.delete(topic);
+      if (kind === "unknown") this.#due.add(topic);
+      else output.notice("info", "declared-topic-created", { topic: topic.name });
     });
+    if (topics.latest(topic.name) === null) return false;
+    this.#due.delete(topic);
+    this.#proposed.add(topic);
+    return true;
   }
 
   #retryLater(): void {

@@ -25,6 +25,7 @@ import type { AcceptedBatch } from "../../state/recent-batches.ts";
 import type { PlacedBatch } from "../../state/state.ts";
 import type { FoundPartition, TopicRefusal } from "../../state/topic-state.ts";
 import type { Clocks } from "../duties/clocks.ts";
+import type { DeclaredTopics } from "../duties/declared-topics.ts";
 import type { DiskGuard } from "../duties/disk-guard.ts";
 import type { Expiry } from "../duties/expiry.ts";
 import type { Offloading } from "../offload/offloading.ts";
@@ -75,6 +76,7 @@ export class Appends {
   readonly #output: AnswerOutput;
   readonly #expiry: Pick<Expiry, "makeRoom">;
   readonly #offloading: Pick<Offloading, "refusalFor">;
+  readonly #declared: Pick<DeclaredTopics, "makeWay">;
 
   constructor(
     options: NodeOptions,
@@ -84,7 +86,9 @@ export class Appends {
     output: AnswerOutput,
     expiry: Pick<Expiry, "makeRoom">,
     offloading: Pick<Offloading, "refusalFor">,
+    declared: Pick<DeclaredTopics, "makeWay">,
   ) {
+    this.#declared = declared;
     this.#offloading = offloading;
     this.#expiry = expiry;
     this.#output = output;
@@ -146,6 +150,11 @@ export class Appends {
     const found = replica.state.topics.lastPartition(topic, request);
     if ("fault" in found) {
       this.#refuseAsLeader(now, requestId, found, notLeader);
+      return;
+    }
+    const early = this.#declared.makeWay(now, draft, topic.name);
+    if (early !== null) {
+      this.refuse(requestId, early);
       return;
     }
     const { id, ordinal, localStart, endOffset } = found;

@@ -109,8 +109,7 @@ export class ConsumerGroups {
 
   #refusalOfMember(now: Instant, request: GroupRequest): Fault | null {
     const { kind, group } = request;
-    const { topics } = this.#replica.state;
-    const nodes = topics.isUsed ? "" : this.#peers.withoutTopics().join(", ");
+    const nodes = this.#peers.withoutTopics().join(", ");
     if (nodes !== "") return { code: "topics-unsupported", nodes };
     const isKafka = kind === "classic-join" || kind === "consumer-heartbeat";
     const tooOld = isKafka ? this.#peers.featureFault(KAFKA_LEVEL) : null;

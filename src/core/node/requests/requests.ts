@@ -17,7 +17,6 @@ import type { Draft, EntryHead } from "../../entries/entry.ts";
 import { startsOffloading } from "../../entries/offload-settings.ts";
 import { hasKafkaSettings } from "../../entries/topics.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
-import type { DeclaredTopics } from "../duties/declared-topics.ts";
 import type { Duty } from "../duties/duties.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
@@ -52,7 +51,6 @@ export interface RequestParts {
   readonly admin: Administration;
   readonly groups: ConsumerGroups;
   readonly offloading: Offloading;
-  readonly declared: DeclaredTopics;
   readonly output: OutputDraft;
   readonly standing: Standing;
 }
@@ -64,7 +62,7 @@ export interface Standing {
   /** Like `notServing`, for reads of committed records, which a node with a failed disk still serves. */
   notReading(): Fault | null;
   notLeader(): Fault;
-  /** COMPAT 0.1a: other members that have no link, or do not know topics. */
+  /** COMPAT 0.1a: before the first topic, other members that have no link, or do not know topics. */
   withoutTopics(): readonly NodeId[];
   /** Why the leader cannot append an entry that needs this feature level; null if it can. */
   featureFault(level: number): Fault | null;
@@ -208,7 +206,6 @@ export class Requests implements Duty {
       appends.refuse(given.requestId, fault);
       return;
     }
-    if (given.draft.kind === "topic") this.#parts.declared.advance(now);
     const request = given.draft.kind === "topic" ? this.#withDefaults(given) : given;
     if (!forwarding.maybeForward(now, request)) appends.request(now, request, this.#notLeader);
   }
@@ -252,7 +249,7 @@ export class Requests implements Duty {
     if (control?.kind !== "topic" && control?.kind !== "group") return null;
     // COMPAT 0.1a: it refuses a log with topics. So the first topic is refused until every member
     // has reported that it can read one.
-    const nodes = replica.state.topics.isUsed ? [] : standing.withoutTopics();
+    const nodes = standing.withoutTopics();
     if (nodes.length > 0) return { code: "topics-unsupported", nodes: nodes.join(", ") };
     if (control.kind === "topic" && hasKafkaSettings(control.change))
       return standing.featureFault(KAFKA_LEVEL);

@@ -54,6 +54,7 @@ function leaderWith(full: Fault | null, startOffset = 0) {
     output,
     { makeRoom: () => false },
     { refusalFor: () => null },
+    { makeWay: () => null },
   );
   const request = (requestId: number, draft: Draft, place = {}) => {
     const append = { kind: "append", requestId: requestId as RequestId, draft } as const;
