@@ -1,9 +1,8 @@
 // Runs a user's state machine on the nodes of a run with a program. A short test writes too little
 // for a checkpoint, so some nodes restore their machine from its snapshot after each entry. All nodes
-// must still have the same snapshot after the same records, although their clocks show different years.
+// must still have the same snapshot after the same records.
 
 import { type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
-import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
 import {
   checkBytes,
@@ -15,6 +14,13 @@ import type { Place } from "../../../src/core/state/topic-state.ts";
 import type { OwnMachine } from "../../observe/machine-watch.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Until } from "../../scripts/waits.ts";
+import {
+  type Applied,
+  CLOCK_ADVICE,
+  type ClockVerdict,
+  MachineClock,
+  sampleOf,
+} from "./machine-clock.ts";
 
 export interface MachineOptions<M extends StateMachine = StateMachine> {
   /** Makes an empty state machine. Every node runs one, and runs take and restore its snapshots. */
@@ -30,91 +36,61 @@ export const MACHINE_PROPERTY = "machine-invariant";
 /** PERF: a snapshot takes longer as the state grows. After this index, only some entries get one. */
 const DENSE_INDEX_MAX = 256;
 const SPARSE_STEP = 16;
-const SHOWN_BYTES = 300;
-/** The clock of each life of a node is this far ahead of the last: all fields of a date differ. */
-const CLOCK_STEP_MS = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 123;
-
-export const CLOCK_ADVICE =
-  "A real node may apply an entry years later, so take the time from `head.timestamp`.";
-
-/** Moves the program's clocks while a machine's code runs. */
-class MachineClock {
-  wasRead = false;
-  #aheadMs: number | null = null;
-
-  /** Call it whenever somebody reads a clock. */
-  readAheadMs(): number {
-    this.wasRead ||= this.#aheadMs !== null;
-    return this.#aheadMs ?? 0;
-  }
-
-  run<Result>(aheadMs: number, task: () => Result): Result {
-    const before = this.#aheadMs;
-    this.#aheadMs = aheadMs;
-    try {
-      return task();
-    } finally {
-      this.#aheadMs = before;
-    }
-  }
-}
-
-type WithClock = <Result>(task: () => Result) => Result;
 
 /** A node that restarts restores into a new machine, and one that has fallen behind into a used one. */
 type Restoring = "never" | "into a new machine" | "into a used machine";
 
-type Compare = (records: string, history: string, snapshot: Uint8Array) => void;
+/** What the machines of a run share. */
+interface Shared {
+  readonly clock: MachineClock;
+  make(): StateMachine;
+  applied(call: Applied): void;
+  compare(records: string, history: string, snapshot: Uint8Array): void;
+}
 
 /** The machine of one life of a node. */
 class RestoringMachine implements StateMachine {
   readonly topics: readonly string[] | undefined;
   current: StateMachine;
-  readonly #make: () => StateMachine;
   readonly #restoring: Restoring;
-  readonly #compare: Compare;
-  readonly #withClock: WithClock;
+  readonly #shared: Shared;
   #previous: StateMachine | null = null;
   #history = "never restored";
   #hasApplied = false;
 
-  constructor(
-    make: () => StateMachine,
-    restoring: Restoring,
-    compare: Compare,
-    withClock: WithClock,
-  ) {
-    this.#make = () => withClock(make);
-    this.#withClock = withClock;
+  constructor(restoring: Restoring, shared: Shared) {
     this.#restoring = restoring;
-    this.#compare = compare;
-    this.current = this.#make();
+    this.#shared = shared;
+    this.current = shared.make();
     this.topics = this.current.topics;
   }
 
   apply(head: EntryHead, body: FrozenBytes, place?: Place): void {
-    checkNothing(this.#withClock(() => this.current.apply(head, body, place)));
-    if (this.#hasApplied && head.index > DENSE_INDEX_MAX && head.index % SPARSE_STEP !== 0) return;
-    this.#hasApplied = true;
+    const { clock, make, applied, compare } = this.#shared;
+    checkNothing(clock.run(() => this.current.apply(head, body, place)));
     const partition = `${place?.topic ?? "default"}/${place?.partition ?? 0}`;
     const records = `offset ${head.offset + head.count - 1} of ${partition} (entry ${head.index})`;
+    const isCompared = head.index <= DENSE_INDEX_MAX || head.index % SPARSE_STEP === 0;
+    applied({ args: [head, body, place], records, isCompared });
+    if (this.#hasApplied && !isCompared) return;
+    this.#hasApplied = true;
     const snapshot = this.snapshot();
-    this.#compare(records, this.#history, snapshot);
+    compare(records, this.#history, snapshot);
     if (this.#restoring === "never") return;
     const used = this.#restoring === "into a used machine" ? this.#previous : null;
     this.#previous = this.current;
-    this.current = used ?? this.#make();
+    this.current = used ?? make();
     this.restore(freeze(new Uint8Array(snapshot)));
     this.#history = `restored into a ${used === null ? "new" : "used"} machine`;
-    this.#compare(records, this.#history, this.snapshot());
+    compare(records, this.#history, this.snapshot());
   }
 
   snapshot(): Uint8Array {
-    return checkBytes(this.#withClock(() => this.current.snapshot()));
+    return checkBytes(this.#shared.clock.run(() => this.current.snapshot()));
   }
 
   restore(snapshot: FrozenBytes): void {
-    checkNothing(this.#withClock(() => this.current.restore(snapshot)));
+    checkNothing(this.#shared.clock.run(() => this.current.restore(snapshot)));
     this.#history = "restored from a checkpoint";
   }
 }
@@ -128,8 +104,9 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
   readonly #made = new WeakSet<StateMachine>();
   /** The first snapshot that any node had after these records. */
   readonly #known = new Map<string, { readonly crc: number; readonly line: string }>();
+  /** All that any node has applied, in the order of the log. */
+  readonly #log = new Map<string, Applied>();
   #difference: string | null = null;
-  #lives = 0;
 
   constructor(options: MachineOptions, nodes: number) {
     this.#options = options;
@@ -140,21 +117,22 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
     return this.#known.size > 0;
   }
 
-  get isClockUnchecked(): boolean {
-    return this.clock.wasRead && (this.#nodes === 1 || this.#options.invariant !== undefined);
+  checkClock(): ClockVerdict {
+    return this.clock.check({
+      make: () => this.#make(),
+      log: [...this.#log.values()],
+      mayStampSnapshots: this.#options.invariant !== undefined,
+    });
   }
 
   machine(name: string): RestoringMachine {
-    const compare: Compare = (records, history, snapshot) =>
-      this.#compare(records, `${name}, ${history}`, snapshot);
-    const aheadMs = CLOCK_STEP_MS * this.#lives++;
-    const withClock: WithClock = (task) => this.clock.run(aheadMs, task);
-    const machine = new RestoringMachine(
-      () => this.#make(),
-      this.#restoringOf(name),
-      compare,
-      withClock,
-    );
+    const machine = new RestoringMachine(this.#restoringOf(name), {
+      clock: this.clock,
+      make: () => this.clock.run(() => this.#make()),
+      applied: (call) => void this.#log.set(call.records, call),
+      compare: (records, history, snapshot) =>
+        this.#compare(records, `${name}, ${history}`, snapshot),
+    });
     this.#latest.set(name, machine);
     return machine;
   }
@@ -197,7 +175,8 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
   }
 
   #compare(records: string, whose: string, snapshot: Uint8Array): void {
-    const own = { crc: crc32c(snapshot), line: `  ${whose}: ${excerptOf(snapshot)}` };
+    const { crc, excerpt } = sampleOf(snapshot);
+    const own = { crc, line: `  ${whose}: ${excerpt}` };
     const known = this.#known.get(records) ?? own;
     this.#known.set(records, known);
     if (known.crc === own.crc) return;
@@ -209,10 +188,4 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
       "If equal states can have different snapshots, pass your own `invariant`.",
     ].join("\n");
   }
-}
-
-function excerptOf(snapshot: Uint8Array): string {
-  const start = Buffer.from(snapshot.subarray(0, SHOWN_BYTES));
-  const shown = start.toString(start.some((byte) => byte < 9) ? "hex" : "utf8");
-  return snapshot.length > SHOWN_BYTES ? `${shown}… (${snapshot.length} bytes)` : shown;
 }

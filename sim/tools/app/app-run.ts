@@ -44,7 +44,7 @@ export interface Outcome
       | "services"
       | "usesCluster"
       | "endsInFault"
-      | "hasUnwatchedHandlers"
+      | "hasScriptedFaults"
       | "handlerErrors"
       | "awaitedHealingMs"
     >
@@ -57,9 +57,11 @@ export interface Outcome
   readonly phases: ReadonlyMap<string, readonly Phase[]>;
   /** How long the program has run. */
   readonly endMs: number;
+  /** When the last fault ended; null if the program ended first. */
+  readonly healedAtMs: number | null;
   /** The run has a state machine, which got no record. */
   readonly isMachineIdle: boolean;
-  /** Its state machine reads the clock, and the run has not compared two machines. */
+  /** Its state machine reads the clock, and its snapshots differ even under the same clock. */
   readonly isMachineClockUnchecked: boolean;
   readonly failure: Failure | null;
 }
@@ -96,6 +98,7 @@ export async function runApp(
   const clusterPlan = clusterPlanOf(plan);
   const machines =
     settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
+  let isMachineClockUnchecked = false;
   const fetchBefore = globalThis.fetch;
   const program = async (environment: Environment): Promise<void> => {
     const { loop } = environment;
@@ -112,9 +115,13 @@ export async function runApp(
     const describeRealResources = watchRealResources(loop);
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
-    // The machines of followers get the last records with the next heartbeat.
-    if (machines !== null && failure === null)
+    if (machines !== null && failure === null) {
+      // The machines of followers get the last records with the next heartbeat.
       await sleep(2 * clusterPlan.options.heartbeatIntervalMs);
+      const { dependence, isUnchecked } = machines.checkClock();
+      if (dependence !== null) failure = { code: "machine", cause: dependence };
+      isMachineClockUnchecked = isUnchecked;
+    }
     world.observers.notify("atEnd");
     world.finish();
   };
@@ -147,8 +154,9 @@ export async function runApp(
     usesCluster: started?.usesCluster ?? false,
     endsInFault: started?.endsInFault ?? false,
     isMachineIdle: machines?.hasApplied === false,
-    isMachineClockUnchecked: machines?.isClockUnchecked ?? false,
-    hasUnwatchedHandlers: started?.hasUnwatchedHandlers ?? false,
+    isMachineClockUnchecked,
+    hasScriptedFaults: started?.hasScriptedFaults ?? false,
+    healedAtMs: started?.strikes.healedAtMs ?? null,
     handlerErrors: started?.handlerErrors ?? [],
     awaitedHealingMs: started?.awaitedHealingMs ?? null,
   };

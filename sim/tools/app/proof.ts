@@ -2,15 +2,13 @@
 // faults all miss proves nothing; lesser gaps cause a warning.
 
 import { warnOfWeakTest } from "../warnings.ts";
-import { CLOCK_ADVICE } from "./app-machines.ts";
 import { type AppFault, strikesCluster } from "./app-plan.ts";
 import type { Outcome } from "./app-run.ts";
+import { firstWorkMs, hasTarget, ONLY_SPAWNED } from "./late-work.ts";
+import { CLOCK_ADVICE } from "./machine-clock.ts";
 import { AIM_MS } from "./strikes.ts";
 
 const POINTS_SHOWN = 20;
-
-export const ONLY_SPAWNED =
-  "Faults of processes strike only the functions that you pass to `spawn`.";
 
 export function missedIn({ plan, struck }: Outcome): AppFault[] {
   return plan.faults.filter((fault) => !struck.includes(fault));
@@ -31,19 +29,18 @@ export function whyUnproven(outcome: Outcome): string | null {
 }
 
 /** Warns of bugs that a run cannot see, whatever its faults. */
-export function warnOfBlindness({ hasUnwatchedHandlers, isMachineClockUnchecked }: Outcome): void {
-  if (hasUnwatchedHandlers)
+export function warnOfBlindness({ isMachineClockUnchecked }: Outcome): void {
+  if (isMachineClockUnchecked)
     warnOfWeakTest(
-      "an assertion that fails in a handler of kafkajs may go unnoticed. Keep the `logCreator` of `kafka`, and a `logLevel` other than NOTHING.",
+      `the state machine reads the clock, and its snapshots differ even under the same clock, so the effect cannot be checked. ${CLOCK_ADVICE}`,
     );
-  if (isMachineClockUnchecked) warnOfWeakTest(`the state machine reads the clock. ${CLOCK_ADVICE}`);
 }
 
 /** A process that was struck may have begun late for that reason. */
-function worksOnlyWhenHealed({ awaitedHealingMs, visits, struck }: Outcome): boolean {
+function worksOnlyWhenHealed(outcome: Outcome): boolean {
+  const { awaitedHealingMs, struck } = outcome;
   if (awaitedHealingMs === null || !struck.every(strikesCluster)) return false;
-  const first = visits.find(({ point }) => point === "mark" || /append|commit/.test(point));
-  return first !== undefined && first.ms >= awaitedHealingMs;
+  return (firstWorkMs(outcome) ?? -1) >= awaitedHealingMs;
 }
 
 export function warnOfGaps(outcome: Outcome): void {
@@ -55,7 +52,7 @@ export function warnOfGaps(outcome: Outcome): void {
     return;
   }
   if (plan.faults.length === 0) return;
-  if (services.length === 0 && !plan.faults.some(strikesCluster))
+  if (!hasTarget(outcome))
     warnOfWeakTest(`no fault of a plan can strike this program. ${ONLY_SPAWNED}`);
   if (worksOnlyWhenHealed(outcome))
     warnOfWeakTest(

@@ -8,9 +8,10 @@ import { APP_OPTIONS, type AppOptions, settingsOf } from "./app-options.ts";
 import { type AppFault, type AppPlan, type AppPlanDraft, appPlanOf } from "./app-plan.ts";
 import { type Outcome, type RunSettings, runApp } from "./app-run.ts";
 import type { App } from "./app-tools.ts";
+import { PropertyRuns } from "./late-work.ts";
 import { missedIn, warnOfGaps, whyUnproven } from "./proof.ts";
 import { AppDrawing } from "./story/app-drawing.ts";
-import { failureOf } from "./story/app-failure.ts";
+import { AppFailure, failureOf } from "./story/app-failure.ts";
 
 export interface AppReport {
   /** The faults and what the program has logged, one line each. */
@@ -39,8 +40,15 @@ export async function simulateApp<M extends StateMachine = StateMachine>(
 ): Promise<AppReport> {
   warnOfUnknown("simulateApp", options, APP_OPTIONS);
   const settings = { ...settingsOf(app as App, options), isEchoed: true };
-  const outcome = await runAndDraw(appPlanOf(seedOrPlan), app as App, settings, options.draw);
+  const plan = appPlanOf(seedOrPlan);
+  const property =
+    plan.mayMiss === true && plan.faults.length > 0 ? PropertyRuns.of(app as App) : null;
+  const namesSites = property !== null;
+  const outcome = await runAndDraw(plan, app as App, { ...settings, namesSites }, options.draw);
+  property?.add(outcome);
   await judge(outcome, app as App, options);
+  const why = property?.whyUnproven ?? null;
+  if (why !== null) throw new AppFailure(plan.seed, outcome.story.headlines, "proves-nothing", why);
   warnOfGaps(outcome);
   if (typeof seedOrPlan === "object" && seedOrPlan.faults === undefined && !outcome.usesCluster)
     warnOfWeakTest(

@@ -67,8 +67,8 @@ export class Supervisor implements ProcessEvents {
   usesCluster = false;
   /** The program ended while a fault of the plan held one of its processes. */
   endsInFault = false;
-  /** A consumer of kafkajs has run without its log, which alone shows the errors of its handler. */
-  hasUnwatchedHandlers = false;
+  /** The program has caused a fault through `cluster`. */
+  hasScriptedFaults = false;
   /** What handlers have thrown and client libraries have caught, apart from assertions. */
   readonly handlerErrors: unknown[] = [];
   /** When the program ended; null while it runs. */
@@ -95,7 +95,10 @@ export class Supervisor implements ProcessEvents {
     this.#story = story;
     const describeState = () => describeStatuses(world.nodes);
     this.#waits = new Waits(environment.loop, describeState, () => CURRENT.getStore());
-    const tell = (line: string) => story.headline(line);
+    const tell = (line: string): void => {
+      this.hasScriptedFaults = true;
+      story.headline(line);
+    };
     this.#cluster = new ScriptedCluster(
       world.datacenter,
       this.#waits.until,
@@ -188,13 +191,7 @@ export class Supervisor implements ProcessEvents {
       },
       until: this.#waits.until,
       healed,
-      kafka: kafkaOptionsOf(this.#environment, {
-        warned: (text) => this.warn(CURRENT.getStore(), text),
-        handlerFailed: (error) => this.handlerFailed(CURRENT.getStore(), error),
-        fetchedUnlogged: () => {
-          this.hasUnwatchedHandlers = true;
-        },
-      }),
+      kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
       connect: (options) => {
         this.strikes.sawTimeout(options?.timeoutMs ?? 0);
         return connect(options, CURRENT.getStore());

@@ -1,12 +1,14 @@
 // Wrong programs and empty tests that once passed in silence.
 
 import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { Kafka } from "kafkajs";
 import { expect, test } from "vitest";
 import {
   type App,
+  type AppChoices,
   type AppTools,
   appPlans,
   type EntryHead,
@@ -102,22 +104,32 @@ test("other errors of handlers pass, and the summary counts them", async () => {
   expect(summary).toMatch(/caught 2 errors of handlers.*no funds/);
 });
 
-test("an assertion in a handler of kafkajs fails at once, or the test is told that it may not", async () => {
-  const appWith =
-    (options: object): App =>
+test.each<[string, "eachMessage" | "eachBatch", object]>([
+  ["the simulator's", "eachMessage", {}],
+  ["off", "eachMessage", { logLevel: 0 }],
+  ["replaced", "eachBatch", { logCreator: () => () => undefined }],
+])("an assertion in a handler of kafkajs fails if its log is %s", async (_, name, options) => {
+  const appOf =
+    (first: () => unknown): App =>
     async (tools) => {
       let calls = 0;
       await order(tools);
       const consumer = new Kafka({ ...tools.kafka, ...options }).consumer({ groupId: "billers" });
       await consumer.subscribe({ topic: "orders", fromBeginning: true });
-      await consumer.run({ eachMessage: async () => assert.ok(calls++ > 0, "too early") });
+      await consumer.run({ [name]: () => (calls++ === 0 ? first() : undefined) });
       await awaitCommit(tools);
     };
-  const { cause } = await failureOf(simulateApp(ALONE, appWith({}), ONCE));
-  expect(cause).toMatchObject({ name: "AssertionError", message: "too early" });
+  const fail = () => assert.fail("too early");
+  for (const first of [fail, () => sleep(5).then(fail)]) {
+    const { cause } = await failureOf(simulateApp(ALONE, appOf(first), ONCE));
+    expect(cause).toMatchObject({ name: "AssertionError", message: "too early" });
+  }
   const warnings = watchWarnings();
-  await simulateApp(ALONE, appWith({ logLevel: 0 }), ONCE);
-  expect(warnings()).toContain("handler of kafkajs may go unnoticed");
+  const retried = appOf(() => Promise.reject(new Error("no funds")));
+  const caught = appOf(() => assert.throws(fail));
+  for (const app of [retried, caught]) await simulateApp(ALONE, app, ONCE);
+  expect(warnings()).toBe("");
+  expect(name in EventEmitter.prototype).toBe(false);
 });
 
 test("a stall finds a commit that runs ahead of its work, which no crash finds", async () => {
@@ -160,32 +172,142 @@ test("a generated plan warns if the work waits for the end of its faults", async
   expect(warnings()).toContain("first appends or commits after `healed`");
 });
 
-test("a machine that reads the date fails, or warns if no peer can be compared", async () => {
-  const run = (nodes: number, timeOf: (head: EntryHead) => number) =>
-    simulateApp(
-      { ...ALONE, nodes },
-      async ({ connect }) => void (await connect().append([{ value: "a" }])),
-      {
-        machine() {
-          let year = 0;
-          return {
-            apply(head: EntryHead) {
-              year = new Date(timeOf(head)).getUTCFullYear();
-            },
-            snapshot: () => Buffer.from(`${year}`),
-            restore(bytes: Uint8Array) {
-              year = Number(`${Buffer.from(bytes)}`);
-            },
-          };
-        },
+/** Ten runs, as in the README. Resolves with the error of a failure. */
+async function checkProperty(
+  kinds: AppChoices["kinds"],
+  appOf: (run: number) => App,
+): Promise<unknown> {
+  let run = 0;
+  const property = fc.asyncProperty(
+    appPlans(fc, { kinds, nodes: 1 }),
+    async (plan) => void (await simulateApp(plan, appOf(run++), ONCE)),
+  );
+  return (await fc.check(property, { numRuns: 10, endOnFailure: true })).errorInstance;
+}
+
+const idleUntilHealed: App = async (tools) => {
+  const client = tools.connect();
+  await client.createTopic("orders", { ifMissing: true });
+  void tools.spawn("biller", () =>
+    tools
+      .connect()
+      .group("billers")
+      .work("orders", () => sleep(20)),
+  );
+  await tools.healed;
+  await client.topic("orders").append([{ value: "a" }]);
+  await awaitCommit(tools);
+};
+
+test.each<[string, AppChoices["kinds"], App, string]>([
+  [
+    "its work waits for `healed`",
+    ["node-crash"],
+    async (tools) => void [await tools.healed, await order(tools)],
+    "await `healed` only before you check",
+  ],
+  ["its worker is idle until then", ["crash"], idleUntilHealed, "came after the last fault"],
+  ["its faults have no process to strike", ["crash"], order, "Spawn the work"],
+])("a property fails if %s", async (_, kinds, app, advice) => {
+  watchWarnings();
+  const error = await checkProperty(kinds, () => app);
+  expect(error).toMatchObject({ code: "proves-nothing", message: expect.stringContaining(advice) });
+});
+
+test("a property passes if its faults can meet the work of one run", async () => {
+  watchWarnings();
+  const appOf =
+    (run: number): App =>
+    async (tools) => {
+      if (run === 9) await tools.mark("work");
+      await tools.healed;
+      await order(tools);
+    };
+  expect(await checkProperty(["node-crash"], appOf)).toBeNull();
+});
+
+test("a property passes if its process works with a mock, and appends only afterwards", async () => {
+  const app: App = async (tools) => {
+    await tools.spawn("job", () => sleep(20));
+    await tools.healed;
+    await order(tools);
+  };
+  expect(await checkProperty(["crash"], () => app)).toBeNull();
+});
+
+test("a search fails if its faults meet only an idle worker", async () => {
+  const search = exploreApp(idleUntilHealed, { ...SWEEP, ...ONCE, kinds: ["crash"] });
+  const { code, message } = await failureOf(search);
+  expect(code).toBe("proves-nothing");
+  expect(message).toContain("came after the last fault");
+});
+
+/** Runs a machine whose state is what `stateOf` has last returned. */
+const runMachine = (
+  nodes: number,
+  stateOf: (head: EntryHead) => unknown,
+  options = {},
+  stampOf = (): unknown => "",
+) =>
+  simulateApp(
+    { ...ALONE, nodes },
+    async ({ connect }) => void (await connect().append([{ value: "a" }])),
+    {
+      ...ONCE,
+      ...options,
+      machine() {
+        let state = "";
+        return {
+          apply(head: EntryHead) {
+            state = `${stateOf(head)}`;
+          },
+          snapshot: () => Buffer.from(`${state} ${stampOf()}`),
+          restore(bytes: Uint8Array) {
+            [state = ""] = `${Buffer.from(bytes)}`.split(" ");
+          },
+        };
       },
-    );
+    },
+  );
+const OWN_INVARIANT = { invariant: () => null };
+
+test.each([
+  [3, {}],
+  [1, {}],
+  [3, OWN_INVARIANT],
+])("a machine fails if the clock changes its state: %i nodes, %o", async (nodes, options) => {
   const warnings = watchWarnings();
-  for (const nodes of [1, 3]) await run(nodes, ({ timestamp }) => timestamp);
+  const year = () => new Date().getUTCFullYear();
+  const isLate = () => Date.now() > Date.UTC(2030, 5);
+  const refuseLate = () => assert.ok(!isLate());
+  for (const stateOf of [year, isLate, refuseLate]) {
+    const { code, message } = await failureOf(runMachine(nodes, stateOf, options));
+    expect(code).toBe("machine");
+    expect(message).toMatch(/reads the clock.*offset 0 of default.*head\.timestamp/s);
+  }
+  const lags: number[] = [];
+  const measuring = ({ timestamp }: EntryHead) => [timestamp, lags.push(Date.now() - timestamp)][0];
+  await runMachine(nodes, measuring, options);
   expect(warnings()).toBe("");
-  await expect(run(3, () => Date.now())).rejects.toThrow(/differ.*reads the clock/s);
-  await run(1, () => Date.now());
-  expect(warnings()).toContain("reads the clock");
+});
+
+test("with an invariant, snapshots may note their time, or differ for other reasons", async () => {
+  const warnings = watchWarnings();
+  await runMachine(
+    1,
+    () => "a",
+    OWN_INVARIANT,
+    () => Date.now(),
+  );
+  expect(warnings()).toBe("");
+  let snapshots = 0;
+  await runMachine(
+    1,
+    () => Date.now() * 0,
+    OWN_INVARIANT,
+    () => snapshots++,
+  );
+  expect(warnings()).toContain("the effect cannot be checked");
 });
 
 test("a partition that cuts nothing is refused", async () => {

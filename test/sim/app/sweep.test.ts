@@ -55,10 +55,12 @@ test("a worker that faults meet only while it joins its group is reported", asyn
   expect(warnings()).toContain('no fault has met "idler" at its work');
 });
 
-test("seeds alone warn that they have missed such work", async () => {
+test("the sweep steps in if all seeds miss such work, and a single plan warns", async () => {
   const warnings = watchWarnings();
-  await exploreApp(lateRelay, { ...CRASHES, kinds: ["pause", "cut-off"], seeds: 6, sweep: false });
-  expect(warnings()).toContain('no fault has met "relay" at its work');
+  const options = { ...CRASHES, kinds: ["pause", "cut-off"], seeds: 6, sweep: false } as const;
+  const { coverage } = await exploreApp(lateRelay, options);
+  expect(coverage).toMatchObject([{ processes: ["relay"], struck: 1 }]);
+  expect(warnings()).toBe("");
   const faults = [{ kind: "crash", at: "timer", forMs: 100 }] as const;
   await simulateApp({ seed: 1, nodes: 1, faults, mayMiss: true }, lateRelay, ONCE);
   expect(warnings()).toContain('"relay" begins its work after');

@@ -3,7 +3,6 @@
 
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import { Fetch } from "../../../../src/api/kafka/protocol/record-apis.ts";
 import type { Environment } from "../../../programs/program-host.ts";
 import { type ChannelParts, Connection } from "../../../programs/sim-channel.ts";
 import { CURRENT } from "../process.ts";
@@ -12,7 +11,7 @@ import { CURRENT } from "../process.ts";
 export interface KafkaOptions {
   readonly brokers: string[];
   socketFactory(target: { host: string; port: number; onConnect: () => void }): Socket;
-  /** Puts the warnings and errors of kafkajs into the story, and finds failed assertions in them. */
+  /** Puts the warnings and errors of kafkajs into the story. */
   logCreator(
     level?: number,
   ): (entry: { level: number; log: { message: string; error?: unknown } }) => void;
@@ -20,51 +19,28 @@ export interface KafkaOptions {
 
 /** `logLevel.WARN` of kafkajs. */
 const WARN = 2;
-/** `logLevel.NOTHING` of kafkajs. */
-const NOTHING = 0;
-/** Only its log shows what a handler has thrown. */
-const HANDLER_FAILED = /^Error when calling each/;
-
-export interface KafkaEvents {
-  warned(text: string): void;
-  handlerFailed(error: unknown): void;
-  /** A consumer fetches, and the simulator gets no log from kafkajs. */
-  fetchedUnlogged(): void;
-}
 
 export function kafkaOptionsOf(
   { context, partsFor }: Environment,
-  events: KafkaEvents,
+  warned: (text: string) => void,
 ): KafkaOptions {
-  let isLogged = false;
-  const sent = (apiKey: number): void => {
-    if (apiKey === Fetch.key && !isLogged) events.fetchedUnlogged();
-  };
   return {
-    logCreator(chosenLevel) {
-      isLogged ||= chosenLevel !== NOTHING;
-      return ({ level, log: { message, error } }) => {
-        if (level > WARN) return;
-        events.warned(`kafkajs: ${message}${error === undefined ? "" : `: ${error}`}`);
-        if (HANDLER_FAILED.test(message)) events.handlerFailed(error);
-      };
-    },
+    logCreator:
+      () =>
+      ({ level, log: { message, error } }) => {
+        if (level <= WARN) warned(`kafkajs: ${message}${error === undefined ? "" : `: ${error}`}`);
+      },
     brokers: context.computers.map(({ address }) => address),
     socketFactory: ({ host, port, onConnect }) =>
-      dial(partsFor(`${host}:${port}`, CURRENT.getStore()), onConnect, sent) as unknown as Socket,
+      dial(partsFor(`${host}:${port}`, CURRENT.getStore()), onConnect) as unknown as Socket,
   };
 }
 
-function dial(
-  parts: ChannelParts,
-  onConnect: () => void,
-  sent: (apiKey: number) => void,
-): EventEmitter {
+function dial(parts: ChannelParts, onConnect: () => void): EventEmitter {
   let isOpen = true;
   const socket = Object.assign(new EventEmitter(), {
     write: (bytes: Buffer) => {
       const apiKey = bytes.readInt16BE(4);
-      sent(apiKey);
       wire?.send("server", () => broker?.received(bytes), apiKey);
     },
     unref: () => undefined,

@@ -18,7 +18,8 @@ import {
 } from "../app-plan.ts";
 import { type Outcome, type RunSettings, runApp } from "../app-run.ts";
 import type { App } from "../app-tools.ts";
-import { ONLY_SPAWNED, warnOfBlindness } from "../proof.ts";
+import { LATE_WORK, LateWork, ONLY_SPAWNED } from "../late-work.ts";
+import { warnOfBlindness } from "../proof.ts";
 import { judge, runAndDraw } from "../simulate-app.ts";
 import { AppFailure } from "../story/app-failure.ts";
 import { Coverage, describeCoverage, type ProcessCoverage } from "./coverage.ts";
@@ -105,6 +106,7 @@ class Search {
   readonly #test: RunningTest = runningTest();
   readonly #began = performance.now();
   readonly #coverage = new Coverage();
+  readonly #lateWork = new LateWork();
   readonly #counts = { runs: 0, pairs: 0, seeds: 0, faults: 0 };
   readonly #struckKinds = new Set<AppFault["kind"]>();
   /** The runs that ended while a process was still down, frozen or cut off. */
@@ -144,7 +146,7 @@ class Search {
       counts.seeds++;
     }
     // A few seeds may all miss by chance.
-    while (counts.faults === 0 && (await runSingle()));
+    while ((counts.faults === 0 || this.#lateWork.isAlways) && (await runSingle()));
 
     if (kinds?.length !== 0) this.#demandProof();
     this.#print(this.#summary().join("\n"));
@@ -212,6 +214,7 @@ class Search {
 
   #count(outcome: Outcome): void {
     this.#coverage.add(outcome);
+    this.#lateWork.add(outcome);
     this.#counts.runs++;
     this.#counts.faults += outcome.struck.length;
     for (const { kind } of outcome.struck) this.#struckKinds.add(kind);
@@ -247,6 +250,10 @@ class Search {
         `${ONLY_SPAWNED} Work that waits for \`healed\` meets no fault. To run without faults, pass { kinds: [] }.`,
       ];
       throw new AppFailure(String(firstSeed), [], "proves-nothing", why.join("\n"));
+    }
+    if (this.#lateWork.isAlways) {
+      const why = `No fault has met the program's work, so the search proves nothing.\n${LATE_WORK}`;
+      throw new AppFailure(String(firstSeed), [], "proves-nothing", why);
     }
     const advice = this.#isSwept
       ? "Work that waits for `healed` meets no fault, so give it records before that."
