@@ -12,7 +12,6 @@ import {
 import { ListOffsets } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/schema.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
-import { statusOf } from "../../../src/api/service/fault-status.ts";
 import { millis } from "../../../src/core/base/ids.ts";
 import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import { RETRIES } from "../../checks/kafka/claims.ts";
@@ -63,8 +62,6 @@ const FILTER = {
   ...{ resourceTypeFilter: ANY, patternTypeFilter: ANY, operation: ANY, permissionType: ANY },
   ...{ resourceNameFilter: null, hostFilter: null, principalFilter: RULE.principal },
 };
-/** A member says this instead of a verdict while it cannot confirm its rules. */
-const UNCONFIRMED = statusOf({ code: "not-serving", state: "rights-unconfirmed" }).message;
 const TAIL = { replicaId: -1, topics: [{ name: DEFAULT_TOPIC, partitions: [{ timestamp: -1 }] }] };
 
 /** Stands for the salted password, which would take thousands of hashes. */
@@ -229,7 +226,7 @@ export class KafkaLogins {
     ]);
     if (list !== undefined && "users" in list && !list.users.includes(subject))
       report(this.#environment, "stale-read", `the users are ${list.users}`, `${subject} is one`);
-    if (verdict === undefined || !("reason" in verdict) || verdict.reason === UNCONFIRMED) return;
+    if (verdict === undefined || !("reason" in verdict)) return;
     if (verdict.isAllowed !== (subject === READER))
       report(
         this.#environment,

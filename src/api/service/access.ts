@@ -20,7 +20,6 @@ import type { Telemetry } from "../../core/ports/telemetry.ts";
 import type { AccessView } from "../../core/state/access.ts";
 import { GET_SERVER_PATH, RPC } from "../proto/rpcs.ts";
 import type { Caller } from "./caller.ts";
-import { statusOf } from "./fault-status.ts";
 import { hintForDenial, hintForMissingRule, hintForNoRules } from "./rights/commands.ts";
 import type { RightsLease } from "./rights/lease.ts";
 import { anyRuleFor, canonicalHost, type Requester, ruleFor, type Use } from "./rights/matching.ts";
@@ -498,13 +497,13 @@ export class Access {
     return login?.isFromLog ? "grant needs a certificate, or a password from the users file" : null;
   }
 
-  /** The decision by what this member has committed, for operators. */
-  explain(caller: Caller, need: Need): { isAllowed: boolean; reason: string } {
+  /** The decision by what this member has committed, for operators; a fault if it cannot tell now. */
+  explain(caller: Caller, need: Need): { isAllowed: boolean; reason: string } | Fault {
     const decision = this.decide(caller, need);
     const ground = this.#groundOf(caller, need, this.#lease?.views?.committed);
     const reason = this.#describeGround(caller, need, ground);
     if (typeof decision === "string") return { isAllowed: decision === "allowed", reason };
-    if (decision !== SUSPENDED) return { isAllowed: false, reason: statusOf(decision).message };
+    if (decision !== SUSPENDED) return decision;
     const later = isAllowing(ground) ? "allowed" : "denied";
     return {
       isAllowed: false,

@@ -105,7 +105,8 @@ export class RightRequests {
     });
     if (this.#access.hasUser(subject) && !this.#access.fileUsers.has(subject))
       other.login = { user: subject, isFromLog: true, isRevoked: () => false };
-    return this.#access.explain(other, need);
+    const answer = this.#access.explain(other, need);
+    return "code" in answer ? { kind: "fault", fault: answer } : answer;
   }
 }
 

@@ -282,6 +282,15 @@ test("a checkpoint keeps a full table, which takes repetitions and removals but 
   expect(access.check({ ...more, addRules: rules.slice(0, 5) })).toBeNull();
 });
 
+test("a member that cannot confirm its rules explains neither an allowance nor a denial", async () => {
+  const { access, world, lease } = await memberWith("allow ann read topic/a");
+  const explain = () => access.explain(overTls("ann"), needOf("read", "topic/a") as Need);
+  world.ms = 10_000;
+  expect(explain()).toEqual({ code: "not-serving", state: "rights-unconfirmed" });
+  await lease.catchUp();
+  expect(explain()).toMatchObject({ isAllowed: true });
+});
+
 test("a list is refused, not shortened, while a right is unknown", async () => {
   const { access, world } = await memberWith("allow ann read topic/a");
   const list = () =>
