@@ -106,6 +106,9 @@ test.concurrent("an outage of a backend shows a failure that is only logged", as
       expect.stringContaining("Nobody has used receipt of --topic"),
     ],
   });
+  const [{ story, hints }] = report.failures;
+  expect(story.join("\n")).toContain("STORE goes away, just before a call to STORE (#1: GET /)");
+  expect(hints[0]).toContain("instance 1 committed offsets of orders after STORE went away");
 });
 
 test.concurrent.each([

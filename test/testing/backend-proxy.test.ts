@@ -9,6 +9,7 @@ import {
   type CallGate,
   parseBackend,
 } from "../../src/testing/proxy/backend-proxy.ts";
+import { nameOfCall } from "../../src/testing/proxy/call-names.ts";
 import { until } from "../until.ts";
 
 async function startProxy(serve: (socket: Socket) => void, gate: CallGate = () => true) {
@@ -43,6 +44,17 @@ test.each([
   const backend = parseBackend(`DB=${value}`);
   expect(backend).toMatchObject({ name: "DB", value, host, port: 5432 });
   expect(backend?.valueAt(7)).toBe(replaced);
+});
+
+test.each([
+  ["POST /charges?token=secret HTTP/1.1\r\nHost: a\r\n\r\n", "POST /charges"],
+  ["*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nsecret\r\n", "SET"],
+  ["Q\0\0\0\nBEGIN\0", "BEGIN"],
+  ["Q\0\0\0\x15select E'secret'\0", "select"],
+  ["P\0\0\0\x2cs1\0\n INSERT INTO invoices VALUES ($1)\0\0\0", "INSERT INTO invoices"],
+  ["\x17\x03\x03\0\x20encrypted", null],
+])("the call %j has the name %j", (bytes, name) => {
+  expect(nameOfCall(Buffer.from(bytes, "latin1"))).toBe(name);
 });
 
 test("a greeting is no answer, and a large call is one point", async () => {

@@ -64,9 +64,9 @@ export function describePoint({ at, site }: Point): string {
   return `${POINTS[at]} ${site === TRANSACTION ? "a transaction" : site}`;
 }
 
-/** Says when a fault strikes, for the story. */
-export function describeMoment(fault: Fault): string {
-  const point = `${describePoint(fault)} (#${fault.nth})`;
+/** Says when a fault strikes, for the story. `call` is the name of the call at its point. */
+export function describeMoment(fault: Fault, call: string | null = null): string {
+  const point = `${describePoint(fault)} (#${fault.nth}${call === null ? "" : `: ${call}`})`;
   return fault.afterMs ? point.replace(/^(just \w+|at)/, `${fault.afterMs} ms after`) : point;
 }
 

@@ -116,6 +116,7 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
     for (const [nth, { number, command }] of instances.entries())
       await stage.write("output", `${nth + 1}-instance-${number}.log`, command.output);
   }
+  const likelyCause = complaint === null ? null : faults.earlyCommits.hint;
   const result = {
     plan,
     verdict,
@@ -125,7 +126,7 @@ async function perform(stage: Stage, plan: Plan): Promise<Omit<RunResult, "numbe
     story: story.lines(),
     check: complaint ?? [],
     output: lastOutputOf(instances, story.begunAt),
-    hints: hintsFor(judgement, supervisor),
+    hints: [...(likelyCause === null ? [] : [likelyCause]), ...hintsFor(judgement, supervisor)],
     warnings: warningsAboutAcks(supervisor),
   };
   if (workEnd === null || hasFailed) return { ...result, habits: null };

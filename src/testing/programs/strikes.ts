@@ -1,6 +1,7 @@
 // Carries out the plan of one run: it counts the visits of the next fault's point, and strikes the
 // instance that makes the chosen one.
 
+import { EarlyCommits } from "./early-commits.ts";
 import { describeMoment, type Fault, isCall, type Plan, type Point, STALL_MS } from "./faults.ts";
 import type { Stage } from "./stage.ts";
 import type { Faults, Instance, Supervisor } from "./supervisor.ts";
@@ -22,6 +23,7 @@ const TAKEOVER_QUIET_MS = 100;
 
 export class Strikes implements Faults {
   struck = 0;
+  readonly earlyCommits = new EarlyCommits();
   readonly #stage: Stage;
   readonly #supervisor: Supervisor;
   readonly #plan: Plan;
@@ -41,7 +43,12 @@ export class Strikes implements Faults {
     return this.#lasting > 0 ? Number.POSITIVE_INFINITY : this.#endedAt;
   }
 
-  reached(instance: Instance, { at, site }: Point): Promise<boolean> | boolean {
+  reached(
+    instance: Instance,
+    { at, site }: Point,
+    call: string | null,
+  ): Promise<boolean> | boolean {
+    this.earlyCommits.reached(instance, { at, site });
     const fault = this.#plan[this.struck];
     if (fault === undefined || instance.state !== "running" || this.#away.has(instance))
       return true;
@@ -49,11 +56,11 @@ export class Strikes implements Faults {
     const { afterMs } = fault;
     if (!afterMs)
       return new Promise((decide) =>
-        this.#stage.begin(() => this.#strike(instance, fault, decide)),
+        this.#stage.begin(() => this.#strike(instance, fault, call, decide)),
       );
     this.#stage.begin(async () => {
       await this.#stage.sleep(afterMs);
-      if (instance.state === "running") await this.#strike(instance, fault, () => undefined);
+      if (instance.state === "running") await this.#strike(instance, fault, call, () => undefined);
     });
     return true;
   }
@@ -61,6 +68,7 @@ export class Strikes implements Faults {
   async #strike(
     instance: Instance,
     fault: Fault,
+    call: string | null,
     decide: (passes: boolean) => void,
   ): Promise<void> {
     this.struck++;
@@ -69,7 +77,7 @@ export class Strikes implements Faults {
     await this.#carryOut({
       instance,
       fault,
-      narrate: (text) => this.#stage.story.add(`${text}, ${describeMoment(fault)}`),
+      narrate: (text) => this.#stage.story.add(`${text}, ${describeMoment(fault, call)}`),
       release: () => decide(true),
       drop: () => {
         instance.owesAppend = fault.at.endsWith("append");
@@ -120,6 +128,7 @@ export class Strikes implements Faults {
   /** Holds one message or mark while the other threads go on, and may commit. A crash then loses it. */
   async #stall({ instance, fault, narrate, drop }: Strike): Promise<void> {
     narrate(`${instance.name} is kept waiting`);
+    if (isCall(fault)) this.earlyCommits.stalled(instance, fault.site);
     await until(fault.forMs ?? STALL_MS, () => instance.state !== "running", this.#stage.signal);
     // An instance that has given up and exited is restarted by the supervisor.
     if (instance.state !== "running") return drop();
@@ -197,6 +206,7 @@ export class Strikes implements Faults {
   async #removeBackend({ fault, narrate, drop }: Strike): Promise<void> {
     await this.#supervisor.withoutBackend(fault.site, () => {
       narrate(`${fault.site} goes away`);
+      this.earlyCommits.wentAway(fault.site);
       drop();
       return this.#outage(fault);
     });

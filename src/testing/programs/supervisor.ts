@@ -1,10 +1,11 @@
 // Starts the instances of the program, each with a proxy of its own, and restarts those that exit,
 // as systemd would. It also knows whether they have work left, as far as the cluster can tell.
 
-import { BackendProxy, type CallPoint } from "../proxy/backend-proxy.ts";
+import { BackendProxy } from "../proxy/backend-proxy.ts";
 import type { ClientEvent } from "../proxy/client-view.ts";
 import type { Passage } from "../proxy/points.ts";
 import { ProxyServer } from "../proxy/proxy-server.ts";
+import type { EarlyCommits } from "./early-commits.ts";
 import type { Point } from "./faults.ts";
 import { Visits } from "./habits.ts";
 import { MarkServer } from "./marks.ts";
@@ -38,8 +39,9 @@ export interface Faults {
   readonly struck: number;
   /** When the last fault ended; infinite while one lasts. */
   readonly calmSince: number;
+  readonly earlyCommits: EarlyCommits;
   /** The instance's message or mark waits for the result. False drops the message. */
-  reached(instance: Instance, point: Point): Promise<boolean> | boolean;
+  reached(instance: Instance, point: Point, call: string | null): Promise<boolean> | boolean;
 }
 
 /** More exits than this are a crash loop, once they have gone on for the patience. */
@@ -98,7 +100,9 @@ export class Supervisor {
     const variables = await marks.listen();
     const backends = new Map<string, BackendProxy>();
     for (const backend of stage.options.backends) {
-      const link = new BackendProxy(backend, (at) => this.#calls(instance, at, backend.name));
+      const link = new BackendProxy(backend, (at, call) =>
+        this.#calls(instance, { at, site: backend.name }, call),
+      );
       stage.servers.push(link);
       backends.set(backend.name, link);
       variables[backend.name] = await link.listen();
@@ -209,15 +213,23 @@ export class Supervisor {
   }
 
   /** A call does not end a silence, because a program that polls its database would never rest. */
-  #calls(instance: Instance, at: CallPoint, site: string): Promise<boolean> | boolean {
+  #calls(instance: Instance, point: Point, call: string | null): Promise<boolean> | boolean {
     if (!instance.isAtWork) return true;
-    if (at === "before-call") this.#stage.story.addQuietly(`${instance.name} calls ${site}`);
-    return this.#reached(instance, { at, site });
+    if (point.at === "before-call")
+      this.#stage.story.addQuietly(
+        `${instance.name} calls ${point.site}`,
+        call ? `with ${call}` : "",
+      );
+    return this.#reached(instance, point, call);
   }
 
-  #reached(instance: Instance, point: Point): Promise<boolean> | boolean {
+  #reached(
+    instance: Instance,
+    point: Point,
+    call: string | null = null,
+  ): Promise<boolean> | boolean {
     this.visits.add(point);
-    return this.faults.reached(instance, point);
+    return this.faults.reached(instance, point, call);
   }
 
   async #exited(instance: Instance, code: number): Promise<void> {

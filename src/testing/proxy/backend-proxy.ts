@@ -1,14 +1,18 @@
-// The network between one process and a database or another service. It knows no protocol: a call
+// The network between one process and a database or another service. It needs no protocol: a call
 // is what the client sends until the server speaks, and its answer is what the server then sends.
 
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { nameOfCall } from "./call-names.ts";
 import { LOOPBACK } from "./proxy-server.ts";
 
 export type CallPoint = "before-call" | "after-call";
 
-/** Each call and each answer waits for the gate. False drops it, and ends its connection. */
-export type CallGate = (at: CallPoint) => Promise<boolean> | boolean;
+/**
+ * Each call and each answer waits for the gate. False drops it, and ends its connection. `call` says
+ * what the call is, if that is known.
+ */
+export type CallGate = (at: CallPoint, call: string | null) => Promise<boolean> | boolean;
 
 /** An environment variable that holds the address of a server. */
 export interface Backend {
@@ -98,13 +102,15 @@ export class BackendProxy {
     };
     // A greeting of the server is no answer.
     let turn: CallPoint = "after-call";
+    let call: string | null = null;
     const pump = async (from: Socket, to: Socket, at: CallPoint): Promise<void> => {
       this.#sockets.add(from);
       from.on("close", () => this.#sockets.delete(from));
       for await (const chunk of from.iterator({ destroyOnReturn: false })) {
         const isFirst = turn !== at;
         turn = at;
-        if (isFirst && !(await this.#gate(at))) return cut();
+        if (isFirst && at === "before-call") call = nameOfCall(chunk);
+        if (isFirst && !(await this.#gate(at, call))) return cut();
         await new Promise((written) => to.write(chunk, written));
       }
       to.end();
