@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from "vitest";
 import { Audit, type Report } from "../../../sim/fuzzers/salvage/audit.ts";
-import { framesIn } from "../../../sim/fuzzers/salvage/damage.ts";
+import { planFor } from "../../../sim/fuzzers/salvage/command.ts";
+import { framesIn, type PlacedFrame } from "../../../sim/fuzzers/salvage/damage.ts";
 import { Model, type Partition } from "../../../sim/fuzzers/salvage/model.ts";
 import { SalvageRun } from "../../../sim/fuzzers/salvage/salvage-run.ts";
 import { SITUATIONS, type Situation } from "../../../sim/fuzzers/salvage/situations.ts";
@@ -12,6 +13,7 @@ import { Workload } from "../../../sim/fuzzers/salvage/workload.ts";
 import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 
 test("seeds pass, and reach every situation", () => {
   const reached = new Set<Situation>();
@@ -21,6 +23,27 @@ test("seeds pass, and reach every situation", () => {
   }
   expect(SITUATIONS.filter((each) => !reached.has(each))).toEqual([]);
 }, 120_000);
+
+test.each(["a checkpoint", "an earlier marker"])(
+  "without the manifest, the segment's header and its index, %s identifies the markers",
+  (source) => {
+    const [prng, model] = [new Prng("markers"), new Model()];
+    const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
+    const node = new SoleNode(prng, options);
+    const workload = new Workload(prng, node, model, 0);
+    for (let left = 10; left > 0; left--) workload.produce();
+    const image = node.stop("process");
+    const frames = framesIn(image);
+    const { file, position } = frames.find(({ head }) => head.partition) as PlacedFrame;
+    const hasCheckpoint = source === "a checkpoint";
+    const store = Uint8Array.from(image.get(file) ?? []).fill(0xff, position, position + 8);
+    store.fill(0xff, 0, hasCheckpoint ? frames[1]?.position : SEGMENT_HEADER_BYTES);
+    const kept = [...image].filter(([name]) => hasCheckpoint && name.endsWith(".checkpoint"));
+    expect(planFor(new Map(kept).set(file, store), null)).toMatchObject({
+      base: { at: { index: expect.toSatisfy((last) => last >= (frames.at(-1)?.head.index ?? 0)) } },
+    });
+  },
+);
 
 describe("the checker", () => {
   type Harm = "body" | "header" | "header and index";

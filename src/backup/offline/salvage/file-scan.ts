@@ -64,6 +64,8 @@ export class FileScan {
   #windowAt = 0;
   /** In a segment, the last entry so far. */
   #index: number;
+  /** If nothing else says what its markers carry, one before the damage does. */
+  #salt: number | null;
   /** The guide is read at the first damage. */
   #starts: Starts | null = null;
 
@@ -73,6 +75,7 @@ export class FileScan {
     this.#size = files.sizes.get(file.name) ?? 0;
     this.#position = file.isSegment ? SEGMENT_HEADER_BYTES : 0;
     this.#index = file.after;
+    this.#salt = file.salt;
   }
 
   /** The pieces in about the next megabyte; null at the end. */
@@ -144,6 +147,7 @@ export class FileScan {
     this.isCutShort ||= this.#position + length > this.#size;
     this.#position += paddedLength(length);
     this.#index = head.index;
+    if (head.kind === "marker") this.#salt ??= head.epoch;
     const entry = decoded.kind === "entry" ? decoded.entry : null;
     return { kind: "frame", head: entry ?? head, entry };
   }
@@ -183,10 +187,10 @@ export class FileScan {
   }
 
   #isVouchedFor({ kind, index, producerId, epoch }: EntryHead): boolean {
-    const { isSegment, after, last, salt } = this.#file;
+    const { isSegment, after, last } = this.#file;
     if (index > last) return false;
     if (kind === "marker")
-      return producerId === this.#position && epoch === salt && index >= this.#index;
+      return producerId === this.#position && epoch === this.#salt && index >= this.#index;
     return (
       this.#starts?.(this.#position, index) === true && index > (isSegment ? this.#index : after)
     );

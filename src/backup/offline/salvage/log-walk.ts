@@ -2,6 +2,7 @@
 // and says where damage may have taken some. It also decides where the log ends.
 
 import type { LogIndex } from "../../../core/base/ids.ts";
+import { instanceOf, type Member } from "../../../core/entries/cluster-members.ts";
 import type { Entry, EntryHead } from "../../../core/entries/entry.ts";
 import type { ArchiveFile } from "../../../core/log/archive/manifest.ts";
 import { listedAs } from "../../../core/log/archive/table.ts";
@@ -43,17 +44,26 @@ export class LogWalk {
   readonly damagedFiles: Set<string> = new Set();
   end: LogEnd = { lastIndex: 0, lostBytes: 0 };
   readonly #directory: Directory;
+  readonly #instanceId: string | undefined;
   readonly #files: WalkedFile[] = [];
   #index = 0;
   #lostBytes = 0;
 
-  private constructor(directory: Directory) {
+  private constructor(directory: Directory, member: Member | undefined) {
     this.#directory = directory;
+    this.#instanceId = directory.owner?.instanceId ?? (member && instanceOf(member.id));
   }
 
-  /** Something else, such as a backup, may show that the entries up to `durableIndex` were durable. */
-  static *of(directory: Directory, durableIndex: number): Procedure<LogWalk> {
-    const walk = new LogWalk(directory);
+  /**
+   * Something else, such as a backup, may show that the entries up to `durableIndex` were durable.
+   * `member` is that of the newest state. It identifies the markers if the directory's owner is not known.
+   */
+  static *of(
+    directory: Directory,
+    durableIndex: number,
+    member: Member | undefined,
+  ): Procedure<LogWalk> {
+    const walk = new LogWalk(directory, member);
     const { archive, bases } = directory;
     if (archive === null) yield* walk.#addUnlisted();
     for (const listed of archive?.files ?? []) yield* walk.#addListed(listed);
@@ -228,7 +238,7 @@ export class LogWalk {
     const isForeign = header && owner && misplacedHeader(header, owner, base) !== null;
     // The newest store may be one whose creation was interrupted.
     if (isForeign || (header === null && last !== Infinity)) this.damagedFiles.add(name);
-    const salt = owner && markerSalt(owner.instanceId, base);
+    const salt = this.#instanceId === undefined ? null : markerSalt(this.#instanceId, base);
     return { name: isForeign ? "" : name, after: base - 1, last, isSegment: true, salt, guide };
   }
 

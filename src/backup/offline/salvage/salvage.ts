@@ -77,7 +77,11 @@ export function* planSalvage(
   if (state.takeMachine().length > 0) return "needs-all";
   const frames = new Frames(directory, backup, state);
   const [replay, gaps, lists] = [new Replay(state), new Gaps(state), new ListGaps()];
-  const walk = yield* LogWalk.of(directory, backup?.state.end.index ?? 0);
+  const walk = yield* LogWalk.of(
+    directory,
+    backup?.state.end.index ?? 0,
+    state.membership.members[0],
+  );
   let hasState = state.end.index > 0;
   let isFirst = true;
   const read = yield* frames.read(walk, (found) => {
