@@ -13,6 +13,8 @@ import { runAlone } from "./lone-node.ts";
 
 /** The manual promises that space is freed within one round. */
 const ROUND_MS = 6000;
+/** On a nearly full disk. */
+const HURRIED_ROUND_MS = ROUND_MS / 30;
 const DISK_BYTES = 256 * 1024;
 /** `small` gets a fifth of every file. */
 const MIX = ["large", "large", "small", "large", "large"];
@@ -187,6 +189,19 @@ test("entries without records pass for ever, although they add up to more than t
   expect(node.notices.filter(({ what }) => what === "disk-room")).not.toContainEqual(
     expect.objectContaining({ facts: { room: "full" } }),
   );
+});
+
+test("they also pass if the node restarts after each round", () => {
+  const node = start();
+  node.fill(MIX);
+  const cursor = { kind: "cursor", name: "c".repeat(200), offset: 0 as Offset, ttlMs: 0 } as const;
+  for (let life = 0; life < 30; life++) {
+    const host = node.restart();
+    while (host.status().role !== "leader") node.wait(10);
+    for (let count = 0; count < 8; count++) expect(node.control(cursor)).toBe("ok");
+    node.wait(1.5 * HURRIED_ROUND_MS);
+    expect(host.log().room).toBe("plenty");
+  }
 });
 
 test("a batch is refused if its copy would not fit afterwards, and smaller ones still pass", () => {

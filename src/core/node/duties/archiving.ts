@@ -249,7 +249,9 @@ export class Archiving implements Duty {
   #adoptable(): LogIndex {
     const { state, raft, log } = this.#context.replica;
     const [oldest = NO_INDEX] = this.#commits;
-    let upTo: number = this.#commits.at(-1) ?? NO_INDEX;
+    // A single node has neither, and control entries may use up its headroom while it waits.
+    const isUrgent = this.#pressure === "full" && state.membership.members.length === 1;
+    let upTo: number = isUrgent ? state.committed.index : (this.#commits.at(-1) ?? NO_INDEX);
     const followers = raft?.status().peers ?? [];
     for (const { peer: id, matchIndex } of followers) {
       const isCatchingUp =
