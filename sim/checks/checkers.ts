@@ -83,7 +83,7 @@ function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
   return [
     new Answers(truth),
     new RetriedAppends(truth),
-    new JoinedBatches(),
+    new JoinedBatches(truth),
     new ClassicGroups(truth.groups),
     ...(hasPrograms(plan) ? [new KafkaResponses(truth)] : []),
     new Trims(truth, plan),

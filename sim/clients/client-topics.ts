@@ -372,6 +372,7 @@ function changeOf(
   const settings: Partial<TopicSettings> = {
     recordBytesMax: draw === 0 ? null : draw * 1_000_000,
     ...Object.fromEntries(given),
+    ...(planned.compression && { "kafka.compression.type": planned.compression }),
   };
   if (planned.kind === "configure-topic") return { kind: "configure", name, partitions, settings };
   const compaction = isCompacted(name) ? COMPACTED : null;

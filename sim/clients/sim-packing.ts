@@ -1,7 +1,8 @@
-// Compression in a run: gzip streams of stored blocks (RFC 1951 and 1952), which the client library
-// can read. Real compression would differ between versions of zlib, and the page has none.
+// Compression in a run: gzip streams (RFC 1952), which the client library can read. The output of zlib
+// would differ between its versions, and the page has none. Clients only store their bytes in such a
+// stream, which costs less.
 
-import { concat } from "../../src/core/base/encoding/bytes.ts";
+import { concat, viewOf } from "../../src/core/base/encoding/bytes.ts";
 import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import { concatInSlab } from "../../src/core/base/encoding/slab.ts";
 import {
@@ -16,6 +17,7 @@ import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/core/entries/kafka-
 import type { RecordView } from "../../src/core/entries/record-batch.ts";
 import { crc32 } from "../../src/core/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/core/ports/packing.ts";
+import { deflate, FIXED_BLOCK, inflate } from "./sim-deflate.ts";
 
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 const BLOCK_HEADER_BYTES = 5;
@@ -23,18 +25,14 @@ const BLOCK_BYTES = 0xffff;
 const TRAILER_BYTES = 8;
 
 export const SIM_PACKING: Packing = {
-  pack(plain) {
-    const parts: Uint8Array[] = [HEADER];
-    for (let at = 0; at <= plain.length; at += BLOCK_BYTES) {
-      const block = plain.subarray(at, at + BLOCK_BYTES);
-      const isLast = block.length < BLOCK_BYTES;
-      parts.push(Uint8Array.of(Number(isLast)), u32(block.length | (~block.length << 16)), block);
-    }
-    return concatInSlab([...parts, u32(crc32(plain)), u32(plain.length)]);
-  },
+  pack: (plain) => gzipOf(plain, [deflate(plain)]),
   unpack(packed, bytesMax) {
     if (HEADER.some((byte, at) => packed[at] !== byte)) return null;
     const body = packed.subarray(HEADER.length, -TRAILER_BYTES);
+    if (((body[0] ?? 0) & 0b111) === FIXED_BLOCK) {
+      const length = viewOf(packed).getUint32(packed.length - 4, true);
+      return length > bytesMax ? null : inflate(body, length);
+    }
     const blocks: Uint8Array[] = [];
     for (let at = BLOCK_HEADER_BYTES; at < body.length; at += BLOCK_BYTES + BLOCK_HEADER_BYTES)
       blocks.push(body.subarray(at, at + BLOCK_BYTES));
@@ -43,6 +41,20 @@ export const SIM_PACKING: Packing = {
   },
 };
 
+function gzipOf(plain: Uint8Array, blocks: readonly Uint8Array[]): Uint8Array {
+  return concatInSlab([HEADER, ...blocks, u32(crc32(plain)), u32(plain.length)]);
+}
+
+export function storedInGzip(plain: Uint8Array): Uint8Array {
+  const blocks: Uint8Array[] = [];
+  for (let at = 0; at <= plain.length; at += BLOCK_BYTES) {
+    const block = plain.subarray(at, at + BLOCK_BYTES);
+    const isLast = block.length < BLOCK_BYTES;
+    blocks.push(Uint8Array.of(Number(isLast)), u32(block.length | (~block.length << 16)), block);
+  }
+  return gzipOf(plain, blocks);
+}
+
 /** Little-endian. */
 function u32(value: number): Uint8Array {
   return Uint8Array.of(value, value >> 8, value >> 16, value >> 24);
@@ -50,7 +62,7 @@ function u32(value: number): Uint8Array {
 
 /** Returns the same records, compressed. */
 export function packedDraft(draft: Draft): Draft {
-  const body = SIM_PACKING.pack(draft.bytes.subarray(FRAME_HEADER_BYTES));
+  const body = storedInGzip(draft.bytes.subarray(FRAME_HEADER_BYTES));
   const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
   bytes.set(body, FRAME_HEADER_BYTES);
   return { ...draft, codec: GZIP_CODEC, bodyCrc: crc32c(body), bytes };
@@ -67,7 +79,7 @@ export function inKafkaFormat(draft: Draft, isPacked: boolean): Draft {
   const bytes = concat([
     new Uint8Array(FRAME_HEADER_BYTES),
     head,
-    isPacked ? SIM_PACKING.pack(rest) : rest,
+    isPacked ? storedInGzip(rest) : rest,
   ]);
   const bodyCrc = crc32c(bytes, 0, FRAME_HEADER_BYTES);
   return { ...draft, codec: KAFKA_CODEC, rawLength: plain.length, bodyCrc, bytes };

@@ -43,7 +43,9 @@ export function splitJoined(batches: readonly FetchedBatch[]): Entry[] {
   return batches.flatMap((batch) => {
     if (batch.kind !== "joined") return batch;
     const { source } = batch;
-    return "places" in source ? source.places.map((at) => entryAt(source.bytes, at)) : source;
+    if (typeof source !== "function") return source;
+    const { bytes, places } = source();
+    return places.map((at) => entryAt(bytes, at));
   });
 }
 

@@ -6,7 +6,7 @@ import { hexOfCrc } from "../../src/api/backup-format/manifest.ts";
 import type { BackupSource } from "../../src/api/backup-format/source.ts";
 import { BackupCheck } from "../../src/backup/check.ts";
 import { NewLog } from "../../src/backup/offline/new-log.ts";
-import { offlineOptions } from "../../src/backup/offline/offline-log.ts";
+import { optionsWith } from "../../src/backup/offline/offline-log.ts";
 import { awaited } from "../../src/backup/offline/procedure.ts";
 import type { ObjectStore } from "../../src/backup/offline/stored-objects.ts";
 import { loadInto, type RestoredLog, restoreInto } from "../../src/backup/restore.ts";
@@ -17,6 +17,7 @@ import type { Identity, LogOptions } from "../../src/core/log/protocol.ts";
 import { decodeCheckpoint } from "../../src/core/state/checkpoint.ts";
 import { onQuickDisk } from "../checks/disk/quick-log.ts";
 import type { BackupFacts } from "../clients/history.ts";
+import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { DiskImage } from "../world/disk-view.ts";
 
 /** A browser has no synchronous SHA-256. */
@@ -25,7 +26,7 @@ export const hashOf = (bytes: Uint8Array): string => hexOfCrc(crc32c(bytes)).rep
 /** Small files, because the disk may be. A node can open the directory with any other sizes. */
 export function smallOptions(identity: Identity): LogOptions {
   const sizes = { segmentBytesMax: 65_536, indexEntriesMax: 1024, preallocateBytes: 0 };
-  return { ...offlineOptions(identity), ...sizes };
+  return { ...optionsWith(identity, SIM_PACKING), ...sizes };
 }
 
 const sourceOf = ({ files }: BackupFacts): BackupSource => ({ files, bytes: null, manifest: null });

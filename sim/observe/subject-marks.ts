@@ -8,9 +8,13 @@ import type { Notice } from "../../src/core/base/notice.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
 import type { GroupAnswer } from "../../src/core/groups/group-requests.ts";
 import { decodeCopy } from "../../src/core/log/archive/manifest.ts";
-import { ARCHIVE_MANIFESTS } from "../../src/core/log/format/file-names.ts";
+import { ARCHIVE_MANIFESTS, idOfArchived } from "../../src/core/log/format/file-names.ts";
+import { FRAME_ALIGNMENT } from "../../src/core/log/format/frame.ts";
+import { packAt, packSalt, readyPartOf } from "../../src/core/log/packs/pack.ts";
+import type { FetchedPart } from "../../src/core/ports/client-requests.ts";
 import type { StoreOperation, StoreResult } from "../../src/core/ports/object-store.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
+import { isCompressed } from "../checks/answers/joined-batches.ts";
 import { isArchiveFile } from "../checks/disk/archived-frames.ts";
 import type { Answer } from "../cluster/requests.ts";
 import { isClaim } from "../world/sim-store.ts";
@@ -23,6 +27,9 @@ export const SUBJECT_MARKS = {
   "archive-read": "a client reads archived records",
   "joined-read": "a client gets small entries as one batch",
   "joined-archive-read": "such a batch comes from the archive",
+  "pack-written": "a node writes a pack",
+  "ready-pack-written": "that pack has a ready batch",
+  "ready-compressed-read": "a client gets a ready batch with its compression",
   "archive-received": "a node gets archived frames from a peer",
   "archive-repaired": "a node repairs a lost or corrupt archive file",
   "crash-in-archiving": "a crash while an archive file is not yet in the manifest",
@@ -87,6 +94,14 @@ const NOTICE_MARKS: Readonly<Record<string, SubjectMark>> = {
   "transaction-timed-out": "txn-timed-out",
 };
 
+function hasCompressed(parts: readonly FetchedPart[]): boolean {
+  return parts.some(
+    ({ result }) =>
+      "entries" in result &&
+      result.entries.some((each) => each.kind === "joined" && isCompressed(each)),
+  );
+}
+
 export class SubjectMarks implements Observer {
   readonly #reach: (mark: SubjectMark) => void;
   /** The last entry of each node's archive. */
@@ -133,6 +148,16 @@ export class SubjectMarks implements Observer {
     if (kind === "unlink" && isArchiveFile(operation.file)) this.#reach("archive-file-removed");
     if (kind === "write-at" && operation.file === ARCHIVE_MANIFESTS[0])
       this.#manifestWritten(node, concat(operation.parts));
+    if (kind === "write-at" && isArchiveFile(operation.file)) this.#runWritten(operation);
+  }
+
+  #runWritten({ file, position, parts }: Extract<DiskOperation, { kind: "write-at" }>): void {
+    const [bytes = new Uint8Array()] = parts;
+    for (let at = 0; at < bytes.length; at += FRAME_ALIGNMENT) {
+      const pack = packAt(bytes, at, packSalt(idOfArchived(file) ?? 0, position + at));
+      if (pack !== null) this.#reach("pack-written");
+      if (pack !== null && readyPartOf(pack) !== null) this.#reach("ready-pack-written");
+    }
   }
 
   #manifestWritten(node: Computer, bytes: Uint8Array): void {
@@ -169,6 +194,8 @@ export class SubjectMarks implements Observer {
     const fault = answer.kind === "fault" ? answer.fault : null;
     if (fault?.code === "store-unavailable") this.#reach("store-away");
     if (fault?.code === "damaged" && fault.file.includes("object")) this.#reach("object-damaged");
+    if ("joined" in answer && hasCompressed(answer.joined.parts))
+      this.#reach("ready-compressed-read");
     if (answer.kind === "fetched") this.#served(node, answer.entries, "joined" in answer);
     else if (answer.kind === "group-member") this.#toldMember(answer.answer);
     else if (fault?.code === "unknown-member") this.#reach("member-expelled");

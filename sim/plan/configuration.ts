@@ -80,6 +80,8 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     largeEntryBytes: [0, 300],
     blocksMax: [2, 8],
     tableBlockSlots: [1, 1, 3],
+    packedFramesMin: [2],
+    coldRounds: [0, 2, 10],
     groupBytesMax: [1000, 3000],
     largeGroupBytes: [500],
     slackMin: [1, 16],

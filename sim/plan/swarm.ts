@@ -5,6 +5,7 @@
 //   | bootstrap | scene | scene | random faults | ending | healing, audits, fuzzers
 //               : . . . . . . . |   workloads   |
 
+import { PACKS_LEVEL } from "../../src/core/base/features.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { drawConfiguration, drawLogSizes } from "./configuration.ts";
 import { type FaultKind, type PlanChoices, ROWS_BY_KIND, validateChoices } from "./fault-kinds.ts";
@@ -274,16 +275,27 @@ class Planner {
     if (options.logSizes) sizes.logSizes = { ...sizes.logSizes, ...options.logSizes };
     // No run has a megabyte of due records.
     if (traits.has("offloading")) sizes.logSizes = { objectBytesMin: 1, ...sizes.logSizes };
+    const hasPacks = (options.featureLevelMax ?? 0) >= PACKS_LEVEL && !settings.upgradeAtMs?.length;
     return planOf({
       ...settings,
       ...times,
       rows: Object.fromEntries(named),
       options: { ...options, ...sizes },
-      operations: this.#operations,
+      operations: hasPacks ? this.#withCompression() : this.#operations,
       ...(this.#programs.length > 0 ? { programs: this.#programs } : {}),
       mishaps: this.#faults.toSorted((one, other) => one.atMs - other.atMs),
       ...(fuzzers.length > 0 ? { fuzzers } : {}),
       settleMs,
+    });
+  }
+
+  /** Some changes of topics also set `compression.type`, which decides what is packed. */
+  #withCompression(): PlanDraft["operations"] {
+    const prng = this.#prng.fork("compression");
+    return this.#operations.map((each) => {
+      if (each.kind !== "create-topic" && each.kind !== "configure-topic") return each;
+      const compression = prng.pick(["gzip", "gzip", "zstd", "uncompressed", "producer"] as const);
+      return prng.chance(1, 2) ? { ...each, compression } : each;
     });
   }
 }

@@ -28,9 +28,10 @@ test("no crash during an adoption, merge, snapshot or repair loses a record", ()
       }
     };
   }
-  for (let step = 0; step < 2000 && run.reached.size < 5; step++) run.step();
+  for (let step = 0; step < 2000 && run.reached.size < 6; step++) run.step();
   run.end();
   expect([...run.reached].sort()).toEqual([
+    "damaged-pack",
     "merge",
     "repair",
     "resumed",

@@ -7,21 +7,31 @@ import { type Entry, spanOf } from "../../../src/core/entries/entry.ts";
 import { cairnBatchOf, kafkaBatchOf } from "../../../src/core/entries/entry-records.ts";
 import type { JoinedBatch, JoinFormat } from "../../../src/core/entries/joining/joined-batch.ts";
 import {
+  COMPRESSION,
   type Codecs,
   KAFKA_PREFIX_BYTES,
   readKafkaHead,
   readKafkaRecords,
 } from "../../../src/core/entries/kafka-batch.ts";
 import { decodeBatch, timeOf } from "../../../src/core/entries/record-batch.ts";
+import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { type Answer, splitJoined } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
+import type { GroundTruth } from "../ground-truth.ts";
 
 /** Everything that a client sees of a record, beginning with its offset and its time. */
 type Seen = readonly (number | string | boolean | Uint8Array | null | undefined)[];
 
 export class JoinedBatches extends Checker {
+  readonly #truth: GroundTruth;
+
+  constructor(truth: GroundTruth) {
+    super();
+    this.#truth = truth;
+  }
+
   answered(node: Computer, answer: Answer): void {
     if (!("joined" in answer)) return;
     for (const { result } of answer.joined.parts) {
@@ -29,11 +39,16 @@ export class JoinedBatches extends Checker {
         if (batch.kind !== "joined") continue;
         const { id, offset } = batch.partition;
         const says = `${node.name} joins ${batch.entryCount} entries of partition ${id} from offset ${offset}`;
-        const difference = findDifference(batch) ?? findBrokenBound(batch);
+        const mayBeCompressed = isCompressed(batch) && this.#truth.topics.hadCodec(id);
+        const difference = findDifference(batch) ?? findBrokenBound(batch, mayBeCompressed);
         if (difference !== null) this.fail("records-unaltered", node, says, difference);
       }
     }
   }
+}
+
+export function isCompressed({ format, body }: JoinedBatch): boolean {
+  return format === "kafka" && body[1] === COMPRESSION.gzip;
 }
 
 /** Returns how a client could tell the batch from its entries, except by its producer. */
@@ -57,7 +72,7 @@ export function findDifference(batch: JoinedBatch): string | null {
 }
 
 /** Returns a property of the batch that could break a client which reads its entries well. */
-export function findBrokenBound(batch: JoinedBatch): string | null {
+export function findBrokenBound(batch: JoinedBatch, mayBeCompressed = false): string | null {
   const { format, body, timestamp } = batch;
   const isKafka = format === "kafka";
   // A fetch's limits have counted the frames.
@@ -75,7 +90,9 @@ export function findBrokenBound(batch: JoinedBatch): string | null {
   if (wide !== undefined) return `a time delta of ${wide} ms needs more than 32 bits`;
   if (head === null) return null;
   if (deltas[0] !== 0) return "the batch's base time is not that of its first record";
-  if (body[0] !== 0 || body[1] !== 0) return "the batch has attributes";
+  if (isCompressed(batch) && !mayBeCompressed)
+    return "the batch has a compression that nobody asked for";
+  if (body[0] !== 0 || (body[1] !== 0 && !isCompressed(batch))) return "the batch has attributes";
   const hasProducer = head.producerId !== -1 || head.epoch !== -1 || head.sequence !== -1;
   return hasProducer ? "the batch names a producer" : null;
 }
@@ -91,7 +108,7 @@ function seenOfEntry(entry: Entry, format: JoinFormat, codecs: Codecs): Seen[] {
 }
 
 function seenOfKafka(body: Uint8Array, offset: number): Seen[] {
-  return (readKafkaRecords(body, 0, SIM_PACKING, body.length) ?? []).map((record) => [
+  return (readKafkaRecords(body, 0, SIM_PACKING, BATCH_BYTES_MAX) ?? []).map((record) => [
     offset + record.offsetDelta,
     record.timestampDelta,
     record.key,

@@ -171,7 +171,7 @@ export class DiskWatch {
     if (!("file" in operation) || operation.file === HARD_STATE_FILE) this.#slots = null;
     switch (operation.kind) {
       case "create":
-        this.#add(operation.file, new WatchedFile());
+        this.#add(operation.file, new WatchedFile(operation.file));
         break;
       case "rename": {
         const moved = this.#files.get(operation.from);
@@ -243,7 +243,7 @@ export class DiskWatch {
       // PERF: files that the crash did not change are not read again.
       if (before?.holds(bytes) === true) this.#add(file, before);
       else {
-        this.#add(file, new WatchedFile());
+        this.#add(file, new WatchedFile(file));
         this.#write(file, 0, [bytes]);
       }
     }

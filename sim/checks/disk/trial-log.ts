@@ -1,7 +1,7 @@
 // A log on a copy of a disk, and what its reads must return. The answers are computed from the list
 // of all entries, without indexes, tables or caches.
 
-import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../../src/core/base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -78,11 +78,7 @@ export class TrialLog extends QuickLog {
     const staged = manifest?.staged?.files.map(({ id }) => archiveFile(id)) ?? [];
     return [...image]
       .filter(([file]) => isArchiveFile(file) && !staged.includes(file))
-      .flatMap(([, bytes]) =>
-        framesIn(bytes).map(({ head, position, end: to }): Entry => {
-          return { ...head, frame: freeze(bytes.subarray(position, to)) };
-        }),
-      )
+      .flatMap(([file, bytes]) => framesIn(file, bytes).map(({ head }) => head))
       .filter(({ index }) => index > this.log.origin.index && index < end)
       .sort((a, b) => a.index - b.index);
   }

@@ -15,6 +15,7 @@ import { decodeSlot } from "../../../src/core/log/format/hard-state.ts";
 import type { LogOpened, LogOptions } from "../../../src/core/log/protocol.ts";
 import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/core/state/checkpoint.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -143,6 +144,7 @@ export function optionsOf({ options }: Plan, member: NodeId, prng: Prng): LogOpt
     isClusterIdDerived: true,
     reserveBytes: reserveBytesOf(options),
     sizes: { ...logSizes, ...chunks },
+    codecs: SIM_PACKING,
     startOffsetIn,
     keptFromIn,
     mayRepair: () => true,

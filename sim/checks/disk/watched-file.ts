@@ -19,6 +19,12 @@ export class WatchedFile {
   /** Undefined until it is read. */
   #checkpoint: Checkpoint | null | undefined = undefined;
   #archived: readonly Framed[] | null = null;
+  readonly #name: string;
+
+  /** `name` is its first one. A file with packs is never renamed. */
+  constructor(name: string) {
+    this.#name = name;
+  }
 
   /** Writes, and returns where the first byte changed; null if none did. */
   write(position: number, parts: readonly Uint8Array[]): number | null {
@@ -51,7 +57,7 @@ export class WatchedFile {
 
   /** All intact frames, in any order and with gaps. */
   get archived(): readonly Framed[] {
-    this.#archived ??= framesIn(this.bytes.subarray(0, this.length));
+    this.#archived ??= framesIn(this.#name, this.bytes.subarray(0, this.length));
     return this.#archived;
   }
 

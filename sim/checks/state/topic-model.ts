@@ -157,6 +157,16 @@ export class TopicModel {
     });
   }
 
+  /** Whether the topic of this partition has ever named a codec in `compression.type`. */
+  hadCodec(id: PartitionId): boolean {
+    const partition = this.partition(id);
+    return (this.#topics.get(partition?.topic.toLowerCase() ?? "") ?? []).some(({ value }) => {
+      const type = value?.settings["kafka.compression.type"] ?? "producer";
+      const isOwn = partition !== null && value?.partitions.includes(partition) === true;
+      return isOwn && type !== "producer" && type !== "uncompressed";
+    });
+  }
+
   /** All topics after entry `index`, by name. */
   topicsAt(index: number): TopicVersion[] {
     this.#follow();

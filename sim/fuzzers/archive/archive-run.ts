@@ -1,14 +1,16 @@
-// Runs two copies of a log with archives. They adopt, merge and compact on their own, send each
+// Runs two copies of a log with archives. They adopt, merge, pack and compact on their own, send each
 // other snapshots and repairs, and meet crashes, full disks and harmed files. They drop tombstones
 // without any agreement, as a cluster does while a node is removed.
 
 import { type LogIndex, NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { membershipOf } from "../../../src/core/entries/cluster-members.ts";
+import { spanOf } from "../../../src/core/entries/entry.ts";
 import type { StartOf } from "../../../src/core/entries/start-of.ts";
 import { isLive } from "../../../src/core/log/archive/runs.ts";
 import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/core/log/format/file-names.ts";
 import type { FramesTarget } from "../../../src/core/log/protocol.ts";
+import { framesIn, packedFramesIn } from "../../checks/disk/archived-frames.ts";
 import { demand } from "../expectations.ts";
 import { bytesOf, PARTITIONS, pointAt, trimOf } from "../log/log-model.ts";
 import { MEMBERS } from "../solo-log.ts";
@@ -16,15 +18,24 @@ import { Copy } from "./copy.ts";
 import { ALL_PARTITIONS, COMPACTED, History } from "./history.ts";
 
 const MEMBERSHIP = membershipOf(MEMBERS.map((id) => ({ id, address: "" })));
+const GAPLESS = ALL_PARTITIONS.filter((id) => id !== COMPACTED);
 /** Far more than a repair needs. */
 const REPAIRS_MAX = 100;
+
+export type Situation =
+  | "snapshot"
+  | "whole-snapshot"
+  | "resumed"
+  | "repair"
+  | "merge"
+  | "damaged-pack";
 
 export class ArchiveRun {
   readonly #prng: Prng;
   readonly history = new History();
   readonly copies: readonly [Copy, Copy];
   /** What has happened, so that a test can show what it has covered. */
-  readonly reached = new Set<"snapshot" | "whole-snapshot" | "resumed" | "repair" | "merge">();
+  readonly reached = new Set<Situation>();
 
   constructor(prng: Prng) {
     this.#prng = prng;
@@ -43,6 +54,7 @@ export class ArchiveRun {
     else if (what < 56) this.#merge(copy);
     else if (what < 63) this.#compact(copy);
     else if (what < 71) copy.checkPartition(prng.pick(ALL_PARTITIONS));
+    else if (what < 72) copy.checkGapless(prng.pick(GAPLESS));
     else if (what < 77) copy.checkTime(prng.pick(PARTITIONS.slice(1)));
     else if (what < 79) copy.checkAll();
     else if (what < 81) copy.host.step({ kind: "roll" });
@@ -112,7 +124,8 @@ export class ArchiveRun {
   #merge({ log, host }: Copy, deadMsMax = this.#prng.pick([0, 1e9, 1e9])): void {
     const { isRunning, generation } = log.merges;
     if (isRunning) return;
-    host.step({ kind: "merge", generation, time: 1 as WallMs, deadMsMax });
+    const packs = this.#prng.chance(2, 3) ? { coldMs: 0, codecIndex: log.durableIndex } : undefined;
+    host.step({ kind: "merge", generation, time: 1 as WallMs, deadMsMax, packs });
   }
 
   #compact({ log, host }: Copy): void {
@@ -208,9 +221,34 @@ export class ArchiveRun {
       if (prng.chance(1, 4)) image.delete(file);
       else image.set(file, prng.chance(1, 4) ? bytes.slice(0, at) : bytes);
     }
+    if (prng.chance(2, 3)) this.#harmAmongPacks(image);
     disk.replace(image);
     copy.isHarmed = true;
     copy.open();
+    for (const id of GAPLESS) copy.checkGapless(id);
+  }
+
+  /** Changes a pack or a frame of a file with packs. A read that begins before it must end there. */
+  #harmAmongPacks(image: Map<string, Uint8Array>): void {
+    const places = [...image].flatMap(([file, bytes]) => {
+      const packed = new Set(packedFramesIn(file, bytes).map(({ position }) => position));
+      const frames = packed.size > 0 ? framesIn(file, bytes) : [];
+      const own = frames.filter(({ head }) => GAPLESS.includes(spanOf(head)?.id ?? COMPACTED));
+      return own.map(({ position, end }) => ({
+        file,
+        position,
+        end,
+        isPack: packed.has(position),
+      }));
+    });
+    if (places.length === 0) return;
+    const { file, position, end, isPack } = this.#prng.pick(places);
+    const [bytes, at] = [
+      Uint8Array.from(image.get(file) ?? []),
+      this.#prng.between(position, end - 1),
+    ];
+    image.set(file, bytes.with(at, (bytes[at] as number) ^ 1));
+    if (isPack) this.reached.add("damaged-pack");
   }
 
   /** A scrub must find all damage, because afterwards no read may fail. */

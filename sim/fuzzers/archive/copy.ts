@@ -12,7 +12,14 @@ import type {
 } from "../../../src/core/base/ids.ts";
 import { NO_INDEX } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
-import { type Entry, type LogWrite, spanOf } from "../../../src/core/entries/entry.ts";
+import {
+  type Entry,
+  type LogWrite,
+  type PartitionSpan,
+  spanOf,
+} from "../../../src/core/entries/entry.ts";
+import type { FetchedBatch } from "../../../src/core/entries/joining/joined-batch.ts";
+import type { Compression, CompressionOf } from "../../../src/core/entries/topics.ts";
 import { HARD_STATE_FILE } from "../../../src/core/log/format/file-names.ts";
 import { decodeHardState } from "../../../src/core/log/format/hard-state.ts";
 import type { Log } from "../../../src/core/log/log.ts";
@@ -23,24 +30,32 @@ import type {
   LogRead,
   ReadFrom,
 } from "../../../src/core/log/protocol.ts";
+import { findBrokenBound, findDifference } from "../../checks/answers/joined-batches.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
+import { splitJoined } from "../../cluster/requests.ts";
 import { demand, demandSame } from "../expectations.ts";
-import { decodeState, hardStateOf } from "../log/log-model.ts";
+import { bytesOf, decodeState, hardStateOf } from "../log/log-model.ts";
 import { SlowLog } from "../log/slow-log.ts";
 import { ALL_PARTITIONS, COMPACTED, type History, valuesIn } from "./history.ts";
 
 type Question<Event = LogEvent> = Event extends { readId: number } ? Omit<Event, "readId"> : never;
 
+const JOINS = [undefined, "kafka", "cairn"] as const;
+const COMPRESSIONS: readonly Compression[] = ["producer", "producer", "uncompressed", "codec"];
+
 export class Copy {
   readonly host: SlowLog;
   readonly #history: History;
   readonly #prng: Prng;
-  readonly #answers = new Map<number, LogRead | LogBase>();
+  readonly #answers = new Map<number, LogRead<FetchedBatch> | LogBase>();
   #lastId = 0;
   /** A restart must not go back behind this entry. */
   promised = NO_INDEX;
   /** Whether archive files were harmed, so that reads may be refused. */
   isHarmed = false;
   hasCheckpoint = false;
+  /** Each start draws it anew. Null: no packs are written, as below their feature level. */
+  packPolicy: CompressionOf | null = null;
 
   constructor(history: History, prng: Prng) {
     this.#history = history;
@@ -49,6 +64,8 @@ export class Copy {
     this.host.overrides = {
       startsIn: (state) => history.startsAt(decodeState(state).index),
       incomingBytesMax: 1024,
+      codecs: SIM_PACKING,
+      packPolicy: () => this.packPolicy,
     };
   }
 
@@ -61,15 +78,19 @@ export class Copy {
   }
 
   #stepped(outputs: readonly LogOutput[]): void {
-    for (const { refused, poisoned, reads, bases, received, persisted } of outputs) {
+    for (const { refused, poisoned, reads, joinedReads, bases, received, persisted } of outputs) {
       demand((refused ?? poisoned) === null, "the log keeps working", refused, poisoned);
-      for (const answer of [...reads, ...bases]) this.#answers.set(answer.readId, answer);
+      for (const answer of [...reads, ...joinedReads, ...bases])
+        this.#answers.set(answer.readId, answer);
       if (received.some(({ kind }) => kind === "whole")) this.hasCheckpoint = true;
       if (persisted !== null) this.promised = this.log.durableIndex;
     }
   }
 
   open(): void {
+    const types = ALL_PARTITIONS.map(() => this.#prng.pick(COMPRESSIONS));
+    const policy: CompressionOf = (id) => types[ALL_PARTITIONS.indexOf(id)] as Compression;
+    this.packPolicy = this.#prng.chance(5, 6) ? policy : null;
     this.host.start(this.#prng);
     this.host.drain();
     demand(this.end >= this.promised, "durable entries survive", this.end, this.promised);
@@ -90,7 +111,7 @@ export class Copy {
   }
 
   /** Other work of the log goes on until the answer comes. */
-  ask(question: Question): LogRead | LogBase {
+  ask(question: Question): LogRead<FetchedBatch> | LogBase {
     const readId = ++this.#lastId;
     this.host.step({ ...question, readId });
     while (!this.#answers.has(readId) && this.host.disk.isBusy) this.host.work(1);
@@ -101,20 +122,33 @@ export class Copy {
     return answer;
   }
 
-  /** Null if damage prevents the read. */
+  /** Null if damage prevents the read. Joined batches are checked, and replaced with their entries. */
   read(
     from: ReadFrom,
     lastIndex: LogIndex = this.end,
   ): Extract<LogRead, { kind: "entries" }> | null {
-    const read = this.ask({
-      kind: "read",
+    const bytesMax = this.#prng.pick([1, 900, 1e6, 1e6]);
+    const joins = from.kind === "partition" ? this.#prng.pick(JOINS) : undefined;
+    const answer = this.ask({ kind: "read", from, lastIndex, bytesMax, joins });
+    demand(
+      answer.kind === "entries" || this.isHarmed,
+      "a read of intact files succeeds",
       from,
-      lastIndex,
-      bytesMax: this.#prng.pick([1, 900, 1e6, 1e6]),
-    });
-    demand(read.kind === "entries" || this.isHarmed, "a read of intact files succeeds", from, read);
-    if (read.kind !== "entries") return null;
+      answer,
+    );
+    if (answer.kind !== "entries") return null;
+    for (const batch of answer.entries) {
+      if (batch.kind !== "joined") continue;
+      const hasCodec = this.packPolicy?.(batch.partition.id) === "codec";
+      const wrong = findDifference(batch) ?? findBrokenBound(batch, hasCodec);
+      demand(wrong === null, "a joined batch is like its entries", wrong);
+    }
+    const read = { ...answer, entries: splitJoined(answer.entries) };
+    const fits =
+      from.kind !== "partition" || read.entries.length < 2 || bytesOf(read.entries) <= bytesMax;
+    demand(fits, "a read keeps its limit", bytesOf(read.entries), bytesMax);
     for (const { index, frame } of read.entries) {
+      demand(index <= lastIndex, "a read ends at its last index", index, lastIndex);
       demand(
         equalBytes(frame, (this.#history.entries[index - 1] as Entry).frame),
         "a frame is unchanged",
@@ -149,6 +183,26 @@ export class Copy {
       offset = (span.offset + span.count) as Offset;
     }
     this.#compare(partition, entries);
+  }
+
+  /** Reads once from each batch on, also beside damage. A read may end early, but leaves nothing out. */
+  checkGapless(partition: PartitionId): void {
+    const kept = this.#history.keptOf(partition, this.end);
+    for (const [nth, entry] of kept.entries()) {
+      const { offset } = spanOf(entry) as PartitionSpan;
+      const lastIndex = this.#prng.chance(1, 4)
+        ? this.#prng.between(entry.index - 1, this.end)
+        : this.end;
+      const read = this.read(
+        { kind: "partition", partition, offset, since: NO_INDEX },
+        lastIndex as LogIndex,
+      );
+      const own = read?.entries.filter((each) => spanOf(each)?.id === partition) ?? [];
+      const [got, due] = [own, kept.slice(nth, nth + own.length)].map((all) =>
+        all.map(({ index }) => index),
+      );
+      demandSame("the entries of one read", `${got}`, `${due}`);
+    }
   }
 
   checkTime(partition: PartitionId): void {

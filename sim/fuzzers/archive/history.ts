@@ -9,9 +9,11 @@ import {
   type PartitionId,
 } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
-import { type Entry, type EntryHead, spanOf } from "../../../src/core/entries/entry.ts";
+import { type Draft, type Entry, type EntryHead, spanOf } from "../../../src/core/entries/entry.ts";
+import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import type { StartOf } from "../../../src/core/entries/start-of.ts";
 import type { Compaction } from "../../../src/core/log/protocol.ts";
+import { inKafkaFormat } from "../../clients/sim-packing.ts";
 import { type Decided, type Entries, LogModel, PARTITIONS, stateOf } from "../log/log-model.ts";
 
 export const COMPACTED = PARTITIONS[0] as PartitionId;
@@ -28,9 +30,23 @@ export function valuesIn(entries: Entries): readonly LogIndex[] {
     .map(({ index }) => index);
 }
 
+/** Most batches are Kafka's, so that packs get ready batches. A few are large or compressed. */
+function recast(draft: Draft, id: PartitionId, prng: Prng): Draft {
+  const value = new Uint8Array(prng.chance(1, 30) ? prng.between(700, 2200) : 0).fill(id);
+  const sized =
+    value.length === 0 ? draft : draftOf(new Array(draft.count).fill({ value }), draft.timestamp);
+  return id === PARTITIONS[1] || prng.chance(1, 30)
+    ? sized
+    : inKafkaFormat(sized, prng.chance(1, 30));
+}
+
 export class History {
   readonly #model = new LogModel();
   readonly #decisions: Decided[] = [this.#model.decided];
+
+  constructor() {
+    this.#model.recast = recast;
+  }
 
   get entries(): Entries {
     return this.#model.entries;

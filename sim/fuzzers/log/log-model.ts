@@ -100,6 +100,8 @@ export class LogModel {
   time = WALL_AT_START_MS as WallMs;
   /** How many of 100 entries set log time back. */
   setBacksPercent = 1;
+  /** Gives the records of a topic another form. */
+  recast: (draft: Draft, id: PartitionId, prng: Prng) => Draft = (draft) => draft;
 
   /** `before` with `count` new entries of the present term. */
   extended(prng: Prng, before: Entries, count: number): Entries {
@@ -138,6 +140,6 @@ export class LogModel {
     if (what < 30) return draft;
     const id = prng.pick(what < 60 ? PARTITIONS.slice(0, 1) : PARTITIONS);
     const partition = { id, offset: endOf(entries, id), count };
-    return { ...draft, kind: "topic-records", count: 0, partition };
+    return { ...this.recast(draft, id, prng), kind: "topic-records", count: 0, partition };
   }
 }

@@ -85,7 +85,7 @@ export class BackupsRun {
       self: this.#log.self,
       raft: null,
       log: this.#source,
-      status: () => ({ storeBytes: 0 }),
+      status: () => ({ storeBytes: 0, archive: { savedBytes: 0 } }),
     };
     const source = Object.defineProperty(Object.assign(this.#source, calls, rest), "state", {
       get: () => ({

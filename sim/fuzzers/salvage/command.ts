@@ -19,6 +19,7 @@ import { termAfterLoss } from "../../../src/core/entries/founding.ts";
 import { MANIFEST_FILE } from "../../../src/core/log/format/file-names.ts";
 import { decodeManifest } from "../../../src/core/log/format/manifest.ts";
 import { onQuickDisk } from "../../checks/disk/quick-log.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { hashOf, smallOptions } from "../../cluster/restored-disk.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { ADDRESS, CLUSTER_ID, NODE_NAME } from "./sole-node.ts";
@@ -46,6 +47,7 @@ function run<Result>(procedure: Procedure<Result>): Result {
 
 function filesOf(image: DiskImage): DamagedFiles {
   return {
+    codecs: SIM_PACKING,
     sizes: new Map(
       [...image].sort(([a], [b]) => (a < b ? -1 : 1)).map(([file, bytes]) => [file, bytes.length]),
     ),

@@ -3,6 +3,7 @@
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { type EntryHead, FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
 import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS } from "../../../src/core/log/format/frame.ts";
+import { packedFramesIn } from "../../checks/disk/archived-frames.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { FILE_KINDS, HARMS, type Situation } from "./situations.ts";
 
@@ -10,6 +11,8 @@ export interface PlacedFrame {
   readonly file: string;
   readonly position: number;
   readonly head: EntryHead;
+  /** The length of its pack, which begins at `position`; absent if it is in none. */
+  readonly packBytes?: number;
 }
 
 /** The workload's records contain no frames, so every header with a valid checksum is one. */
@@ -21,8 +24,13 @@ export function framesIn(image: DiskImage): PlacedFrame[] {
       const decoded = bytes[position] === 1 ? decodeHead(bytes, position, FRAME_LIMITS) : null;
       if (decoded?.kind === "head") frames.push({ file, position, head: decoded.head });
     }
+    for (const { head, position, end } of packedFramesIn(file, bytes))
+      frames.push({ file, position, head, packBytes: end - position });
   }
-  return frames;
+  const files = [...image.keys()];
+  return frames.sort(
+    (a, b) => files.indexOf(a.file) - files.indexOf(b.file) || a.position - b.position,
+  );
 }
 
 function kindOf(file: string): string {
@@ -62,10 +70,15 @@ export class Damage {
       this.#frames,
       this.#frames.filter((frame) => sortOf(frame) === sort),
       this.#frames.filter(({ head }) => head.kind === "abort-list"),
+      this.#frames.filter(({ packBytes }) => packBytes !== undefined),
       this.#frames.toSorted((a, b) => a.head.index - b.head.index).slice(-20),
     ]);
-    const { file, position, head } = prng.pick(frames.length > 0 ? frames : this.#frames);
-    this.#harm(file, position + prng.pick([0, prng.below(FRAME_HEADER_BYTES + head.bodyLength)]));
+    const { file, position, head, packBytes } = prng.pick(
+      frames.length > 0 ? frames : this.#frames,
+    );
+    const length = packBytes ?? FRAME_HEADER_BYTES + head.bodyLength;
+    this.#harm(file, position + prng.pick([0, prng.below(length)]));
+    if (packBytes !== undefined) this.#reached.add("a pack is damaged");
   }
 
   #hitFiles(): void {

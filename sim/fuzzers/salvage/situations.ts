@@ -11,6 +11,7 @@ export const SITUATIONS = [
   ...HARMS,
   "a node starts without a salvage",
   "a salvaged log is salvaged again",
+  "a pack is damaged",
   "a record is lost",
   "an abort list is lost",
   "an entry after the checkpoint is lost",

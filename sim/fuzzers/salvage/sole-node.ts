@@ -13,6 +13,7 @@ import type { NodeHost } from "../../../src/core/node/ports.ts";
 import type { NodeOptions, Stopped } from "../../../src/core/node/protocol.ts";
 import type { Answer, ClientRequest } from "../../../src/core/ports/client-requests.ts";
 import type { AccessCheckpoint, AccessViews } from "../../../src/core/state/access.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { hashOf } from "../../cluster/restored-disk.ts";
 import type { CrashKind, DiskImage } from "../../world/disk-view.ts";
 import { SimClock, SimWall } from "../../world/sim-clock.ts";
@@ -45,7 +46,13 @@ export function drawOptions(prng: Prng): NodeOptions {
     segmentBytesMax: prng.pick([4096, 8192, 32_768]),
     preallocateBytes: prng.pick([0, 4096]),
     cleanAfter: millis(prng.pick([100, 300, 2000])),
-    logSizes: { compactRecordsMin: 1, abortedRangesMax: prng.pick([0, 0, 3]), listRangesMax: 2 },
+    logSizes: {
+      compactRecordsMin: 1,
+      abortedRangesMax: prng.pick([0, 0, 3]),
+      listRangesMax: 2,
+      packedFramesMin: prng.fork("packs").pick([2, 4]),
+      coldRounds: prng.fork("cold").pick([0, 0, 60]),
+    },
     reserveEntriesBytes: 8192,
     indexEntriesMax: 1024,
     cacheBytesMax: prng.pick([4096, MIB]),
@@ -97,6 +104,7 @@ export class SoleNode {
       clients: { answer: (answer) => this.#answers.set(answer.requestId, answer) },
       telemetry: { notice: nothing },
       prng: prng.fork("node"),
+      packing: SIM_PACKING,
       recorder: null,
       crashPoints: null,
       machine: null,

@@ -184,16 +184,17 @@ export class Survivors {
     return provenIndex;
   }
 
-  /** One wrong bit of a header is corrected, but only where a frame is expected. */
-  #remainsOf({ file, position, head }: PlacedFrame, isAfterHole: boolean): Remains {
-    const body = position + FRAME_HEADER_BYTES;
+  /** One wrong bit of a header or a pack is corrected, but only where one is expected. */
+  #remainsOf({ file, position, head, packBytes }: PlacedFrame, isAfterHole: boolean): Remains {
+    const body = position + (packBytes ?? FRAME_HEADER_BYTES);
     if (this.#wrongBits(file, position, body) > (isAfterHole ? 0 : 1)) return "nothing";
+    if (packBytes !== undefined) return "all";
     return this.#wrongBits(file, body, body + head.bodyLength) > 0 ? "header" : "all";
   }
 
-  /** After a destroyed header, only a marker, an index or a table says where a frame begins. */
-  #isVouchedFor({ file, position, head }: PlacedFrame): boolean {
-    if (head.kind === "marker") return true;
+  /** After a destroyed header, only a marker, a pack, an index or a table says where a frame begins. */
+  #isVouchedFor({ file, position, head, packBytes }: PlacedFrame): boolean {
+    if (head.kind === "marker" || packBytes !== undefined) return true;
     const base = names.baseOfStore(file);
     if (base === null) {
       const table = this.#wreck.after.get(names.tableFile(names.idOfArchived(file) ?? 0));

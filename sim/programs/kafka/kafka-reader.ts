@@ -13,6 +13,7 @@ import {
   readKafkaHead,
   readKafkaRecords,
 } from "../../../src/core/entries/kafka-batch.ts";
+import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import type { SimComputer } from "../../cluster/computer.ts";
 import type { ProgramOf } from "../../plan/programs.ts";
@@ -160,7 +161,10 @@ export function batchesIn(bytes: Uint8Array): FetchedBatch[] {
   for (let at = 0; at < bytes.length; ) {
     const [base, end] = [readU64(bytes, at), at + 12 + readU32(bytes, at + 8)];
     const body = bytes.subarray(at + KAFKA_PREFIX_BYTES, end);
-    const [head, all] = [readKafkaHead(body), readKafkaRecords(body, 0, SIM_PACKING, body.length)];
+    const [head, all] = [
+      readKafkaHead(body),
+      readKafkaRecords(body, 0, SIM_PACKING, BATCH_BYTES_MAX),
+    ];
     assert(all !== null && crc32c(body) === readU32(bytes, at + 17), "a fetched batch is valid");
     const records = all.map(({ offsetDelta, key, value, headers }) => {
       return {

@@ -6,6 +6,7 @@ import {
   encodeOutput,
   type Recording,
 } from "../../../src/api/service/recording.ts";
+import { InvariantViolation } from "../../../src/core/base/assert.ts";
 import { concat, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { crc32c } from "../../../src/core/base/encoding/crc32c.ts";
 import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
@@ -36,6 +37,8 @@ interface Life {
   readonly requests: Map<number, Request>;
   /** The first turn whose output differs from the recorded one; from 1. */
   differsAt: number | null;
+  /** An assertion of the node has failed, so its later turns are left out. */
+  hasFailed: boolean;
 }
 
 interface Turn {
@@ -87,6 +90,7 @@ function livesOf(files: readonly RecordingFile[]): Life[] {
       offset,
       requests: new Map(),
       differsAt: null,
+      hasFailed: false,
     };
   });
 }
@@ -109,11 +113,21 @@ class Player {
     const turn = recording.turns[nth];
     if (turn === undefined) return;
     if (nth === 0) this.recorder.nodeStarted(shown);
-    for (const event of turn.events) {
-      this.#received(life, event, at);
-      node.step(turn.now, event);
+    if (life.hasFailed) return;
+    try {
+      for (const event of turn.events) {
+        this.#received(life, event, at);
+        node.step(turn.now, event);
+      }
+      if (turn.rang) node.step(turn.now, { kind: "deadline" });
+    } catch (error) {
+      // A browser has no zlib, so its node cannot follow one that has read or written packs.
+      if (!(error instanceof InvariantViolation)) throw error;
+      life.differsAt ??= nth + 1;
+      life.hasFailed = true;
+      this.recorder.recordingEnded(shown);
+      return;
     }
-    if (turn.rang) node.step(turn.now, { kind: "deadline" });
     const output = node.takeOutput();
     if (life.differsAt === null && !equalBytes(encodeOutput(output), turn.output))
       life.differsAt = nth + 1;
@@ -179,7 +193,7 @@ function endingOf(lives: readonly Life[]): Ending {
     headline:
       others.length === 0
         ? "The end of the recording. Replayed, the nodes did exactly the same."
-        : "Replayed, the nodes did something else: another version made the recording.",
+        : "Replayed, the nodes did something else: another version made the recording, or it has packs. Only the command can replay those.",
     facts: others,
     note: `${plural(turns, "turn")} of ${plural(lives.length, "process", "processes")}`,
   };

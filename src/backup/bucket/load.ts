@@ -19,7 +19,7 @@ import {
 } from "../../core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../core/log/format/segment-header.ts";
 import { BackupCheck } from "../check.ts";
-import { offlineOptions } from "../offline/offline-log.ts";
+import { offlineOptions } from "../offline/offline-options.ts";
 import { finish } from "../offline/procedure.ts";
 import { loadInto } from "../restore.ts";
 import { sha256Of } from "../sha256.ts";

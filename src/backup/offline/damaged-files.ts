@@ -3,7 +3,9 @@
 import { type FileHandle, open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { readFully } from "../../adapters/disk/file-transfer.ts";
+import { REAL_PACKING } from "../../adapters/packing.ts";
 import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
+import type { Codecs } from "../../core/entries/kafka-batch.ts";
 import { awaited, type Procedure } from "./procedure.ts";
 import type { DamagedFiles } from "./salvage/directory.ts";
 
@@ -16,6 +18,7 @@ const DAMAGE_CODES = ["EIO", "EBADMSG", "EUCLEAN"];
 type ReadFully = typeof readFully;
 
 export class DirectoryFiles implements DamagedFiles {
+  readonly codecs: Codecs = REAL_PACKING;
   readonly sizes: ReadonlyMap<string, number>;
   /** Called with the number of bytes after each read. */
   onRead: (bytes: number) => void = () => undefined;

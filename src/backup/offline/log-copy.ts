@@ -43,7 +43,7 @@ export class LogCopy {
     this.#base = base;
     if (isReplaced) return;
     yield* this.#raise(stateOf(base).featureLevel);
-    if (summary !== null) this.#after = yield* this.#log.beginFrames(summary, base.at);
+    if (summary !== null) this.#after = yield* this.#log.beginFrames(summary, base);
     yield* this.#add([], summary?.origin.index ?? NO_INDEX);
   }
 

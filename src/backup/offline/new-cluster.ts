@@ -10,7 +10,7 @@ import { describeError, Failure } from "../../core/base/failure.ts";
 import type { Identity } from "../../core/log/protocol.ts";
 import { fillDirectory, replaceLog } from "./new-directory.ts";
 import { type NewEnd, NewLog } from "./new-log.ts";
-import { offlineOptions } from "./offline-log.ts";
+import { offlineOptions } from "./offline-options.ts";
 import { finish } from "./procedure.ts";
 
 /** In the new directory. It has the content of the entry of kind "recovered", and the field `production`. */

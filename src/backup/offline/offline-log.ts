@@ -6,7 +6,8 @@ import { freeze } from "../../core/base/encoding/bytes.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import type { Instant, LogIndex, WriteId } from "../../core/base/ids.ts";
 import type { Membership } from "../../core/entries/cluster-members.ts";
-import type { Entry, EntryHead, LogPoint, LogWrite } from "../../core/entries/entry.ts";
+import type { Entry, EntryHead, LogWrite } from "../../core/entries/entry.ts";
+import type { Codecs } from "../../core/entries/kafka-batch.ts";
 import type { ArchiveLoss } from "../../core/log/archive/file-reader.ts";
 import type { ArchiveSummary, IndexRange, StartOf } from "../../core/log/archive/summary.ts";
 import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
@@ -27,6 +28,7 @@ import type {
 import { describeRefusal } from "../../core/node/node-status.ts";
 import type { Disk } from "../../core/ports/disk.ts";
 import { keptFromIn, startOffsetIn } from "../../core/state/checkpoint.ts";
+import { packPolicyIn } from "../../core/state/pack-policy.ts";
 import { finish, type Procedure } from "./procedure.ts";
 
 const MIB = 1024 * 1024;
@@ -35,11 +37,11 @@ const MIB = 1024 * 1024;
 export const READ_BYTES_MAX = MIB;
 
 /** An agent's default sizes; a directory created with them can be opened with any others. */
-export function offlineOptions(identity: Identity): LogOptions {
+export function optionsWith(identity: Identity, codecs: Codecs): LogOptions {
   const segmentBytesMax = 64 * MIB;
   const indexEntriesMax = segmentBytesMax / 1024;
   const sizes = { segmentBytesMax, indexEntriesMax, preallocateBytes: MIB, cacheBytesMax: MIB };
-  return { identity, ...sizes, startOffsetIn, keptFromIn };
+  return { identity, ...sizes, codecs, startOffsetIn, keptFromIn };
 }
 
 /** What is wrong with the directory or its disk, as text for people. */
@@ -134,9 +136,9 @@ export class OfflineLog {
     return this.#log.status();
   }
 
-  /** Returns the index after which the log wants frames; null if it has all up to `at`. */
-  beginFrames(summary: ArchiveSummary, at: LogPoint): Procedure<LogIndex | null> {
-    const target = { kind: "snapshot", at } as const;
+  /** Returns the index after which the log wants frames; null if it has all up to the checkpoint. */
+  beginFrames(summary: ArchiveSummary, { at, state }: Checkpoint): Procedure<LogIndex | null> {
+    const target = { kind: "snapshot", at, packPolicy: packPolicyIn(state) } as const;
     return this.#wanted((readId) => ({ kind: "begin-frames", readId, summary, target }));
   }
 

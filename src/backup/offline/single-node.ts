@@ -6,7 +6,8 @@ import { MANIFEST_FILE } from "../../core/log/format/file-names.ts";
 import { decodeManifest } from "../../core/log/format/manifest.ts";
 import { decodeCheckpoint } from "../../core/state/checkpoint.ts";
 import { DirectoryFiles } from "./damaged-files.ts";
-import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
+import { OfflineLog, OfflineLogError } from "./offline-log.ts";
+import { offlineOptions } from "./offline-options.ts";
 import { finish } from "./procedure.ts";
 import { readDirectory, readWhole } from "./salvage/directory.ts";
 

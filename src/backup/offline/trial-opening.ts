@@ -15,7 +15,8 @@ import type {
 } from "../../core/log/protocol.ts";
 import type { Disk } from "../../core/ports/disk.ts";
 import type { LogFiles } from "./log-files.ts";
-import { OfflineLog, OfflineLogError, offlineOptions } from "./offline-log.ts";
+import { OfflineLog, OfflineLogError } from "./offline-log.ts";
+import { offlineOptions } from "./offline-options.ts";
 
 /**
  * Options for a trial: nothing is written ahead or cached. Sizes that depend on the node's settings

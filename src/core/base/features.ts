@@ -10,10 +10,12 @@ export const ARCHIVE_LEVEL = 2;
 export const AGEING_LEVEL = 3;
 /** Users and access rules in the log. */
 export const ACCESS_LEVEL = 4;
+/** Packs in archive files. */
+export const PACKS_LEVEL = 5;
 
 /** An existing cluster rises further only by `cairn upgrade finish`. */
 export const AUTOMATIC_LEVEL_MAX: number = AGEING_LEVEL;
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = ACCESS_LEVEL;
+export const FEATURE_LEVEL_MAX: number = PACKS_LEVEL;
 /** The level that a member accepts unless its operator holds it back. */
-export const FEATURE_LEVEL_DEFAULT: number = ACCESS_LEVEL;
+export const FEATURE_LEVEL_DEFAULT: number = PACKS_LEVEL;

@@ -26,6 +26,9 @@ export const LOG_SIZE_NAMES = [
   "blocksMax",
   // archive/table.ts. A table is a cache, so one with blocks of another size is rebuilt.
   "tableBlockSlots",
+  // packs/packer.ts, and src/core/node/duties/archiving.ts
+  "packedFramesMin",
+  "coldRounds",
   // writer.ts
   "groupBytesMax",
   "largeGroupBytes",

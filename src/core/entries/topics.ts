@@ -147,6 +147,16 @@ export function compactWithinMs(settings: TopicSettings): number {
   return Math.max(0, lagMs - settings.compactAfterMs);
 }
 
+/** A topic's `compression.type`. All codecs count alike, because packs are stored in gzip. */
+export type Compression = "producer" | "uncompressed" | "codec";
+
+export type CompressionOf = (id: PartitionId) => Compression;
+
+export function compressionOf(settings: TopicSettings | undefined): Compression {
+  const type = settings?.["kafka.compression.type"] ?? "producer";
+  return type === "producer" || type === "uncompressed" ? type : "codec";
+}
+
 /** The topic's `max.message.bytes`; null if it has none. */
 export function kafkaBytesMaxOf(settings: TopicSettings): number | null {
   const text = settings["kafka.max.message.bytes"] ?? null;

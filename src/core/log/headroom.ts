@@ -6,7 +6,7 @@
 // The headroom is no file, and grows with the data. The node decides what follows from the figures
 // (src/core/node/duties/disk-budget.ts). disk-space.ts handles a disk that is full nevertheless.
 
-import { type Archive, bytesOf } from "./archive/archive.ts";
+import { type Archive, unpackedBytesOf } from "./archive/archive.ts";
 import { SLOT_BYTES } from "./archive/table.ts";
 import type { Sees } from "./context.ts";
 import { attempt, type Flow } from "./flow.ts";
@@ -125,10 +125,11 @@ export class Headroom {
 
   #needs(totalBytes: number): Omit<SpaceFigures, "freeBytes" | "totalBytes" | "spareBytes"> {
     const { options, segments, archive } = this.#parts;
-    // The copy of a file is never larger than the file.
+    // The copy of a file is never larger than the file without packs.
     let largestBytes: number = segments.active.end;
     for (const { end } of segments.ended) largestBytes = Math.max(largestBytes, end);
-    for (const file of archive.files) largestBytes = Math.max(largestBytes, bytesOf([file]));
+    for (const file of archive.files)
+      largestBytes = Math.max(largestBytes, unpackedBytesOf([file]));
     const storedBytes = segments.storeBytes + archive.bytes;
     const workBytes = Math.min(options.workBytes ?? 0, Math.floor(totalBytes / WORK_DIVISOR));
     // The active segment gets a table in the archive, and so does its copy.

@@ -2,6 +2,7 @@
 
 import { type LogIndex, NEVER, NO_INDEX } from "../base/ids.ts";
 import { LOG_START } from "../entries/entry.ts";
+import { storedBytesOf } from "./archive/manifest.ts";
 import { archiveFile } from "./format/file-names.ts";
 import type { LogMemory } from "./memory.ts";
 import type { LogParts } from "./parts.ts";
@@ -13,6 +14,7 @@ const NEVER_SCRUBBED = { passes: 0, bytes: 0, baseIndex: 1 as LogIndex, position
 export function statusOf(state: LogStatus["state"], parts: LogParts | null): LogStatus {
   const { start = LOG_START, end = LOG_START, lacksStart = false } = parts?.bounds ?? {};
   const { files = [], bytes = 0, copiedBytes = 0, origin = LOG_START } = parts?.archive ?? {};
+  const savedBytes = files.reduce((sum, file) => sum + file.bytes - storedBytesOf(file), 0);
   const inArchive = parts?.archive.reader.damage ?? [];
   const inLog = parts?.corruptEntries.list ?? [];
   return {
@@ -25,7 +27,7 @@ export function statusOf(state: LogStatus["state"], parts: LogParts | null): Log
     startOffset: lacksStart ? start.endOffset : origin.endOffset,
     writtenIndex: parts?.segments.active.lastIndex ?? start.index,
     storeBytes: (parts?.segments.storeBytes ?? 0) + bytes,
-    archive: { files: files.length, bytes, copiedBytes },
+    archive: { files: files.length, bytes, copiedBytes, savedBytes },
     cachedBytes: parts?.resident.bytes ?? 0,
     backlogBytes: parts?.writer.backlogBytes ?? 0,
     isReserved: parts?.space.reserve.isWhole ?? false,

@@ -16,6 +16,8 @@ import type {
 } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
+import type { Codecs } from "../entries/kafka-batch.ts";
+import type { CompressionOf } from "../entries/topics.ts";
 import type {
   Absence,
   ArchiveSummary,
@@ -89,6 +91,10 @@ export interface LogOptions {
   readonly keptFromIn?: (state: FrozenBytes) => LogIndex | null;
   /** Returns where each partition begins, from a checkpoint's state. Absent: all records are kept. */
   readonly startsIn?: (state: FrozenBytes) => StartOf;
+  /** Compresses and decompresses packs. A directory that may have packs needs it. */
+  readonly codecs?: Codecs | undefined;
+  /** Returns the `compression.type` of each partition; null or absent: no packs are written. */
+  readonly packPolicy?: () => CompressionOf | null;
   /** Background work rests until the log's deadline after this much (pace.ts). Absent: it never rests. */
   readonly stepWork?: number;
   /**
@@ -226,6 +232,8 @@ export type LogEvent =
       readonly deadMsMax: number;
       /** The disk is nearly full, so every file with dead bytes is worth a copy. */
       readonly isUrgent?: boolean;
+      /** Absent: no file is copied only to pack it. */
+      readonly packs?: PackRequest | undefined;
     }
   /** Remember an absence across restarts, or forget it. */
   | { readonly kind: "absence"; readonly absence: Absence | undefined }
@@ -336,9 +344,23 @@ export type LogEvent =
       readonly commitIndex?: LogIndex;
     };
 
+/** Says which files a merge copies only to pack them. */
+export interface PackRequest {
+  /** A file is cold this long after its last entry. */
+  readonly coldMs: number;
+  /** The last change of a topic that names a codec. After a change, all files are judged again. */
+  readonly codecIndex: LogIndex;
+}
+
 export type FramesTarget =
   /** The frames count once the checkpoint at this point is installed. */
-  | { readonly kind: "snapshot"; readonly at: LogPoint; readonly cluster?: string }
+  | {
+      readonly kind: "snapshot";
+      readonly at: LogPoint;
+      readonly cluster?: string;
+      /** That of the checkpoint. Null or absent: the files get no packs. */
+      readonly packPolicy?: CompressionOf | null;
+    }
   /** One of `LogView.archiveGaps`. The frames count once they are complete. */
   | { readonly kind: "repair"; readonly range: IndexRange; readonly commitIndex: LogIndex };
 
@@ -568,6 +590,8 @@ export interface LogStatus {
     readonly files: number;
     readonly bytes: number;
     readonly copiedBytes: number;
+    /** How many more bytes its files would have without packs. */
+    readonly savedBytes: number;
   };
   readonly cachedBytes: number;
   readonly room: LogRoom;

@@ -102,6 +102,10 @@ export interface MergeView {
   readonly generation: number;
   /** Since when an archive file has had dead records; infinite if none has. */
   readonly deadSince: number;
+  /** When another merge should look for files to pack, in log time; infinite if none waits. */
+  readonly packsDueAt: number;
+  /** Whether the last merge has packed some files, and left others that are due. */
+  readonly hasMoreToPack: boolean;
   /** Whether an adoption or a merge is in progress. */
   readonly isRunning: boolean;
   /** The checkpoint whose trims the last merge has followed; 0 if it left work undone. */

@@ -90,7 +90,14 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     packing: Packing | null = null,
   ) {
     const instanceId = hexOf(prng.fork("node.instance").bytes(16));
-    this.#replica = new Replica(options, prng, instanceId, this, machine !== null);
+    this.#replica = new Replica(
+      options,
+      prng,
+      instanceId,
+      this,
+      machine !== null,
+      packing ?? undefined,
+    );
     this.#context = {
       options,
       prng,

@@ -42,7 +42,7 @@ export interface NodePorts {
   readonly recorder: Recorder | null;
   /** Where the simulator may end the process; null in production. */
   readonly crashPoints: CrashPoints | null;
-  /** Absent: compressed records are not compacted. */
+  /** Absent: compressed records are not compacted, and the log must have no packs. */
   readonly packing?: Packing;
   /** The conditions of the process. The status shows them, and the node does not act on them. */
   readonly conditions?: (() => readonly Condition[]) | undefined;

@@ -39,6 +39,7 @@ import {
 } from "../entries/entry.ts";
 import type { Founding } from "../entries/founding.ts";
 import type { FetchedBatch, JoinFormat } from "../entries/joining/joined-batch.ts";
+import type { Codecs } from "../entries/kafka-batch.ts";
 import { sealFrame } from "../log/format/frame.ts";
 import { Log } from "../log/log.ts";
 import type {
@@ -63,6 +64,7 @@ import type {
 } from "../raft/protocol.ts";
 import { Raft } from "../raft/raft.ts";
 import { Contradiction } from "../state/contradiction.ts";
+import { packPolicyOf } from "../state/pack-policy.ts";
 import { State } from "../state/state.ts";
 import type { ReplicaMemory } from "./memory.ts";
 import type { NodeOptions } from "./protocol.ts";
@@ -166,6 +168,7 @@ export class Replica implements Storage {
     instanceId: string,
     listener: ReplicaListener,
     hasMachine: boolean,
+    codecs: Codecs | undefined,
   ) {
     this.hasMachine = hasMachine;
     this.#options = options;
@@ -175,7 +178,8 @@ export class Replica implements Storage {
     this.#state = State.empty(options.producersMax);
     const mayRepairOnline = () => hasOtherVoters(this.#state.membership, this.#self);
     const repair = { mayRepairOnline, replaysRecords: hasMachine };
-    this.#log = new Log(logOptionsOf(options, instanceId, repair));
+    const packs = { codecs, packPolicy: () => packPolicyOf(this.#state) };
+    this.#log = new Log(logOptionsOf(options, instanceId, { ...repair, ...packs }));
     const taken = () => listener.checkpointTaken();
     this.staleKeys = new StaleKeys(this);
     this.checkpoints = new Checkpoints(

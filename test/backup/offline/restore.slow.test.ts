@@ -24,7 +24,8 @@ import {
 } from "../../../src/api/backup-format/manifest.ts";
 import { BackupCheck } from "../../../src/backup/check.ts";
 import { finishRestore } from "../../../src/backup/offline/new-directory.ts";
-import { OfflineLog, offlineOptions } from "../../../src/backup/offline/offline-log.ts";
+import { OfflineLog } from "../../../src/backup/offline/offline-log.ts";
+import { offlineOptions } from "../../../src/backup/offline/offline-options.ts";
 import { sha256Of } from "../../../src/backup/sha256.ts";
 import { restore, runVerifyBackup, verifyBackup } from "../../../src/cli/storage/restore.ts";
 import { concat, EMPTY_BYTES, freeze } from "../../../src/core/base/encoding/bytes.ts";

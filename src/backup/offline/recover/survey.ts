@@ -32,7 +32,8 @@ import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
 import { State } from "../../../core/state/state.ts";
 import type { Topic } from "../../../core/state/topic.ts";
 import { framesOf } from "../archived-frames.ts";
-import { OfflineLog, OfflineLogError, offlineOptions } from "../offline-log.ts";
+import { OfflineLog, OfflineLogError } from "../offline-log.ts";
+import { offlineOptions } from "../offline-options.ts";
 
 /** A directory whose log can be opened. */
 export interface Survey {

@@ -3,6 +3,7 @@
 
 import type { FrozenBytes } from "../../../core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId } from "../../../core/base/ids.ts";
+import type { Codecs } from "../../../core/entries/kafka-batch.ts";
 import { decodeCopy, type Stored } from "../../../core/log/archive/manifest.ts";
 import { type Checkpoint, decodeCheckpoint } from "../../../core/log/format/checkpoint.ts";
 import * as names from "../../../core/log/format/file-names.ts";
@@ -20,6 +21,8 @@ import type { Procedure } from "../procedure.ts";
 export interface DamagedFiles {
   /** By name, sorted. */
   readonly sizes: ReadonlyMap<string, number>;
+  /** What opens their packs. */
+  readonly codecs: Codecs;
   /** Fewer bytes only at the end of the file. Sectors that cannot be read have any bytes but zeros. */
   read(file: string, position: number, length: number): Procedure<FrozenBytes>;
 }

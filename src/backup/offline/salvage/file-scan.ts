@@ -1,10 +1,13 @@
 // Finds the frames in one store or archive file, also behind damage. A header with one wrong bit is
 // corrected by its checksum. After a destroyed one, the scan goes on only where an index, a table or a
-// marker says that a frame begins: a search for checksums would also find frames inside a record.
+// marker says that a frame begins: a search for checksums would also find frames inside a record. A
+// pack vouches for itself, because its checksum is salted with its place.
 
 import { type FrozenBytes, getU64, viewOf } from "../../../core/base/encoding/bytes.ts";
 import { Failure } from "../../../core/base/failure.ts";
+import type { Position } from "../../../core/base/ids.ts";
 import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../../core/entries/entry.ts";
+import { framesOfPack } from "../../../core/log/archive/runs.ts";
 import {
   BLOCK_SLOTS,
   blockBytesOf,
@@ -20,10 +23,17 @@ import {
 } from "../../../core/log/format/frame.ts";
 import { INDEX_SLOT_BYTES } from "../../../core/log/format/index-file.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/format/segment-header.ts";
+import {
+  PACKED_FRAME_BYTES_MAX,
+  packAt,
+  packLengthAt,
+  packSalt,
+} from "../../../core/log/packs/pack.ts";
 import { isZeroFrom } from "../../../core/log/recovery/store-scan.ts";
 import { prefixLength } from "../../../core/state/transactions/ranges.ts";
 import type { Procedure } from "../procedure.ts";
 import { type DamagedFiles, readWhole } from "./directory.ts";
+import { correctedPack, resemblesPack } from "./pack-repair.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -38,11 +48,19 @@ export interface FrameFile {
   readonly salt: number | null;
   /** The index or table that says where its frames begin. */
   readonly guide: string;
+  /** The id of a file that may have packs. */
+  readonly packsOf?: number | undefined;
 }
 
 export type Piece =
   /** `entry` is null if the body is lost. A marker is a frame, too. */
-  | { readonly kind: "frame"; readonly head: EntryHead; readonly entry: Entry | null }
+  | {
+      readonly kind: "frame";
+      readonly head: EntryHead;
+      readonly entry: Entry | null;
+      /** Its share of its pack, if it is in one. */
+      readonly packedBytes?: number;
+    }
   /** Bytes without a frame. At the end of a file, zeros do not count. */
   | { readonly kind: "hole"; readonly bytes: number }
   | { readonly kind: "run-end" };
@@ -51,8 +69,10 @@ export type Piece =
 type Starts = (position: number, index: number) => boolean;
 
 export class FileScan {
-  /** Whether a header was corrected. */
+  /** Whether a header or a pack was corrected. */
   hasCorrected = false;
+  /** The number of frames so far that have no slot in a table, because the last of their pack has it. */
+  slotlessFrames = 0;
   /** Whether the file ends inside a frame or a hole, so it may have been longer. */
   isCutShort = false;
   readonly #files: DamagedFiles;
@@ -93,7 +113,7 @@ export class FileScan {
       } else if (this.#isAtRunEnd) {
         pieces.push({ kind: "run-end" });
         this.#position += FRAME_ALIGNMENT;
-      } else {
+      } else if (!(yield* this.#takePack(pieces))) {
         const bytes = yield* this.#skipHole();
         if (bytes > 0) pieces.push({ kind: "hole", bytes });
       }
@@ -116,6 +136,7 @@ export class FileScan {
 
   /** The header at a place where a frame should begin. */
   #headAt(at: number): EntryHead | null {
+    if (this.#mayBePack(at)) return null;
     const decoded = decodeHead(this.#window, at, FRAME_LIMITS, this.#view);
     if (decoded.kind === "unsupported")
       throw new Failure(`${this.#file.name}: ${decoded.what} is of a newer version`);
@@ -152,12 +173,51 @@ export class FileScan {
     return { kind: "frame", head: entry ?? head, entry };
   }
 
+  #mayBePack(at: number): boolean {
+    return this.#file.packsOf !== undefined && resemblesPack(this.#window, at);
+  }
+
+  /** Adds the frames of the pack at the current position; false if there is none that can be read. */
+  *#takePack(pieces: Piece[]): Procedure<boolean> {
+    const { packsOf: fileId } = this.#file;
+    if (fileId === undefined || !this.#mayBePack(this.#position - this.#windowAt)) return false;
+    const pack = (yield* this.#intactPack(fileId)) ?? (yield* this.#correctedPack(fileId));
+    const key = { fileId, codecs: this.#files.codecs };
+    const frames = pack && framesOfPack(pack, 0, this.#position as Position, key);
+    if (pack === null || !frames?.every(({ head }) => this.#follows(head))) return false;
+    const packedBytes = (pack.length + SLOT_BYTES) / frames.length;
+    for (const { head, bytes, at, view } of frames) {
+      const decoded = decodeFrame(bytes, at, FRAME_LIMITS, view);
+      const entry = decoded.kind === "entry" ? decoded.entry : null;
+      pieces.push({ kind: "frame", head: entry ?? head, entry, packedBytes });
+    }
+    this.slotlessFrames += frames.length - 1;
+    this.#position += paddedLength(pack.length);
+    return true;
+  }
+
+  *#intactPack(fileId: number): Procedure<Uint8Array | null> {
+    const length = packLengthAt(this.#window, this.#position - this.#windowAt);
+    if (length === 0) return null;
+    if (this.#lacks(length)) yield* this.#load(length);
+    return packAt(this.#window, this.#position - this.#windowAt, packSalt(fileId, this.#position));
+  }
+
+  *#correctedPack(fileId: number): Procedure<Uint8Array | null> {
+    if (this.#lacks(PACKED_FRAME_BYTES_MAX)) yield* this.#load(PACKED_FRAME_BYTES_MAX);
+    const bytes = this.#window.subarray(this.#position - this.#windowAt);
+    const pack = correctedPack(bytes, packSalt(fileId, this.#position));
+    this.hasCorrected ||= pack !== null;
+    return pack;
+  }
+
   get #isAtRunEnd(): boolean {
     const at = this.#position - this.#windowAt;
     const word = this.#window.subarray(at, at + FRAME_ALIGNMENT);
     if (this.#file.isSegment || !isZeroFrom(word, 0)) return false;
     const isLast = this.#position + FRAME_ALIGNMENT >= this.#size;
-    return isLast || this.#headAt(at + FRAME_ALIGNMENT) !== null;
+    const next = at + FRAME_ALIGNMENT;
+    return isLast || this.#mayBePack(next) || this.#headAt(next) !== null;
   }
 
   /** Moves to the next frame that something vouches for, and returns the size of the hole. */
@@ -169,8 +229,13 @@ export class FileScan {
       const at = this.#position - this.#windowAt;
       if (this.#isZeroWord(at)) continue;
       writtenTo = this.#position + FRAME_ALIGNMENT;
+      if (this.#position === from) continue;
+      if (this.#mayBePack(at)) {
+        if ((yield* this.#intactPack(this.#file.packsOf as number)) === null) continue;
+        return this.#position - from;
+      }
       const decoded = decodeHead(this.#window, at, FRAME_LIMITS, this.#view);
-      if (decoded.kind !== "head" || this.#position === from) continue;
+      if (decoded.kind !== "head") continue;
       const { head } = decoded;
       this.#starts ??= startsIn(this.#file, yield* readWhole(this.#files, this.#file.guide));
       if (!this.#isVouchedFor(head)) continue;

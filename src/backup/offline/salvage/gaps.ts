@@ -26,12 +26,12 @@ export class Gaps {
     this.#state = state;
   }
 
-  take({ head, entry, lostBytes }: Found): void {
+  take({ head, entry, lostBytes, packedBytes }: Found): void {
     if (lostBytes > 0) this.#lostIndex = head.index - 1;
     const span = spanOf(head);
     const isKept = span === null || this.#state.topics.isKept(span);
     if (entry !== null && isKept)
-      this.keptBytes += FRAME_HEADER_BYTES + head.bodyLength + SLOT_BYTES;
+      this.keptBytes += packedBytes ?? FRAME_HEADER_BYTES + head.bodyLength + SLOT_BYTES;
     if (span === null) return;
     const { id, offset, count } = span;
     const followed = this.#reach(id, offset);

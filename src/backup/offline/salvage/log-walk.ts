@@ -22,6 +22,8 @@ export interface Found {
    * 0, missing indexes are those of entries that the archive has dropped.
    */
   readonly lostBytes: number;
+  /** Its share of its pack, if it was in one. */
+  readonly packedBytes?: number | undefined;
 }
 
 export type TakeFound = (found: readonly Found[]) => Procedure;
@@ -147,12 +149,13 @@ export class LogWalk {
     // The file has no end of its last run.
     hasHole ||= run.length > 0;
     yield* flush();
-    return listed === undefined || rows === listed.rows;
+    return listed === undefined || rows - scan.slotlessFrames === listed.rows;
   }
 
-  #add(found: Found[], { head, entry }: Pick<Found, "head" | "entry">): void {
+  #add(found: Found[], { head, entry, packedBytes }: Omit<Found, "lostBytes">): void {
     if (head.index <= this.#index) return;
-    found.push({ head, entry, lostBytes: head.index === this.#index + 1 ? 0 : this.#lostBytes });
+    const lostBytes = head.index === this.#index + 1 ? 0 : this.#lostBytes;
+    found.push({ head, entry, lostBytes, packedBytes });
     this.#index = head.index;
     this.#lostBytes = 0;
   }
@@ -206,7 +209,8 @@ export class LogWalk {
       runBytes > 0
         ? yield* this.#segment(name, base, last.index, guide)
         : { name, after, last: last.index, isSegment: false, salt: null, guide };
-    this.#files.push({ ...file, followsLoss: false, listed });
+    const packsOf = listed.packedBytes === undefined ? undefined : id;
+    this.#files.push({ ...file, packsOf, followsLoss: false, listed });
   }
 
   /** Without the archive's manifest, the files are ordered by their first entries. */
@@ -215,11 +219,12 @@ export class LogWalk {
     const found: (WalkedFile & { readonly firstIndex: number })[] = [];
     for (const name of files.sizes.keys()) {
       if (!name.endsWith(".archive")) continue;
-      const guide = names.tableFile(names.idOfArchived(name) ?? 0);
+      const packsOf = names.idOfArchived(name) ?? 0;
+      const guide = names.tableFile(packsOf);
       const before = (yield* readHeader(files, name))?.before.index;
       const file =
         before === undefined
-          ? { name, after: 0, last: Infinity, isSegment: false, salt: null, guide }
+          ? { name, after: 0, last: Infinity, isSegment: false, salt: null, guide, packsOf }
           : yield* this.#segment(name, (before + 1) as LogIndex, Infinity, guide);
       const pieces = (yield* new FileScan(files, file).next()) ?? [];
       const firstIndex = pieces.reduce(

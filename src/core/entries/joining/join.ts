@@ -59,6 +59,22 @@ export class Joiner {
   }
 }
 
+/**
+ * Converts the uncompressed body of a joined Kafka batch, whose first entry has the log time `logTime`.
+ * Null if the result would be larger than its frames.
+ */
+export function inCairnFormat(
+  body: Uint8Array,
+  logTime: number,
+  frameBytes: number,
+): Uint8Array | null {
+  const writer = new CairnWriter(logTime);
+  WORKSPACE.set(body);
+  if (!WALKER.walkKafka(0, body.length, writer) || writer.bytes > frameBytes) return null;
+  writer.keep();
+  return writer.finish();
+}
+
 /** Whether the Kafka body at `start` has no compression, and no other attribute. */
 export function hasNoAttributes(bytes: Uint8Array, start: number): boolean {
   return bytes[start] === 0 && bytes[start + 1] === 0;

@@ -1,6 +1,6 @@
 // A joined batch has the records of several small entries, in the format that a reader wants. It costs
-// the server and the client far less than a batch for each entry. It exists only in a reader's answer:
-// it is no Entry, so it cannot reach Raft, a backup, an object or compaction.
+// the server and the client far less than a batch for each entry. It exists in a reader's answer, and in a
+// pack. It is no Entry, so it cannot reach Raft, a backup, an object or compaction.
 
 import { assert } from "../../base/assert.ts";
 import type { Term, WallMs } from "../../base/ids.ts";
@@ -28,16 +28,20 @@ export interface JoinedBatch {
   readonly term: Term;
   /** The log time of the first entry. */
   readonly timestamp: WallMs;
-  /** It names no producer. */
+  /** It names no producer. Only that of a pack may be compressed, if its topic names a codec. */
   readonly body: Uint8Array;
   readonly entryCount: number;
   /** The size of the entries, which limits and pools count. The batch is never larger when it is sent. */
   readonly frameBytes: number;
-  /** The entries, or their frames as they were read. The simulator's observers get these. */
-  readonly source:
-    | readonly Entry[]
-    | { readonly bytes: Uint8Array; readonly places: readonly number[] };
+  /** The entries, or a function that gives their frames. Only the simulator's observers use it. */
+  readonly source: readonly Entry[] | (() => JoinedFrames);
   readonly transaction?: never;
+}
+
+export interface JoinedFrames {
+  readonly bytes: Uint8Array;
+  /** Where each frame begins. */
+  readonly places: readonly number[];
 }
 
 /** What a reader that asks for joins gets. */

@@ -21,9 +21,10 @@ import { LEAP_MS } from "../retention/retention.ts";
 import type { Segment } from "../segment.ts";
 import type { Archive } from "./archive.ts";
 import { Unreadable } from "./file-reader.ts";
+import { removeExisting } from "./file-writer.ts";
 import { assertDeadSegment } from "./invariants.ts";
 import type { ArchiveFile } from "./manifest.ts";
-import { isLive, removeExisting, scanFrames } from "./runs.ts";
+import { isLive, scanFrames } from "./runs.ts";
 import { type CompactionMark, type Leap, type Starts, withMarks, withRemovals } from "./summary.ts";
 import type { TableBuilder } from "./table.ts";
 

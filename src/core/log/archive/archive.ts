@@ -10,13 +10,15 @@ import { assert } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
+import type { CompressionOf } from "../../entries/topics.ts";
 import type { Sees } from "../context.ts";
-import { type DiskSpace, isFull } from "../disk-space.ts";
+import { isFull } from "../disk-space.ts";
 import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { tableFile } from "../format/file-names.ts";
-import type { Pace } from "../pace.ts";
+import { Packer } from "../packs/packer.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
 import { FileReader, rangeOf } from "./file-reader.ts";
+import { FileWriter, removeFiles, type WriterOptions } from "./file-writer.ts";
 import { assertChange, type Removal } from "./invariants.ts";
 import {
   type ArchiveFile,
@@ -26,9 +28,10 @@ import {
   isStagedFor,
   type ManifestCopies,
   overwrite,
+  storedBytesOf,
 } from "./manifest.ts";
 import type { FoundArchive } from "./recovery.ts";
-import { FileWriter, RUN_BYTES, removeFiles } from "./runs.ts";
+import { RUN_BYTES } from "./runs.ts";
 import { type Absence, type ArchiveSummary, type IndexRange, joined } from "./summary.ts";
 import { tableBytesOf } from "./table.ts";
 
@@ -174,14 +177,14 @@ export class Archive {
     }));
   }
 
-  *newWriter(pace: Pace, reserve?: DiskSpace): Flow<FileWriter> {
-    return new FileWriter(
-      yield* this.takeId(),
-      this.runBytes,
-      this.reader.blockSlots,
-      pace,
-      reserve,
-    );
+  *newWriter(options: WriterOptions): Flow<FileWriter> {
+    return new FileWriter(yield* this.takeId(), this.runBytes, this.reader.blockSlots, options);
+  }
+
+  /** Null if new files get no packs. A snapshot has a policy of its own. */
+  packer(policy: CompressionOf | null = this.#parts.options.packPolicy?.() ?? null): Packer | null {
+    const { codecs, sizes } = this.#parts.options;
+    return codecs && policy ? new Packer(codecs, policy, sizes?.packedFramesMin) : null;
   }
 
   locked<Result>(work: () => Flow<Result>): Flow<Result> {
@@ -307,6 +310,12 @@ export function* ifRoom(flow: Flow<unknown>): Flow<boolean> {
   }
 }
 
+/** What files and their tables take on the disk. */
 export function bytesOf(files: readonly ArchiveFile[]): number {
+  return files.reduce((sum, file) => sum + storedBytesOf(file) + tableBytesOf(file), 0);
+}
+
+/** The same as if their frames had no packs. A copy of them is not expected to be larger. */
+export function unpackedBytesOf(files: readonly ArchiveFile[]): number {
   return files.reduce((sum, file) => sum + file.bytes + tableBytesOf(file), 0);
 }

@@ -3,7 +3,7 @@
 // flows take no lock and write nothing, so a caller may abandon them.
 
 import type { FileRange } from "../../base/disk.ts";
-import { EMPTY_BYTES, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { LogIndex, PartitionId, Position } from "../../base/ids.ts";
 import {
@@ -17,6 +17,9 @@ import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flo
 import { archiveFile, tableFile } from "../format/file-names.ts";
 import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
 import { type Pace, UNPACED, workOfFrame } from "../pace.ts";
+import { OpenPacks } from "../packs/open-packs.ts";
+import type { Unpacked } from "../packs/pack.ts";
+import { PackedRows, type Stored } from "../packs/packed-rows.ts";
 import type { LogOptions } from "../protocol.ts";
 import { BlockCache, type BlockFile, Cache } from "../reads/caches.ts";
 import {
@@ -27,11 +30,12 @@ import {
   type Searched,
   type SlotLayout,
   search,
+  type Table,
 } from "../reads/tables.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
 import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
-import type { ArchiveFile } from "./manifest.ts";
-import { type FoundFrame, framesIn, scanFrames } from "./runs.ts";
+import { type ArchiveFile, storedBytesOf } from "./manifest.ts";
+import { type FoundFrame, framesIn, type PackKey, scanFrames } from "./runs.ts";
 import type { IndexRange } from "./summary.ts";
 import {
   BLOCK_SLOTS,
@@ -40,6 +44,8 @@ import {
   EXTENT_SLOTS,
   type Extent,
   isBlockOf,
+  PACKED_EXTENT_SLOTS,
+  PACKED_ROW_SLOTS,
   ROW_SLOTS,
   type Row,
   RUN_SLOTS,
@@ -103,7 +109,6 @@ export interface ArchiveLoss {
 interface ReadRun {
   readonly id: number;
   readonly position: Position;
-  readonly bytes: FrozenBytes;
   readonly frames: readonly FoundFrame[];
 }
 
@@ -116,6 +121,7 @@ export interface KeptEntries {
 export class FileReader {
   /** The slots in a block of a table. */
   readonly blockSlots: number;
+  readonly packs: OpenPacks;
   readonly #options: LogOptions;
   readonly #isListed: (id: number) => boolean;
   readonly #damaged: () => void;
@@ -132,6 +138,7 @@ export class FileReader {
 
   constructor(options: LogOptions, isListed: (id: number) => boolean, damaged: () => void) {
     this.blockSlots = options.sizes?.tableBlockSlots ?? BLOCK_SLOTS;
+    this.packs = new OpenPacks(options);
     this.#options = options;
     this.#isListed = isListed;
     this.#damaged = damaged;
@@ -194,22 +201,36 @@ export class FileReader {
   // ---- tables ----
 
   extents(file: ArchiveFile): Flow<readonly Extent[]> {
-    return itemsOf(this.#table(file, EXTENT_SLOTS, 0, file.extents));
+    return itemsOf(this.#extentsOf(file));
+  }
+
+  #extentsOf(file: ArchiveFile): FileTable<Extent> {
+    const layout = file.packedBytes === undefined ? EXTENT_SLOTS : PACKED_EXTENT_SLOTS;
+    return this.#table(file, layout, 0, file.extents);
   }
 
   /** Null if the file has nothing of the partition. */
   *partOf(file: ArchiveFile, id: PartitionId): Flow<Part<Row> | null> {
     let extents = this.#extents.get(file);
     if (extents === undefined) {
-      extents = this.#table(file, EXTENT_SLOTS, 0, file.extents);
+      extents = this.#extentsOf(file);
       this.#extents.set(file, extents);
     }
     const extent = yield* findById(extents, id);
     return extent && { extent, rows: this.rows(file, extent) };
   }
 
-  rows(file: ArchiveFile, extent: Extent): FileTable<Row> {
-    return this.#table(file, ROW_SLOTS, file.extents + extent.firstRow, extent.rows);
+  /** One row for each frame. */
+  rows(file: ArchiveFile, extent: Extent): Table<Row> {
+    if (extent.storedBytes === extent.bytes) return this.slots(file, extent);
+    const slots = this.#table(file, PACKED_ROW_SLOTS, file.extents + extent.firstRow, extent.slots);
+    return new PackedRows(slots, extent.rows, (pack) => this.readPack(file, pack));
+  }
+
+  /** One row for each pack, and for each frame outside the packs. */
+  slots(file: ArchiveFile, extent: Extent): FileTable<Row> {
+    const layout: SlotLayout<Row> = file.packedBytes === undefined ? ROW_SLOTS : PACKED_ROW_SLOTS;
+    return this.#table(file, layout, file.extents + extent.firstRow, extent.slots);
   }
 
   /** The first row of an extent for which `holds` is true. It must stay true after that. */
@@ -262,9 +283,11 @@ export class FileReader {
 
   *#rebuild(file: ArchiveFile): Flow<Uint8Array> {
     const chunkBytes = this.#options.sizes?.scanChunkBytes ?? SCAN_CHUNK_BYTES;
-    const read = (position: number) => readOrNone(archiveFile(file.id), position, chunkBytes);
+    const read = (position: number, length = chunkBytes) =>
+      readOrNone(archiveFile(file.id), position, length);
+    const scanned = { bytes: storedBytesOf(file), runBytes: file.runBytes, key: this.#keyOf(file) };
     for (let looks = 0; looks < 2; looks++) {
-      const table = yield* scanFrames(read, file);
+      const table = yield* scanFrames(read, scanned);
       if (table === null) continue;
       const { digest, rows, runs } = table.facts;
       if (digest !== file.digest || rows !== file.rows || runs !== file.runs) continue;
@@ -273,6 +296,29 @@ export class FileReader {
       return bytes;
     }
     throw this.noteDamage(file, 0, null);
+  }
+
+  // ---- packs ----
+
+  #keyOf({ id, packedBytes }: ArchiveFile): PackKey | null {
+    return packedBytes === undefined ? null : { fileId: id, codecs: this.packs.codecs };
+  }
+
+  *readPack(file: ArchiveFile, stored: Stored): Flow<Unpacked> {
+    const { position, length } = stored.slot;
+    let unpacked = this.packs.cached(file, stored);
+    for (let looks = 0; unpacked === null; looks++) {
+      if (looks === 2) throw yield* this.damagedFile(file, position);
+      const bytes = yield* readOrNone(archiveFile(file.id), position, length);
+      unpacked = this.packs.open(file, stored, bytes, 0);
+    }
+    return unpacked;
+  }
+
+  /** Records damage in a header or a pack, for which a peer must send the whole file. */
+  *damagedFile(file: ArchiveFile, position: Position): Flow<Unreadable> {
+    yield* this.readContents(file);
+    return this.noteDamage(file, position, null);
   }
 
   // ---- frames ----
@@ -286,12 +332,11 @@ export class FileReader {
     pace: Pace = UNPACED,
   ): Flow<KeptEntries> {
     const read = yield* this.#framesOf(file, run, pace);
-    const view = viewOf(read.bytes);
     const entries: Entry[] = [];
     let bytes = 0;
-    for (const { head, at } of read.frames) {
+    for (const { head, bytes: source, view, at, position } of read.frames) {
       if (!isWanted(head)) continue;
-      const decoded = decodeFrame(read.bytes, at, FRAME_LIMITS, view);
+      const decoded = decodeFrame(source, at, FRAME_LIMITS, view);
       const length = FRAME_HEADER_BYTES + head.bodyLength;
       bytes += length;
       if (entries.length > 0 && (bytes > bytesMax || decoded.kind !== "entry")) {
@@ -301,11 +346,7 @@ export class FileReader {
       const entry =
         decoded.kind === "entry"
           ? decoded.entry
-          : yield* this.readAgain(file, {
-              index: head.index,
-              position: (run.position + at) as Position,
-              length,
-            });
+          : yield* this.readAgain(file, { index: head.index, position, length });
       // Only the body says which topic a control entry changes.
       if (entry.control === undefined || isWanted(entry)) entries.push(entry);
       if (pace.spend(workOfFrame(head))) yield* pace.rest();
@@ -316,17 +357,12 @@ export class FileReader {
   /** Records all corrupt frames of a run; true if there are none. */
   *verifyRun(file: ArchiveFile, run: Run, pace: Pace): Flow<boolean> {
     this.#begun = null;
-    const { bytes, frames } = yield* this.#framesOf(file, run, pace);
-    const view = viewOf(bytes);
+    const { frames } = yield* this.#framesOf(file, run, pace);
     let isIntact = true;
-    for (const { head, at } of frames) {
+    for (const { head, bytes, view, at, position } of frames) {
       if (pace.spend(workOfFrame(head))) yield* pace.rest();
       if (isBodyWhole(bytes, at, head, view)) continue;
-      const place = {
-        index: head.index,
-        position: (run.position + at) as Position,
-        length: FRAME_HEADER_BYTES + head.bodyLength,
-      };
+      const place = { index: head.index, position, length: FRAME_HEADER_BYTES + head.bodyLength };
       if ((yield* ifReadable(this.readAgain(file, place))) === null) isIntact = false;
     }
     return isIntact;
@@ -337,11 +373,10 @@ export class FileReader {
     if (this.#begun?.id === id && this.#begun.position === position) return this.#begun;
     for (let looks = 0; looks < 2; looks++) {
       const bytes = yield* readOrNone(archiveFile(id), position, run.length);
-      const frames = yield* framesIn(bytes, run, pace);
-      if (frames !== null) return { id, position, bytes, frames };
+      const frames = yield* framesIn(bytes, run, this.#keyOf(file), pace);
+      if (frames !== null) return { id, position, frames };
     }
-    yield* this.readContents(file);
-    throw this.noteDamage(file, position, null);
+    throw yield* this.damagedFile(file, position);
   }
 
   /** The second read of a frame that was not intact. */

@@ -6,8 +6,8 @@ import { assert } from "../../base/assert.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import type { Flow } from "../flow.ts";
 import type { FileReader } from "./file-reader.ts";
+import type { FileWriter } from "./file-writer.ts";
 import { type ArchiveFile, type ArchiveManifest, filesOf } from "./manifest.ts";
-import type { FileWriter } from "./runs.ts";
 import type { ArchiveSummary, IndexRange, Starts } from "./summary.ts";
 import { CLOCKS, type TableBuilder } from "./table.ts";
 

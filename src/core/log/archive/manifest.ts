@@ -3,7 +3,7 @@
 // can be lost, and removing files from the list needs no room on the disk.
 //
 //   0   8  "CAIRNARC"            12   4  length of the JSON
-//   8   4  format version = 1    16      JSON, then the CRC-32C of everything before it
+//   8   4  format version        16      JSON, then the CRC-32C of everything before it
 
 import { readU32, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
@@ -25,7 +25,8 @@ import { ARCHIVE_MANIFESTS, idOfArchived } from "../format/file-names.ts";
 import { damaged, type FileNames, newerFormat } from "../recovery/refusal.ts";
 import { type Absence, type ArchiveSummary, EMPTY_SUMMARY, joined } from "./summary.ts";
 
-export const ARCHIVE_VERSION = 1;
+/** Version 2 is written only while a file with packs is listed, so that older builds refuse it. */
+export const ARCHIVE_VERSION = 2;
 const MAGIC = "CAIRNARC";
 const HEADER_BYTES = 16;
 
@@ -35,7 +36,10 @@ export interface ArchiveFile {
   /** The file's entries lie after this index and end at `last`. */
   readonly after: LogIndex;
   readonly last: LogPoint;
+  /** Its size without packs. Merges, headroom and backups count this. */
   readonly bytes: number;
+  /** Its size on the disk, if it was written to have packs. Its table then has another layout. */
+  readonly packedBytes?: number;
   /** An adopted segment is cut into runs of this size. 0: the file marks the ends of its runs. */
   readonly runBytes: number;
   /** The sum of the header checksums of its frames. */
@@ -76,6 +80,11 @@ export const NO_ARCHIVE: ArchiveManifest = {
   files: [],
   staged: null,
 };
+
+/** The size of the file on the disk, without its table. */
+export function storedBytesOf({ bytes, packedBytes }: ArchiveFile): number {
+  return packedBytes ?? bytes;
+}
 
 export function filesOf({ files, staged }: ArchiveManifest): readonly ArchiveFile[] {
   return [...files, ...(staged?.files ?? [])];
@@ -206,7 +215,8 @@ function encode(stored: Stored): Uint8Array {
   const end = HEADER_BYTES + json.length;
   const bytes = new Uint8Array(end + 4);
   bytes.set(encodeUtf8(MAGIC));
-  writeU32(bytes, 8, ARCHIVE_VERSION);
+  const hasPacks = filesOf(stored).some(({ packedBytes }) => packedBytes !== undefined);
+  writeU32(bytes, 8, hasPacks ? ARCHIVE_VERSION : 1);
   writeU32(bytes, 12, json.length);
   bytes.set(json, HEADER_BYTES);
   writeU32(bytes, end, crc32c(bytes, 0, 0, end));

@@ -1,6 +1,6 @@
 // Frees the space of records that are trimmed, deleted, or replaced by a later one with their key.
 // A pass deletes the archive files with nothing live, and copies the live frames of those that
-// merge-plan.ts chooses. The newest durable checkpoint says what is live, so the state after a
+// merge-plan.ts chooses. It also copies cold files to pack them (../packs/pack-plan.ts). The newest durable checkpoint says what is live, so the state after a
 // restart never asks for a record that is gone.
 
 import { assert } from "../../base/assert.ts";
@@ -15,18 +15,20 @@ import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
 import { workOfFrame, workOfRecords } from "../pace.ts";
+import { PackPlan } from "../packs/pack-plan.ts";
 import type { LogEvent } from "../protocol.ts";
 import { readCheckpoint } from "../recovery/checkpoint-files.ts";
 import type { Segment } from "../segment.ts";
 import type { MergeView } from "../view.ts";
 import { type AdoptionParts, adoptFirst } from "./adoption.ts";
-import { bytesOf } from "./archive.ts";
+import { bytesOf, unpackedBytesOf } from "./archive.ts";
 import { Unreadable } from "./file-reader.ts";
+import { type FileWriter, removeFiles } from "./file-writer.ts";
 import { type FrameCounts, proveCopied, proveDead, type Removal } from "./invariants.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { planMerges, planUrgentMerges, type Usage, untouched } from "./merge-plan.ts";
 import { readRows } from "./reads.ts";
-import { type FileWriter, isLive, removeFiles } from "./runs.ts";
+import { isLive } from "./runs.ts";
 import {
   type CompactionMark,
   FROM_ZERO,
@@ -35,7 +37,7 @@ import {
   withMarks,
   withRemovals,
 } from "./summary.ts";
-import { CLOCKS, type Extent, tableBytesOf } from "./table.ts";
+import { CLOCKS, type Extent, PACKED_FILE_BYTES_MAX, tableBytesOf } from "./table.ts";
 
 interface MergerParts extends AdoptionParts, Sees<"checkpoints"> {
   readonly headroom: Headroom;
@@ -54,17 +56,20 @@ interface Measure {
 
 export class Merger implements MergeView {
   readonly #parts: MergerParts;
+  readonly #packPlan: PackPlan;
   #running = 0;
   #starts: Starts | null = null;
   #fault: Fault | null = null;
   passes = 0;
   /** The last pass has removed all replaced records up to this entry. */
   compactedTo = NO_INDEX;
+  hasMoreToPack = false;
   /** The checkpoint of the last pass, if that has done all it planned; else 0. */
   mergedAt = NO_INDEX;
 
   constructor(parts: MergerParts) {
     this.#parts = parts;
+    this.#packPlan = new PackPlan(parts.archive.reader, parts.pace);
   }
 
   get firstSegment(): Segment {
@@ -82,6 +87,10 @@ export class Merger implements MergeView {
   get deadSince(): number {
     const { files } = this.#parts.archive;
     return files.reduce((since, { deadSince = since }) => Math.min(since, deadSince), Infinity);
+  }
+
+  get packsDueAt(): number {
+    return this.#packPlan.dueAt;
   }
 
   get isRunning(): boolean {
@@ -155,12 +164,16 @@ export class Merger implements MergeView {
     const { archive, options, headroom } = this.#parts;
     this.compactedTo = NO_INDEX;
     this.mergedAt = NO_INDEX;
+    this.hasMoreToPack = false;
     const starts = yield* this.#newestStarts();
     if (starts === null || archive.isFrozen) return;
     const { index: end } = this.#parts.bounds.start;
     const measures = yield* this.#dropDead(starts, request);
     yield* this.#ifPossible(archive.locked(() => this.#noteDead(measures, request)));
-    const usages = archive.files.map((file) => this.#usageOf(file, measures.get(file.id), request));
+    const loose = yield* this.#dueForPacks(measures, request);
+    const usages = archive.files.map((file) =>
+      this.#usageOf(file, measures.get(file.id), loose.has(file.id), request),
+    );
     const bytesMax = Math.min(options.segmentBytesMax, copyBytesMaxOf(headroom));
     const { groups, isWhole } = request.isUrgent
       ? planUrgentMerges(usages, bytesMax)
@@ -188,6 +201,7 @@ export class Merger implements MergeView {
     this.passes++;
     if (isClean) this.compactedTo = end;
     if (isDone) this.mergedAt = starts.at;
+    this.hasMoreToPack = isDone && this.packsDueAt <= request.time;
   }
 
   /** Deletes the files without live frames. Returns the measures of all that could be read. */
@@ -240,9 +254,8 @@ export class Merger implements MergeView {
     }
     found.isExpiring &&= found.liveBytes > 0;
     // A damaged file cannot be copied, and is not worth a repair once its records are gone.
-    const isDamaged = reader.damage.some((damage) => damage.file.id === file.id);
     const hasRecords = found.liveBytes > 0;
-    for (const extent of isDamaged ? [] : controls) {
+    for (const extent of this.#isDamaged(file) ? [] : controls) {
       const isLittle = hasRecords && extent.bytes < file.bytes / 8;
       found.liveBytes += isLittle
         ? extent.bytes
@@ -309,12 +322,34 @@ export class Merger implements MergeView {
     return true;
   }
 
-  #usageOf(file: ArchiveFile, measure: Measure | undefined, { time, deadMsMax }: Request): Usage {
+  /** The ids of the files that are copied to pack them. One that is expiring goes soon enough. */
+  *#dueForPacks(
+    measures: ReadonlyMap<number, Measure>,
+    { time, packs }: Request,
+  ): Flow<ReadonlySet<number>> {
+    const { archive } = this.#parts;
+    const packer = archive.packer();
+    if (packer === null || packs === undefined) return new Set();
+    const files = archive.files.filter(
+      (file) => measures.get(file.id)?.isExpiring === false && !this.#isDamaged(file),
+    );
+    return yield* this.#packPlan.choose(files.filter(mayHavePacks), packer, time, packs);
+  }
+
+  #isDamaged({ id }: ArchiveFile): boolean {
+    return this.#parts.archive.reader.damage.some(({ file }) => file.id === id);
+  }
+
+  #usageOf(
+    file: ArchiveFile,
+    measure: Measure | undefined,
+    needsPacks: boolean,
+    { time, deadMsMax }: Request,
+  ): Usage {
     if (measure === undefined) return untouched(file);
     const { liveBytes, hasDead, isExpiring, hasReplaced } = measure;
-    const isDue = hasReplaced || time - (file.deadSince ?? Infinity) >= deadMsMax;
-    const isApart = this.#parts.archive.reader.damage.some((damage) => damage.file.id === file.id);
-    return { file, liveBytes, hasDead, isDue, isExpiring, isApart };
+    const isDue = needsPacks || hasReplaced || time - (file.deadSince ?? Infinity) >= deadMsMax;
+    return { file, liveBytes, hasDead, isDue, isExpiring, isApart: this.#isDamaged(file) };
   }
 
   /**
@@ -331,7 +366,7 @@ export class Merger implements MergeView {
     // Records wait for a whole reserve. After an absence, readers wait for compaction.
     const isAwaited =
       space.lacksReserve || (request.compaction !== undefined && archive.absence !== undefined);
-    const mayUseReserve = isAwaited || 2 * liveBytes < bytesOf(files);
+    const mayUseReserve = isAwaited || 2 * liveBytes < unpackedBytesOf(files);
     if (mayUseReserve && liveBytes <= space.reserve.bytes) return yield* space.withReserve(merge);
     // Compaction may leave much less than is live.
     if (fits || request.compaction !== undefined) return yield* merge();
@@ -349,11 +384,13 @@ export class Merger implements MergeView {
     };
     assert(archive.preparing.isTaken, "a merge holds the lock `preparing`");
     if (!isValid()) return false;
-    const writer = yield* archive.newWriter(this.#parts.pace);
+    const packer = old.every(mayHavePacks) ? archive.packer() : null;
+    const writer = yield* archive.newWriter({ pace: this.#parts.pace, packer });
     let isUsed = false;
     try {
       const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request);
       const copy = yield* writer.finish();
+      for (const file of copy) this.#packPlan.settle(file);
       const removal = yield* proveCopied(archive.reader, old, writer, starts, removed);
       yield* archive.locked(function* () {
         if (!isValid()) return;
@@ -397,6 +434,11 @@ export class Merger implements MergeView {
     for (const file of files) yield* this.#readAll(file, isWanted, write);
     return { marks: [...marks.values()], removed };
   }
+}
+
+/** Files are joined only up to the size of a segment, which is less. */
+function mayHavePacks({ bytes, packedBytes }: ArchiveFile): boolean {
+  return packedBytes !== undefined || bytes <= PACKED_FILE_BYTES_MAX;
 }
 
 /** The headroom holds a copy of the largest file. A join may also take half of what is spare. */

@@ -9,6 +9,8 @@ import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batc
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { FRAME_LIMITS } from "../format/frame.ts";
+import { PackedRead } from "../packs/packed-read.ts";
+import { PackedRows } from "../packs/packed-rows.ts";
 import type { RowBatch } from "../reads/row-batch.ts";
 import { findRow, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
 import { itemsOf, type Part } from "../reads/tables.ts";
@@ -51,6 +53,12 @@ export function* readRows(
   sizes: LogSizes | undefined,
   joins?: JoinFormat,
 ): Flow<readonly FetchedBatch[]> {
+  const { file, rows, nth } = place;
+  if (rows instanceof PackedRows)
+    return yield* new PackedRead(reader, file, { lastIndex, bytesMax, joins, sizes }).from(
+      rows,
+      nth,
+    );
   const read = new RowRead(new ArchiveRows(reader), bytesMax, sizes, joins);
   yield* read.addRows(place, (row) => row.index <= lastIndex);
   return yield* read.entries();

@@ -12,16 +12,19 @@ import { isFull } from "../disk-space.ts";
 import { type Flow, Mutex, perform } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { UNPACED } from "../pace.ts";
+import type { Packer } from "../packs/packer.ts";
 import type { FramesTarget, LogEvent } from "../protocol.ts";
 import { isFrameOf } from "../repair/corrupt-entries.ts";
 import type { Refill } from "../repair/refill.ts";
 import { mayDrop } from "../retention/trimmed.ts";
 import { type Archive, ifRoom } from "./archive.ts";
 import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
+import { type FileWriter, removeFiles } from "./file-writer.ts";
 import { type ArchiveFile, filesOf } from "./manifest.ts";
 import type { Merger } from "./merger.ts";
-import { type FileWriter, isLive, removeFiles } from "./runs.ts";
+import { isLive } from "./runs.ts";
 import { type ArchiveSummary, encodeSummary, type IndexRange, joined, mayJoin } from "./summary.ts";
+import { PACKED_FILE_BYTES_MAX } from "./table.ts";
 
 interface ReceptionParts extends Sees<"bounds" | "space"> {
   readonly archive: Archive;
@@ -43,6 +46,7 @@ interface Plan extends IndexRange {
   readonly trimmedTo?: LogIndex;
   /** A corrupt frame that is written over in place. */
   readonly corrupt?: ArchiveDamage;
+  readonly packer?: Packer | null;
 }
 
 interface Transfer extends Plan {
@@ -144,7 +148,7 @@ export class Reception {
   }
 
   #planSnapshot(
-    { at, cluster }: Extract<FramesTarget, { kind: "snapshot" }>,
+    { at, cluster, packPolicy = null }: Extract<FramesTarget, { kind: "snapshot" }>,
     summary: ArchiveSummary,
   ): Plan | null {
     const { archive, space, bounds } = this.#parts;
@@ -157,7 +161,7 @@ export class Reception {
     const isKept = isUseful && mayJoin(archive.summary, summary, range);
     // The sender also leaves out what its checkpoint has trimmed.
     const sent = cluster === undefined ? summary : { ...summary, asOf: at.index };
-    const plan = { at, cluster, summary: sent, ...range };
+    const plan = { at, cluster, summary: sent, packer: archive.packer(packPolicy), ...range };
     if (isKept) return plan;
     // The sender keeps records until their trim is committed. They would fill this disk again.
     const isAhead = origin.index > summary.origin.index && mayDrop(bounds.trimmed, origin);
@@ -187,6 +191,7 @@ export class Reception {
       after,
       last,
       at: null,
+      packer: archive.packer(),
       summary: beginsLater ? theirs : { ...theirs, origin: own.origin },
     };
   }
@@ -231,7 +236,9 @@ export class Reception {
       this.#setTransfer(null);
       return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
     }
-    transfer.writer ??= yield* archive.newWriter(UNPACED, transfer.at === null ? undefined : space);
+    const { at, packer = null } = transfer;
+    const reserve = at === null ? undefined : space;
+    transfer.writer ??= yield* archive.newWriter({ pace: UNPACED, reserve, packer });
     yield* transfer.writer.add(entries.filter((entry) => isLive(entry, undefined)));
     transfer.through = through;
     return yield* this.#advance(transfer);
@@ -243,8 +250,8 @@ export class Reception {
     const { through, last, writer, at } = transfer;
     const wanted = through < last ? { after: through, last } : null;
     // A staged file would keep the room of the reserve even if the rest does not fit.
-    const mayEnd = (writer?.bytes ?? 0) >= options.segmentBytesMax && !space.lacksReserve;
-    if (wanted !== null && !mayEnd) return wanted;
+    const bytesMax = space.lacksReserve ? PACKED_FILE_BYTES_MAX : options.segmentBytesMax;
+    if (wanted !== null && (writer?.bytes ?? 0) < bytesMax) return wanted;
     if (writer !== null) transfer.files = [...transfer.files, ...(yield* writer.finish())];
     transfer.writer = null;
     if (at === null && wanted !== null) return wanted;

@@ -8,7 +8,7 @@ import { paddedLength } from "../format/frame.ts";
 import type { Pace } from "../pace.ts";
 import type { Archive } from "./archive.ts";
 import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
-import type { ArchiveFile } from "./manifest.ts";
+import { type ArchiveFile, storedBytesOf } from "./manifest.ts";
 
 /** The file that is being read. */
 interface Work {
@@ -68,7 +68,8 @@ export class ArchiveScrub {
     }
     if (!(yield* reader.verifyRun(file, run, this.#pace))) work.isIntact = false;
     work.through = run.lastIndex;
-    return run.length;
+    // The work depends on the frames, however small their packs are.
+    return Math.ceil((run.length * file.bytes) / storedBytesOf(file));
   }
 
   /** Finds files that were deleted or cut short. A deleted file that is open can still be read. */
@@ -81,7 +82,7 @@ export class ArchiveScrub {
       if (!names.has(name)) reader.noteDamage(file, 0, null);
       else {
         const size = yield* attempt({ kind: "size", file: name });
-        if (size.kind === "sized" && paddedLength(size.bytes) < file.bytes)
+        if (size.kind === "sized" && paddedLength(size.bytes) < storedBytesOf(file))
           reader.noteDamage(file, size.bytes, null);
       }
     }

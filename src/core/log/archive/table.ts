@@ -7,8 +7,16 @@
 //   run      last index   position    length     0                frames        digest
 //
 // Extents come first, by partition. Then rows, by partition and index. Then runs, by index.
+//
+// A file with packs has one slot in place of the rows of each pack. That is the row of the last frame,
+// with the position and length of the pack. Three fields are divided:
+//
+//   extent   bytes:            4 stored bytes, 4 bytes of frames
+//            partition:        3 slots, 5 partition. "First row" counts slots, and "rows" counts frames.
+//   row      bytes before it:  4 frames and 4 bytes of frames, each up to the slot's end
 
-import { getU64, putU64, readU32, viewOf, writeU32 } from "../../base/encoding/bytes.ts";
+import { assert } from "../../base/assert.ts";
+import { getU64, putU64, readU32, TWO_32, viewOf, writeU32 } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { LogIndex, Offset, PartitionId, Position, WallMs } from "../../base/ids.ts";
 import {
@@ -47,8 +55,13 @@ export function listedAs(head: EntryHead): PartitionId | null {
 
 export interface Extent extends PartitionExtent {
   readonly id: PartitionId;
+  /** Its first slot among those of all extents, and their number. A pack has one for all its frames. */
   readonly firstRow: number;
+  readonly slots: number;
+  /** The number of frames. */
   readonly rows: number;
+  /** The size of its packs and other frames. */
+  readonly storedBytes: number;
 }
 
 export interface Row extends PartitionRow {
@@ -56,6 +69,15 @@ export interface Row extends PartitionRow {
   /** Frame bytes of the extent's earlier rows. */
   readonly bytesBefore: number;
 }
+
+/** `bytesBefore + length` is that of the pack's last frame, so a search may test slots like rows. */
+export interface Slot extends Row {
+  readonly framesThrough: number;
+  readonly bytesThrough: number;
+}
+
+/** The counts of a table with packs are narrower, so its file has at most about this many bytes of frames. */
+export const PACKED_FILE_BYTES_MAX: number = 1280 * 1024 * 1024;
 
 /** A part of the file with all its frames of a range of indexes, in any order. */
 export interface Run {
@@ -76,7 +98,31 @@ export const EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
   bytes: getU64(view, at + 16),
   id: getU64(view, at + 24) as PartitionId,
   firstRow: view.getUint32(at + 32),
+  slots: view.getUint32(at + 36),
   rows: view.getUint32(at + 36),
+  storedBytes: getU64(view, at + 16),
+}));
+
+export const PACKED_EXTENT_SLOTS: SlotLayout<Extent> = layoutOf((view, at) => ({
+  offset: getU64(view, at) as Offset,
+  endOffset: getU64(view, at + 8) as Offset,
+  bytes: view.getUint32(at + 20),
+  id: (view.getUint8(at + 27) * TWO_32 + view.getUint32(at + 28)) as PartitionId,
+  firstRow: view.getUint32(at + 32),
+  slots: view.getUint32(at + 24) >>> 8,
+  rows: view.getUint32(at + 36),
+  storedBytes: view.getUint32(at + 16),
+}));
+
+export const PACKED_ROW_SLOTS: SlotLayout<Slot> = layoutOf((view, at) => ({
+  endOffset: getU64(view, at) as Offset,
+  index: getU64(view, at + 8) as LogIndex,
+  timestamp: getU64(view, at + 16) as WallMs,
+  bytesBefore: view.getUint32(at + 28) - view.getUint32(at + 36),
+  position: (view.getUint32(at + 32) * FRAME_ALIGNMENT) as Position,
+  length: view.getUint32(at + 36),
+  framesThrough: view.getUint32(at + 24),
+  bytesThrough: view.getUint32(at + 28),
 }));
 
 export const ROW_SLOTS: SlotLayout<Row> = layoutOf((view, at) => ({
@@ -133,12 +179,31 @@ export function digestWith(digest: number, bytes: Uint8Array, at: number): numbe
 /** The work of encoding a slot (pace.ts). */
 const SLOT_WORK = 0.125;
 
+/** What a file has of one partition so far. */
+interface Listed {
+  readonly offset: number;
+  bytes: number;
+  storedBytes: number;
+  frames: number;
+  /** The FIELDS numbers of each slot. */
+  readonly slots: number[];
+  /** Only in a file with packs: the frames up to the end of each slot. */
+  readonly framesThrough: number[];
+  /** The end offsets of the frames that have no slot, because a later one of their pack has it. */
+  readonly packedEnds: number[];
+}
+
 export class TableBuilder {
-  readonly #partitions = new Map<PartitionId, { offset: number; bytes: number; rows: number[] }>();
+  readonly #partitions = new Map<PartitionId, Listed>();
+  readonly #isPacked: boolean;
   readonly #runs: number[] = [];
   #run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
-  #rows = 0;
+  #slots = 0;
   #digest = 0;
+
+  constructor(isPacked = false) {
+    this.#isPacked = isPacked;
+  }
 
   /** Whether a frame at `position` is too far from the start of the current run. */
   isRunOver(position: number, runBytes: number): boolean {
@@ -149,7 +214,7 @@ export class TableBuilder {
     return {
       digest: this.#digest,
       extents: this.#partitions.size,
-      rows: this.#rows,
+      rows: this.#slots,
       runs: this.#runs.length / FIELDS,
       hasClock: this.#partitions.has(CLOCKS),
     };
@@ -158,30 +223,43 @@ export class TableBuilder {
   /** How many frames of each partition have records that are kept. */
   liveFrames(startOf: StartOf): Map<PartitionId, number> {
     const counts = new Map<PartitionId, number>();
-    for (const [id, { rows }] of this.#partitions) {
+    for (const [id, { slots, packedEnds }] of this.#partitions) {
       const start = id < CLOCKS ? startOf(id) : null;
       if (start === null) continue;
       let frames = 0;
-      for (let at = 0; at < rows.length; at += FIELDS) if ((rows[at] as number) > start) frames++;
+      for (let at = 0; at < slots.length; at += FIELDS) if ((slots[at] as number) > start) frames++;
+      for (const end of packedEnds) if (end > start) frames++;
       counts.set(id, frames);
     }
     return counts;
   }
 
-  /** Takes the file's next frame, whose header is at `at` in `bytes`. */
-  add(head: EntryHead, position: number, bytes: Uint8Array, at: number): void {
+  /**
+   * Takes the file's next frame, whose header is at `at` in `bytes`. A frame in a pack has the position
+   * of the pack, whose length is `packBytes`.
+   */
+  add(head: EntryHead, position: number, bytes: Uint8Array, at: number, packBytes?: number): void {
     const id = listedAs(head);
     if (id === null) return;
     const { offset, count } = head.partition ?? head;
-    const length = FRAME_HEADER_BYTES + head.bodyLength;
-    let partition = this.#partitions.get(id);
-    if (partition === undefined) {
-      partition = { offset, bytes: 0, rows: [] };
-      this.#partitions.set(id, partition);
-    }
+    const frameBytes = FRAME_HEADER_BYTES + head.bodyLength;
+    const length = packBytes ?? frameBytes;
     const place = position / FRAME_ALIGNMENT;
-    partition.rows.push(offset + count, head.index, head.timestamp, partition.bytes, place, length);
-    partition.bytes += length;
+    const listed = this.#listed(id, offset);
+    const { slots, framesThrough } = listed;
+    if (packBytes !== undefined && slots.at(-2) === place) {
+      listed.packedEnds.push(slots.at(-FIELDS) as number);
+      slots.length -= FIELDS;
+      framesThrough.pop();
+    } else {
+      this.#slots++;
+      listed.storedBytes += length;
+    }
+    listed.frames++;
+    listed.bytes += frameBytes;
+    const byteCount = this.#isPacked ? listed.bytes : listed.bytes - frameBytes;
+    slots.push(offset + count, head.index, head.timestamp, byteCount, place, length);
+    if (this.#isPacked) framesThrough.push(listed.frames);
     const run = this.#run;
     if (run.frames++ === 0) run.position = position;
     run.lastIndex = Math.max(run.lastIndex, head.index);
@@ -189,11 +267,20 @@ export class TableBuilder {
     run.digest = digestWith(run.digest, bytes, at);
   }
 
+  #listed(id: PartitionId, offset: number): Listed {
+    let listed = this.#partitions.get(id);
+    if (listed === undefined) {
+      const lists = { slots: [], framesThrough: [], packedEnds: [] };
+      listed = { offset, bytes: 0, storedBytes: 0, frames: 0, ...lists };
+      this.#partitions.set(id, listed);
+    }
+    return listed;
+  }
+
   endRun(): void {
     const { lastIndex, position, length, frames, digest } = this.#run;
     if (frames === 0) return;
     this.#runs.push(lastIndex, position, length, 0, frames, digest);
-    this.#rows += frames;
     this.#digest = (this.#digest + digest) >>> 0;
     this.#run = { lastIndex: 0, position: 0, length: 0, frames: 0, digest: 0 };
   }
@@ -203,30 +290,40 @@ export class TableBuilder {
     const bytes = new Uint8Array(tableBytesOf(file, blockSlots));
     const view = viewOf(bytes);
     let slot = 0;
-    function* put(numbers: readonly number[]): Flow<void> {
+    /** `divide` adds the divided fields to the nth of these slots, which begins at `at`. */
+    function* put(
+      numbers: readonly number[],
+      divide?: (at: number, nth: number) => void,
+    ): Flow<void> {
       for (let from = 0; from < numbers.length; from += FIELDS, slot++) {
         const at =
           Math.floor(slot / blockSlots) * blockBytes + CRC_BYTES + (slot % blockSlots) * SLOT_BYTES;
         for (let n = 0; n < 4; n++) putU64(view, at + 8 * n, numbers[from + n] as number);
         view.setUint32(at + 32, numbers[from + 4] as number);
         view.setUint32(at + 36, numbers[from + 5] as number);
+        divide?.(at, from / FIELDS);
         if (pace.spend(SLOT_WORK)) yield* pace.rest();
       }
     }
     const partitions = [...this.#partitions].sort(([a], [b]) => a - b);
+    const isPacked = this.#isPacked;
     let firstRow = 0;
-    for (const [id, { offset, bytes: frameBytes, rows }] of partitions) {
-      yield* put([
-        offset,
-        rows.at(-FIELDS) as number,
-        frameBytes,
-        id,
-        firstRow,
-        rows.length / FIELDS,
-      ]);
-      firstRow += rows.length / FIELDS;
+    for (const [id, { offset, bytes: frameBytes, storedBytes, frames, slots }] of partitions) {
+      const count = slots.length / FIELDS;
+      const divide = (at: number) => {
+        assert(frameBytes < TWO_32 && count < 1 << 24, "a file with packs is not too large");
+        view.setUint32(at + 16, storedBytes);
+        view.setUint32(at + 24, count * 256 + Math.floor(id / TWO_32));
+      };
+      const numbers = [offset, slots.at(-FIELDS) as number, frameBytes, id, firstRow, frames];
+      yield* put(numbers, isPacked ? divide : undefined);
+      firstRow += count;
     }
-    for (const [, { rows }] of partitions) yield* put(rows);
+    for (const [, { slots, framesThrough }] of partitions) {
+      const divide = (at: number, nth: number) =>
+        view.setUint32(at + 24, framesThrough[nth] as number);
+      yield* put(slots, isPacked ? divide : undefined);
+    }
     yield* put(this.#runs);
     for (let number = 0; number * blockBytes < bytes.length; number++) {
       const block = bytes.subarray(number * blockBytes, (number + 1) * blockBytes);

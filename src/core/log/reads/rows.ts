@@ -12,11 +12,11 @@ import { RowBatch } from "./row-batch.ts";
 import { type Part, type Row, scan, search, type Table } from "./tables.ts";
 
 /** Padding and a marker do not end a range. Longer gaps would stay in memory with the entries. */
-const GAP_BYTES = 160;
+export const GAP_BYTES = 160;
 /** Most frame bytes of one answer, unless one entry is longer. */
-const FRAME_BYTES_MAX = 4 * 1024 * 1024;
+export const FRAME_BYTES_MAX: number = 4 * 1024 * 1024;
 /** Most bytes that the disk reads for them, with the gaps that it reads across. */
-const SPAN_BYTES_MAX = 8 * 1024 * 1024;
+export const SPAN_BYTES_MAX: number = 8 * 1024 * 1024;
 
 /** Gives access to one kind of file. */
 export interface RowSource<File, Item extends Row = Row> {

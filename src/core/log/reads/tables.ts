@@ -32,7 +32,7 @@ export interface Part<Item extends Row = Row> {
 }
 
 /** A table in memory is a single page. */
-export type Table<Item> = FileTable<Item> | Page<Item>;
+export type Table<Item> = PagedTable<Item> | Page<Item>;
 
 /** Items of a table that are in memory: `count` of them, from number `first` on. */
 export interface Page<Item> {
@@ -57,9 +57,23 @@ export type BlockSource = (number: number, ahead: number) => Flow<DataView>;
 /** A scan that has gone through a whole block reads up to this many more with each operation. */
 const BLOCKS_AHEAD_MAX = 31;
 
-/** Consecutive slots of a file. */
-export class FileTable<Item> {
+/** A table that is read from the disk, a page at a time. */
+export abstract class PagedTable<Item> {
   readonly count: number;
+
+  constructor(count: number) {
+    this.count = count;
+  }
+
+  /** The page with the nth item. The next `pagesAhead` pages will be needed soon. */
+  abstract pageOf(nth: number, pagesAhead?: number): Flow<Page<Item>>;
+
+  /** A search that reads fewer pages than a bisection. */
+  search?(holds: (item: Item) => boolean): Flow<Searched<Item>>;
+}
+
+/** Consecutive slots of a file. */
+export class FileTable<Item> extends PagedTable<Item> {
   readonly #layout: SlotLayout<Item>;
   readonly #firstSlot: number;
   readonly #blockOf: BlockSource;
@@ -67,7 +81,7 @@ export class FileTable<Item> {
   lastPage: Page<Item> | null = null;
 
   constructor(layout: SlotLayout<Item>, firstSlot: number, count: number, blockOf: BlockSource) {
-    this.count = count;
+    super(count);
     this.#layout = layout;
     this.#firstSlot = firstSlot;
     this.#blockOf = blockOf;
@@ -92,7 +106,7 @@ export class FileTable<Item> {
 }
 
 export function* itemAt<Item>(table: Table<Item>, nth: number): Flow<Item> {
-  return (table instanceof FileTable ? yield* table.pageOf(nth) : table).at(nth);
+  return (table instanceof PagedTable ? yield* table.pageOf(nth) : table).at(nth);
 }
 
 /** Visits the items from the nth on, until `visit` refuses one. Returns that one, or null. */
@@ -103,7 +117,7 @@ export function* scan<Item>(
 ): Flow<Item | null> {
   for (let next = nth, pages = 0; next < table.count; pages++) {
     const ahead = pages < 2 ? 0 : BLOCKS_AHEAD_MAX;
-    const page = table instanceof FileTable ? yield* table.pageOf(next, ahead) : table;
+    const page = table instanceof PagedTable ? yield* table.pageOf(next, ahead) : table;
     for (const end = page.first + page.count; next < end; next++) {
       const item = page.at(next);
       if (!visit(item)) return item;
@@ -133,11 +147,12 @@ export function* search<Item>(
   holds: (item: Item) => boolean,
   guess = table.count >>> 1,
 ): Flow<Searched<Item>> {
+  if (table instanceof PagedTable && table.search) return yield* table.search(holds);
   let found: Item | null = null;
   let low = 0;
   let high = table.count;
   for (let nth = Math.max(0, Math.min(guess, high - 1)); low < high; nth = (low + high) >>> 1) {
-    const page = table instanceof FileTable ? yield* table.pageOf(nth) : table;
+    const page = table instanceof PagedTable ? yield* table.pageOf(nth) : table;
     const from = Math.max(page.first, low);
     const to = Math.min(page.first + page.count, high);
     const first = bisect(from, to, (each) => holds(page.at(each)));

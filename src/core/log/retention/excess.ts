@@ -65,7 +65,9 @@ export function* findExcess(
     open = open.filter(({ limits, startOffset }) => {
       return limits.since <= file.last && (startOffset === null || limits.countsBytes === true);
     });
-    for (const each of open) yield* searchFile(each, file);
+    // A limit may end in a damaged pack. That must not stop the trims of other partitions.
+    for (const each of open)
+      yield* file.isArchived ? ifReadable(searchFile(each, file)) : searchFile(each, file);
   }
   return searches.flatMap(({ limits, startOffset, keptFrom, excessBytes }) => {
     if (startOffset === null || startOffset <= limits.startOffset) return [];

@@ -20,6 +20,7 @@ import { ownerOf } from "../../entries/entry.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
 import type { StartOf } from "../../log/archive/summary.ts";
 import type { LogOutput } from "../../log/protocol.ts";
+import { codecIndexOf } from "../../state/pack-policy.ts";
 import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
 import type { Links } from "../peers/links.ts";
@@ -39,6 +40,8 @@ const SEAL_ROUNDS = 5;
 const FREEING_ROUNDS = 3;
 /** A file that is mostly live is copied once it has had dead records for this many rounds. */
 const DEAD_ROUNDS = 1440;
+/** A file is packed this many rounds after its last entry. */
+const COLD_ROUNDS = 60;
 /** A leader keeps its log for this many rounds for followers that are catching up. */
 const FOLLOWER_ROUNDS = 15;
 /** The warning that nothing is compacted is repeated after this many rounds. */
@@ -64,6 +67,8 @@ export class Archiving implements Duty {
   #generation = 0;
   /** The archive's end at the last merge; null if another merge is needed anyway. */
   #mergedTo: LogIndex | null = null;
+  /** `codecIndexOf` the state at the last merge. */
+  #codecIndex: LogIndex | null = null;
   /** The first segment, which begins at `offset`, has had trimmed records of `default` for too long. */
   #trimmed = { offset: 0, overdueAt: NEVER };
   #passAt = 0 as Instant;
@@ -312,8 +317,15 @@ export class Archiving implements Duty {
     );
     const isDue = deadMs >= this.#deadMsMax;
     const hasFiles = log.origin.index < log.start.index;
-    if (isCompacting || (hasFiles && (hasChanged || isDue))) this.#phase = "reading";
+    if (isCompacting || (hasFiles && (hasChanged || isDue || this.#hasFilesToPack(now))))
+      this.#phase = "reading";
     else this.#rest(now);
+  }
+
+  #hasFilesToPack(now: Instant): boolean {
+    const { replica, clocks } = this.#context;
+    const isDue = clocks.time(now) >= replica.log.merges.packsDueAt;
+    return isDue || codecIndexOf(replica.state) !== this.#codecIndex;
   }
 
   get #deadMsMax(): number {
@@ -334,14 +346,18 @@ export class Archiving implements Duty {
   }
 
   #merge(now: Instant): void {
-    const { replica, clocks } = this.#context;
+    const { replica, clocks, options } = this.#context;
     const { latest: compaction, deletionsBefore } = this.#compacting;
     this.#phase = "merging";
     this.#passAt = now;
     this.#mergedTo = replica.log.start.index;
     const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
+    const codecIndex = codecIndexOf(replica.state);
+    const coldMs = ((options.logSizes?.coldRounds ?? COLD_ROUNDS) * this.#round) / 1000;
+    this.#codecIndex = codecIndex;
     replica.stepLog(now, {
       kind: "merge",
+      packs: codecIndex === null ? undefined : { coldMs, codecIndex },
       generation: this.#generation,
       compaction,
       deletionsBefore,
@@ -351,7 +367,7 @@ export class Archiving implements Duty {
   }
 
   #finish(now: Instant): void {
-    const { isPartial } = this.#compacting;
+    const isPartial = this.#compacting.isPartial || this.#context.replica.log.merges.hasMoreToPack;
     this.#compacting.finish(now, this.#context.replica.log.merges.compactedTo);
     this.#rest(now);
     if (isPartial && !this.#hasFailed) this.#next = after(now, this.#shortRestTime);

@@ -27,7 +27,7 @@ function segmentAgeOf({ retentionMs }: NodeOptions): { readonly segmentAgeMsMax?
 export function logOptionsOf(
   options: NodeOptions,
   instanceId: string,
-  own: Required<Pick<LogOptions, "mayRepairOnline" | "replaysRecords">>,
+  own: Required<Pick<LogOptions, "mayRepairOnline" | "replaysRecords" | "codecs" | "packPolicy">>,
 ): LogOptions {
   return {
     identity: { clusterId: options.clusterId, nodeName: options.name, instanceId },

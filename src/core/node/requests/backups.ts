@@ -317,7 +317,9 @@ export class Backups implements Duty {
     this.#touch(now, session);
     const term = Math.max(raft?.term ?? 0, cut.term) as Term;
     const instanceId = self === null ? "" : instanceOf(self);
-    const bytes = this.#replica.log.status().storeBytes + (base?.stateBytes ?? 0);
+    // A backup has no packs. Compared with their size, each earlier backup would seem to be mostly dead.
+    const status = this.#replica.log.status();
+    const bytes = status.storeBytes + status.archive.savedBytes + (base?.stateBytes ?? 0);
     const archive = summary === null ? {} : { summary: encodeSummary(summary), earlier };
     const backup = { base, cut, startOffset, term, instanceId, hasMachine, bytes, ...archive };
     this.#output.answer({ kind: "backup-begun", requestId: id, backup });

@@ -17,6 +17,7 @@ import { nameOf } from "../../entries/cluster-members.ts";
 import type { LogPoint } from "../../entries/entry.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { Checkpoint } from "../../log/format/checkpoint.ts";
+import { packPolicyIn } from "../../state/pack-policy.ts";
 import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duties/duties.ts";
@@ -102,7 +103,8 @@ export class Downloads implements Duty {
       replica.stepLog(now, { kind: "free", at: at.index, startOf: startsIn(state) });
     }
     const cluster = (replica.founding ?? this.#links.foundingOf(from))?.id ?? "";
-    const target = () => ({ kind: "snapshot", at, cluster }) as const;
+    const target = () =>
+      ({ kind: "snapshot", at, cluster, packPolicy: packPolicyIn(state) }) as const;
     const range = { after: NO_INDEX, last: at.index };
     this.#begin(now, { from, opening: "open-snapshot", range, target }, ended);
   }

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset, PartitionId } from "../../../../src/core/base/ids.ts";
 import { type EntryHead, LOG_START } from "../../../../src/core/entries/entry.ts";
 import type { FileReader } from "../../../../src/core/log/archive/file-reader.ts";
+import type { FileWriter } from "../../../../src/core/log/archive/file-writer.ts";
 import {
   assertChange,
   assertDeadSegment,
@@ -16,7 +17,6 @@ import {
   type ArchiveManifest,
   NO_ARCHIVE,
 } from "../../../../src/core/log/archive/manifest.ts";
-import type { FileWriter } from "../../../../src/core/log/archive/runs.ts";
 import { EMPTY_SUMMARY, type Starts } from "../../../../src/core/log/archive/summary.ts";
 import { type Row, TableBuilder } from "../../../../src/core/log/archive/table.ts";
 import type { Flow } from "../../../../src/core/log/flow.ts";

@@ -45,7 +45,7 @@ beforeEach(() => {
     },
     log: {
       archiveLosses: [],
-      status: () => ({ storeBytes: 5000 }),
+      status: () => ({ storeBytes: 5000, archive: { savedBytes: 0 } }),
       startsAfter: 4 as LogIndex,
       get room() {
         return room;
