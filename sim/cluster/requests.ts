@@ -7,8 +7,10 @@ import type { Entry } from "../../src/core/entries/entry.ts";
 import type { FetchedBatch } from "../../src/core/entries/joining/joined-batch.ts";
 import type { TopicPlace } from "../../src/core/entries/topics.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../src/core/log/format/frame.ts";
+import { type IntactPack, unpack } from "../../src/core/log/packs/pack.ts";
 import type * as node from "../../src/core/ports/client-requests.ts";
 import { DEFAULT_PLACE } from "../../src/core/ports/client-requests.ts";
+import { SIM_PACKING } from "../clients/sim-packing.ts";
 
 /** Without `topic`: the default one. A fault of the partition is the answer. */
 export interface ShortFetch extends Omit<node.FetchPart, "topic"> {
@@ -43,9 +45,11 @@ export function splitJoined(batches: readonly FetchedBatch[]): Entry[] {
   return batches.flatMap((batch) => {
     if (batch.kind !== "joined") return batch;
     const { source } = batch;
-    if (typeof source !== "function") return source;
-    const { bytes, places } = source();
-    return places.map((at) => entryAt(bytes, at));
+    if ("places" in source) return source.places.map((at) => entryAt(source.bytes, at));
+    if (!("pack" in source)) return source;
+    const unpacked = unpack(source.pack as IntactPack, SIM_PACKING);
+    assert(unpacked !== null, "a pack that was served gives its frames back");
+    return Array.from(unpacked.places.subarray(0, -1), (at) => entryAt(unpacked.bytes, at));
   });
 }
 

@@ -35,7 +35,8 @@ test.each([
   ["uses the reserve if readers wait for it after an absence", true],
   ["otherwise leaves the reserve to trims", false],
 ])("on a full disk, the compaction of mostly live files %s", (_, wasAbsent) => {
-  const [history, prng] = [new History(), new Prng("1")];
+  // This history has no sparse file, whose merge would make room for the others.
+  const [history, prng] = [new History(), new Prng("4")];
   while (history.entries.length < 60) history.extend(prng);
   const copy = new Copy(history, prng);
   const { host } = copy;

@@ -33,15 +33,12 @@ export interface JoinedBatch {
   readonly entryCount: number;
   /** The size of the entries, which limits and pools count. The batch is never larger when it is sent. */
   readonly frameBytes: number;
-  /** The entries, or a function that gives their frames. Only the simulator's observers use it. */
-  readonly source: readonly Entry[] | (() => JoinedFrames);
+  /** The entries, their frames as they were read, or their pack. Only the simulator's observers use it. */
+  readonly source:
+    | readonly Entry[]
+    | { readonly bytes: Uint8Array; readonly places: readonly number[] }
+    | { readonly pack: Uint8Array };
   readonly transaction?: never;
-}
-
-export interface JoinedFrames {
-  readonly bytes: Uint8Array;
-  /** Where each frame begins. */
-  readonly places: readonly number[];
 }
 
 /** What a reader that asks for joins gets. */

@@ -117,7 +117,7 @@ export function joinFrames(
         body: joiner.finish(),
         entryCount,
         frameBytes,
-        source: () => ({ bytes: run, places }),
+        source: { bytes: run, places },
       });
     }
     from += Math.max(1, entryCount);

@@ -66,14 +66,9 @@ export class OpenPacks {
     if (pack === null || part === null) return null;
     const { codecs } = this;
     const mayBeCompressed = this.#options.packPolicy?.()?.(partitionOfReady(part)) === "codec";
-    const source = () => {
-      const unpacked = unpack(pack, codecs);
-      assert(unpacked !== null, "an intact pack gives its frames back", stored.slot.index);
-      return { bytes: unpacked.bytes, places: [...unpacked.places.subarray(0, -1)] };
-    };
     const { frames: entryCount, frameBytes } = stored;
     const request = { format, mayBeCompressed, codecs };
-    const batch = readyBatchOf(part, request, { entryCount, frameBytes, source });
+    const batch = readyBatchOf(part, request, { entryCount, frameBytes, source: { pack } });
     const endOffset = batch && batch.partition.offset + batch.partition.count;
     return endOffset === stored.slot.endOffset ? batch : null;
   }
