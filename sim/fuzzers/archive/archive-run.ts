@@ -19,6 +19,11 @@ import { ALL_PARTITIONS, COMPACTED, History } from "./history.ts";
 
 const MEMBERSHIP = membershipOf(MEMBERS.map((id) => ({ id, address: "" })));
 const GAPLESS = ALL_PARTITIONS.filter((id) => id !== COMPACTED);
+const LARGE_FILES = {
+  segmentBytesMax: 32_768,
+  indexEntriesMax: 256,
+  sizes: { scanChunkBytes: 2048, packedFramesMin: 2 },
+};
 /** Far more than a repair needs. */
 const REPAIRS_MAX = 100;
 
@@ -206,6 +211,9 @@ export class ArchiveRun {
   /** Deletes a file, cuts it short, or changes a byte. */
   #harm(copy: Copy): void {
     const [prng, { disk }] = [this.#prng, copy.host];
+    const { overrides } = copy.host;
+    const hasManyPacks = prng.chance(1, 2) && copy.end >= this.history.entries.length;
+    if (hasManyPacks) this.#packMany(copy);
     // An opening writes both manifests.
     this.#crash(copy);
     disk.crash("power");
@@ -221,34 +229,50 @@ export class ArchiveRun {
       if (prng.chance(1, 4)) image.delete(file);
       else image.set(file, prng.chance(1, 4) ? bytes.slice(0, at) : bytes);
     }
-    if (prng.chance(2, 3)) this.#harmAmongPacks(image);
+    if (hasManyPacks) this.#harmAmongPacks(image);
     disk.replace(image);
     copy.isHarmed = true;
     copy.open();
     for (const id of GAPLESS) copy.checkGapless(id);
+    copy.host.overrides = overrides;
   }
 
-  /** Changes a pack or a frame of a file with packs. A read that begins before it must end there. */
+  /** Writes a file that has several packs and frames of each partition. */
+  #packMany(copy: Copy): void {
+    copy.host.overrides = { ...copy.host.overrides, ...LARGE_FILES };
+    this.#crash(copy);
+    for (let times = 0; times < 12; times++) this.history.extend(this.#prng);
+    copy.write({ entries: this.history.entries.slice(copy.end) });
+    copy.host.settle();
+    copy.host.step({ kind: "roll" });
+    this.#catchUp(copy);
+    copy.host.step({ kind: "adopt", upTo: copy.end });
+    copy.host.settle();
+    this.#merge(copy);
+    copy.host.settle();
+  }
+
+  /** Changes a pack or a frame between two others of its partition. A read must end before it. */
   #harmAmongPacks(image: Map<string, Uint8Array>): void {
     const places = [...image].flatMap(([file, bytes]) => {
-      const packed = new Set(packedFramesIn(file, bytes).map(({ position }) => position));
-      const frames = packed.size > 0 ? framesIn(file, bytes) : [];
-      const own = frames.filter(({ head }) => GAPLESS.includes(spanOf(head)?.id ?? COMPACTED));
-      return own.map(({ position, end }) => ({
-        file,
-        position,
-        end,
-        isPack: packed.has(position),
-      }));
+      const packs = new Set(packedFramesIn(file, bytes).map(({ position }) => position));
+      const frames = packs.size > 0 ? framesIn(file, bytes) : [];
+      return GAPLESS.flatMap((id) => {
+        const own = frames.filter(({ head }) => spanOf(head)?.id === id);
+        const ends = new Map(own.map(({ position, end }) => [position, end]));
+        return [...ends]
+          .slice(1, -1)
+          .map(([at, end]) => ({ file, at, end, isPack: packs.has(at) }));
+      });
     });
-    if (places.length === 0) return;
-    const { file, position, end, isPack } = this.#prng.pick(places);
-    const [bytes, at] = [
-      Uint8Array.from(image.get(file) ?? []),
-      this.#prng.between(position, end - 1),
-    ];
-    image.set(file, bytes.with(at, (bytes[at] as number) ^ 1));
-    if (isPack) this.reached.add("damaged-pack");
+    for (const isPack of [true, false]) {
+      const some = places.filter((place) => place.isPack === isPack);
+      if (some.length === 0) continue;
+      const { file, at, end } = this.#prng.pick(some);
+      const [bytes = new Uint8Array(), wrong] = [image.get(file), this.#prng.between(at, end - 1)];
+      image.set(file, bytes.with(wrong, (bytes[wrong] as number) ^ 1));
+      if (isPack) this.reached.add("damaged-pack");
+    }
   }
 
   /** A scrub must find all damage, because afterwards no read may fail. */

@@ -19,6 +19,12 @@ import { type Decided, type Entries, LogModel, PARTITIONS, stateOf } from "../lo
 export const COMPACTED = PARTITIONS[0] as PartitionId;
 export const ALL_PARTITIONS: readonly PartitionId[] = [DEFAULT_PARTITION, ...PARTITIONS];
 
+/** How often a trim leaves a partition alone. The last one keeps several packs in one file. */
+const SPARED_PERCENT = new Map([
+  [COMPACTED, 90],
+  [PARTITIONS[2], 99],
+]);
+
 const keyOf = ({ index }: EntryHead) => index % 17;
 const isTombstone = ({ index }: EntryHead) => index % 3 === 0;
 
@@ -60,7 +66,7 @@ export class History {
     model.decided = { ...before, committed: model.entries.length as LogIndex };
     if (!prng.chance(1, 3)) return;
     model.trim(prng);
-    const spared = PARTITIONS.filter((id) => prng.chance(id === COMPACTED ? 9 : 4, 10));
+    const spared = PARTITIONS.filter((id) => prng.chance(SPARED_PERCENT.get(id) ?? 40, 100));
     const starts = new Map(model.decided.starts);
     for (const id of spared) starts.set(id, before.starts.get(id) ?? (0 as Offset));
     model.decided = { ...model.decided, starts };
