@@ -17,8 +17,11 @@ export const REAL_PACKING: Packing = {
       return null;
     }
   },
-  // PERF: the default level takes three times as long.
-  pack: (plain) => gzipSync(plain, { level: constants.Z_BEST_SPEED }),
+  // PERF: the default level takes up to three times as long. Its result is smaller, and quicker to read.
+  pack: (plain, isThorough) =>
+    gzipSync(plain, {
+      level: isThorough ? constants.Z_DEFAULT_COMPRESSION : constants.Z_BEST_SPEED,
+    }),
   decodeZstdFrame,
 };
 

@@ -49,7 +49,7 @@ const SCRATCH = new Uint8Array(MIB);
 /** The port Packing. */
 export interface Codecs {
   unpack(packed: Uint8Array, bytesMax: number): Uint8Array | null;
-  pack(plain: Uint8Array): Uint8Array;
+  pack(plain: Uint8Array, isThorough?: boolean): Uint8Array;
   readonly decodeZstdFrame?: FrameDecoder;
 }
 

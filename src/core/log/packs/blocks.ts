@@ -17,7 +17,7 @@ export function workOfGzip(bytes: number): number {
 
 /** Null without `codecs`, or if gzip saves too little. */
 export function gzipIfSmaller(plain: Uint8Array, codecs: Codecs | null): Uint8Array | null {
-  const gzip = codecs?.pack(plain) ?? null;
+  const gzip = codecs?.pack(plain, true) ?? null;
   return gzip !== null && gzip.length < RATIO_MAX * plain.length ? gzip : null;
 }
 
