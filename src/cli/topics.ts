@@ -1,9 +1,9 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription } from "../client/client.ts";
-import { UNLIMITED } from "../core/entries/topics.ts";
+import { COMPRESSION_NAME, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
-import { predictConfiguring } from "../terminal/effects/deletions.ts";
+import { predictConfiguring, recordBytesOf } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import {
   partitionsOf,
@@ -52,7 +52,11 @@ export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Pr
 export async function runTopicDescribe(name: string, flags: OutputFlags): Promise<void> {
   const topic = await withClient(findTarget(flags), {}, async (client) => {
     const found = await client.describeTopic(name);
-    return usesStore(found) ? client.describeTopic(name, { sizes: true }) : found;
+    // The sizes need the leader's disk, and the rest is worth showing without them.
+    return client.describeTopic(name, { sizes: true }).catch((error: Error) => {
+      printNote(`the sizes are unknown: ${error.message}`);
+      return found;
+    });
   });
   await printResult(flags, topic, drawTopic(topic));
 }
@@ -131,6 +135,15 @@ export function drawTopics(topics: readonly TopicDescription[], sizes = false): 
   return [paint("bold", line(head), process.stdout), ...rows];
 }
 
+function sizesOf(topic: TopicDescription): string[] {
+  const sizes = topic.partitions.map(recordBytesOf);
+  if (sizes.includes(undefined)) return [];
+  const bytes = roundedSize(sizes.reduce((sum: number, each = 0) => sum + each, 0));
+  return [
+    `${bytes} of ${usesStore(topic) ? "local " : ""}records take ${spaceOf(topic, roundedSize)} on disk`,
+  ];
+}
+
 function offloadingOf(topic: TopicDescription): string[] {
   const { offload, localRetentionMs: ms, localRetentionBytes: bytes } = topic.settings;
   const limits = [
@@ -150,33 +163,37 @@ function offloadingOf(topic: TopicDescription): string[] {
 
 export function drawTopic(topic: TopicDescription): readonly string[] {
   const { retentionMs, retentionBytes, cleanup, recordBytesMax } = topic.settings;
+  const compression = topic.settings[COMPRESSION_NAME];
   const settings = [
     `cleanup ${cleanup ?? "delete"}`,
     ...(typeof retentionMs === "number" ? [`retention ${timeText(retentionMs)}`] : []),
     ...(typeof retentionBytes === "number" ? [`retention ${sizeText(retentionBytes)}`] : []),
     ...(typeof recordBytesMax === "number" ? [`records up to ${sizeText(recordBytesMax)}`] : []),
+    ...(compression ? [`compression ${compression}`] : []),
   ];
   const created = new Date(topic.createdMs).toISOString();
+  const [hasStore, sizes] = [usesStore(topic), sizesOf(topic)];
   const head = [
-    "partition",
-    "first offset",
-    "end offset",
-    "offsets",
-    ...(usesStore(topic) ? ["first local"] : []),
+    ...["partition", "first offset", "end offset", "offsets"],
+    ...(hasStore ? ["first local"] : []),
+    ...(sizes.length > 0 ? ["record bytes", "bytes on disk"] : []),
   ];
   const line = (cells: readonly unknown[]) =>
-    lineOf(cells.slice(0, head.length).map(String), [9, 12, 10, 14]);
-  const rows = topic.partitions.map(({ startOffset, endOffset, localStartOffset }, partition) =>
+    lineOf(cells.slice(0, head.length).map(String), [9, 12, 10, 14, 15, 15]);
+  const rows = topic.partitions.map((each, partition) =>
     line([
       partition,
-      startOffset,
-      endOffset,
-      grouped(endOffset - startOffset),
-      localStartOffset ?? startOffset,
+      each.startOffset,
+      each.endOffset,
+      grouped(each.endOffset - each.startOffset),
+      ...(hasStore ? [each.localStartOffset ?? each.startOffset] : []),
+      grouped(recordBytesOf(each) ?? 0),
+      grouped(each.sizeBytes ?? 0),
     ]),
   );
   return [
     `${topic.name}: ${settings.join(", ")}; created ${created}`,
+    ...sizes,
     ...offloadingOf(topic),
     paint("bold", line(head), process.stdout),
     ...rows,

@@ -3,7 +3,10 @@
 
 import type { TopicDescription, TopicTarget } from "../api/proto/rpc-messages.ts";
 import {
+  COMPRESSION_NAME,
+  COMPRESSION_TYPES,
   DEFAULT_TOPIC,
+  isCompressionType,
   OFFLOAD_NAMES,
   TOPIC_SETTINGS,
   type TopicSettings,
@@ -62,9 +65,9 @@ interface Abortable {
 /** The options of `listTopics` and `describeTopic`. */
 export interface DescribeOptions extends Abortable {
   /**
-   * Adds `sizeBytes` to each partition, and `offloadSizes` to a topic that offloads. The leader
-   * reads a table of each of its files for that. The size of `default` may include the cluster's
-   * own entries, such as offset commits. Default false.
+   * Adds `sizeBytes` and `recordBytes` to each partition, and `offloadSizes` to a topic that
+   * offloads. The leader reads a table of each of its files for that. The size of `default` may
+   * include the cluster's own entries, such as offset commits. Default false.
    */
   readonly sizes?: boolean;
 }
@@ -470,10 +473,19 @@ function warn(topic: string, { warnings }: { readonly warnings: readonly string[
   }
 }
 
+/** Checks the compression, and replaces null with the default. */
+function withCompression(call: string, settings: Partial<TopicSettings>): Partial<TopicSettings> {
+  const type = settings[COMPRESSION_NAME];
+  if (type === null) return { ...settings, [COMPRESSION_NAME]: "producer" };
+  if (type === undefined || isCompressionType(type)) return settings;
+  const wrong = `${COMPRESSION_NAME}: ${COMPRESSION_TYPES.join(" or ")}, not ${type}`;
+  throw new CairnError("malformed", `${call}: settings: ${wrong}`);
+}
+
 function topicRequest(call: string, name: string, options: TopicOptions) {
   const { signal, partitions, settings } = options;
-  const given = withUnlimited(settings ?? {});
-  const names: string[] = [...Object.keys(TOPIC_SETTINGS), ...OFFLOAD_NAMES];
+  const given = withCompression(call, withUnlimited(settings ?? {}));
+  const names: string[] = [...Object.keys(TOPIC_SETTINGS), ...OFFLOAD_NAMES, COMPRESSION_NAME];
   const unknown = Object.keys(given).find((key) => !names.includes(key));
   const known = names.join(", ");
   const wrong =

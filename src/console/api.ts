@@ -80,6 +80,7 @@ function questionsOf(monitor: Monitor) {
         rows: rows.map((row) => ({
           ...row,
           sizeBytes: totalOf(monitor.sizesOf(row.id)),
+          recordBytes: totalOf(monitor.recordSizesOf(row.id)),
           offloadSizes: monitor.offloadSizesOf(row.id),
         })),
         total,
@@ -96,6 +97,7 @@ function questionsOf(monitor: Monitor) {
         partitions,
         retryDelayMs: parseRetryTopic(name)?.delayMs ?? null,
         sizes: monitor.sizesOf(id),
+        recordSizes: monitor.recordSizesOf(id),
         settings: textsOf(settings, partitions.length),
         warnings: warningsOfSettings(settings, MESSAGE_BYTES_MAX),
       };

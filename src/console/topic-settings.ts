@@ -1,7 +1,7 @@
 // A topic's settings as the texts of the console's form, which are those of `cairn topics configure`.
 
 import type { TopicOptions } from "../client/client.ts";
-import { type TopicSettings, UNLIMITED } from "../core/entries/topics.ts";
+import { COMPRESSION_NAME, type TopicSettings, UNLIMITED } from "../core/entries/topics.ts";
 import {
   partitionsOf,
   settingsOf,
@@ -23,6 +23,7 @@ export function textsOf(settings: TopicSettings, partitions: number): SettingTex
     recordBytesMax: size(settings.recordBytesMax) ?? "",
     compactAfter: time(settings.compactAfterMs),
     tombstones: time(settings.tombstoneMs),
+    compression: settings[COMPRESSION_NAME] ?? "producer",
     offload: settings.offload ? "on" : "off",
     localRetention: settings.localRetentionMs ? time(settings.localRetentionMs) : "",
     localRetentionBytes: size(settings.localRetentionBytes ?? null) ?? "",

@@ -98,6 +98,7 @@ describe("variables", () => {
     ["ADVERTISED_LISTENERS=PLAINTEXT://h:5", "listeners=PLAINTEXT://:5,DEFAULT_PORT://:9092 "],
     ["PORT=tcp://10.0.0.1:9092 SERVICE_HOST=10.0.0.1", "kafka-listeners=PLAINTEXT://:9092 "],
     ["NODE_ID=7 CONTROLLER_QUORUM_VOTERS=7@a:1", "node-name=kafka-7"],
+    ["COMPRESSION_TYPE=lz4", "KAFKA_COMPRESSION_TYPE is not applied: set `compression.type`"],
     ["HEAP_OPTS=x ZOOKEEPER_PASSWORD=y", "in Cairn: KAFKA_HEAP_OPTS, KAFKA_ZOOKEEPER_PASSWORD"],
     ["!CAIRN_TOPIC_RETENTION_MS=30d", "topic-retention-ms=30d (CAIRN_TOPIC_RETENTION_MS)"],
     [

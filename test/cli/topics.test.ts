@@ -28,6 +28,7 @@ test.each([
   () => sizeOf("--retention-bytes", "many"),
   () => settingsOf({ cleanup: "shred" }),
   () => settingsOf({ tombstones: "7" }),
+  () => settingsOf({ compression: "brotli" }),
   () => placeFlagsOf({ partition: "1" }),
   () => placeFlagsOf({ topic: "orders", partition: "-1" }),
 ])("a wrong flag is refused: %s", (call) => {
@@ -54,4 +55,18 @@ test("tables show each topic, and each partition of one", () => {
   );
   const one = { startOffset: 4, endOffset: 5 };
   expect(titleOf({ ...topic, partitions: [one] })).toBe("the topic orders with up to 1 record");
+});
+
+test("a topic shows its bytes on disk beside those of its records", () => {
+  const settings = settingsOf({ compression: "gzip" });
+  const packed = { startOffset: 0, endOffset: 9, recordBytes: 4096, sizeBytes: 1024 };
+  // A member without packs reports only one size.
+  const partitions = [packed, { startOffset: 0, endOffset: 1, sizeBytes: 512 }];
+  expect(drawTopic({ name: "orders", id: 3, createdMs: 0, settings, partitions })).toEqual([
+    "orders: cleanup delete, compression gzip; created 1970-01-01T00:00:00.000Z",
+    "4.5 KiB of records take 1.5 KiB on disk",
+    "partition  first offset  end offset  offsets         record bytes     bytes on disk",
+    "0          0             9           9               4,096            1,024",
+    "1          0             1           1               512              512",
+  ]);
 });

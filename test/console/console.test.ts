@@ -169,8 +169,11 @@ test("topics and partitions have their size on disk", async () => {
   const size = expect.closeTo(50_000, -3);
   await expect
     .poll(async () => (await post("topics", { search: "sized" })).json(), { timeout: 30_000 })
-    .toMatchObject({ rows: [{ sizeBytes: size }] });
-  expect(await (await post("topic", { name: "sized" })).json()).toMatchObject({ sizes: [0, size] });
+    .toMatchObject({ rows: [{ sizeBytes: size, recordBytes: size }] });
+  expect(await (await post("topic", { name: "sized" })).json()).toMatchObject({
+    sizes: [0, size],
+    recordSizes: [0, size],
+  });
 });
 
 test("a binary value shows the text within it", async () => {

@@ -127,6 +127,30 @@ test("a topic's limit on a message comes before the cluster's, and that before t
   await producer.disconnect();
 });
 
+test("the library and Kafka's tools share a topic's compression", async () => {
+  await using cluster = await startCluster();
+  const { client } = cluster;
+  const NAME = "kafka.compression.type";
+  const shown = async (topic: string) => (await client.describeTopic(topic)).settings[NAME];
+  const admin = kafkaOf(cluster).admin();
+  await admin.connect();
+  const configEntries = [{ name: "compression.type", value: "zstd" }];
+  await admin.createTopics({ topics: [{ topic: "theirs", configEntries }] });
+  await client.createTopic("ours", { settings: { [NAME]: "gzip" } });
+  await client.configureTopic("theirs", { settings: { retentionMs: 60_000 } });
+  expect(await shown("theirs")).toBe("zstd");
+  const resources = [
+    { type: ConfigResourceTypes.TOPIC, name: "ours", configNames: ["compression.type"] },
+  ];
+  const described = await admin.describeConfigs({ includeSynonyms: false, resources });
+  expect(described.resources[0]?.configEntries).toMatchObject([{ configValue: "gzip" }]);
+  await client.configureTopic("ours", { settings: { [NAME]: null } });
+  expect(await shown("ours")).toBe("producer");
+  const wrong = client.configureTopic("ours", { settings: { [NAME]: "brotli" as never } });
+  await expect(wrong).rejects.toMatchObject({ code: "malformed" });
+  await admin.disconnect();
+});
+
 test("a Kafka client learns which of its settings are not honoured", async () => {
   const logged: unknown[] = [];
   await using cluster = await startCluster({
@@ -143,7 +167,11 @@ test("a Kafka client learns which of its settings are not honoured", async () =>
   expect(await set("min.insync.replicas", "2")).toBeNull();
   expect(await set("max.compaction.lag.ms", "3600000")).toBeNull();
   await expect(set("min.insync.replicas", "3")).rejects.toMatchObject({ code: 40 });
-  const told = [await set("max.compaction.lag.ms", "1000"), await set("compression.type", "lz4")];
+  expect(await set("compression.type", "lz4")).toBeNull();
+  const told = [
+    await set("max.compaction.lag.ms", "1000"),
+    await set("compression.lz4.level", "3"),
+  ];
   expect(told).toEqual(Array(2).fill(expect.stringContaining("is not honoured")));
   expect(logged).toEqual(told);
   await admin.disconnect();

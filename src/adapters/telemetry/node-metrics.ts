@@ -141,6 +141,7 @@ export class NodeMetrics {
     this.#set("cairn_log_index", 1, { kind: this.#sources.indexKind });
     this.#set("cairn_log_segments", log.segments);
     this.#set("cairn_log_store_bytes", log.storeBytes);
+    this.#set("cairn_log_pack_saved_bytes", log.archive.savedBytes);
     this.#set("cairn_log_cached_bytes", log.cachedBytes);
     this.#set("cairn_log_backlog_bytes", log.backlogBytes);
     const { disk } = this.#sources.host.status();
@@ -291,7 +292,8 @@ const GAUGES = {
   cairn_log_end_offset: ["Offset after the last committed record."],
   cairn_log_index: ["Always 1; how the index is read: mmap or file.", ["kind"]],
   cairn_log_segments: ["Number of segments."],
-  cairn_log_store_bytes: ["Bytes of all entries in the log."],
+  cairn_log_store_bytes: ["Bytes that all entries of the log take on the disk."],
+  cairn_log_pack_saved_bytes: ["Bytes by which packs are smaller than the entries in them."],
   cairn_log_cached_bytes: ["Bytes of entries that are cached in memory."],
   cairn_log_backlog_bytes: ["Bytes of entries that wait for the disk."],
   cairn_log_room: ["1 for the room on the disk: plenty, scarce, congested or full.", ["room"]],

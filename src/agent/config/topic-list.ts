@@ -27,6 +27,7 @@ const FLAGS = new Map<string, keyof SettingFlags>([
   ["record-bytes-max", "recordBytesMax"],
   ["compact-after", "compactAfter"],
   ["tombstones", "tombstones"],
+  ["compression", "compression"],
 ]);
 
 /** Takes a text with commas, or a list of texts. */

@@ -7,6 +7,7 @@ import { translateListeners } from "./listeners.ts";
 import { KAFKAS_DEFAULT, Translation } from "./translation.ts";
 import {
   type Applied,
+  COMPRESSION,
   controllersIn,
   FAMILIES,
   FIXED,
@@ -57,6 +58,7 @@ export function translate(environment: NodeJS.ProcessEnv): KafkaSetup {
   for (const [setting, value] of DEFAULTS)
     if (!settings.has(setting)) translation.set(setting, value, KAFKAS_DEFAULT);
   translateTopics(translation);
+  noteCompression(translation);
   translation.set("allow-everyone", true, KAFKAS_DEFAULT);
   const logDirs = itemsOf(translation.read("LOG_DIRS") ?? translation.read("LOG_DIR"));
   judgeUnread(translation);
@@ -148,6 +150,15 @@ function translateTopics(translation: Translation): void {
   });
   if (topics.length > 0)
     translation.set("topics", topics.join(), translation.originOf("CREATE_TOPICS"));
+}
+
+/** The cluster has no default for `compression.type`. Without it, records only take more space. */
+function noteCompression(translation: Translation): void {
+  const type = translation.read(COMPRESSION.key);
+  if (type === undefined || type === "producer") return;
+  translation.notes.push(
+    `${translation.originOf(COMPRESSION.key)} is not applied: ${COMPRESSION.remedy}`,
+  );
 }
 
 function judgeUnread(translation: Translation): void {

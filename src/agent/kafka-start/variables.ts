@@ -69,6 +69,12 @@ export const FIXED: Readonly<Record<string, string>> = {
   SSL_CLIENT_AUTH: "none",
 };
 
+/** Only a topic has this setting. */
+export const COMPRESSION = {
+  key: "COMPRESSION_TYPE",
+  remedy: "set `compression.type` on each topic, where it applies to cold records",
+} as const;
+
 export const SETUPS_PAGE = "docs/build/kafka.md#set-ups-that-need-more";
 export const SECURITY_DROPPED: string = `kafka-start has no security, so the broker would be open to all; delete it to accept that, or see ${SETUPS_PAGE}`;
 

@@ -1,7 +1,7 @@
 // Converts the settings of a topic to and from their message. A setting that is left out is null in
 // the message, and a limit that is null is 0 there.
 
-import type { TopicSettings } from "../../core/entries/topics.ts";
+import { COMPRESSION_NAME, type TopicSettings } from "../../core/entries/topics.ts";
 import * as messages from "./generated/messages.ts";
 
 type Settings = Partial<TopicSettings>;
@@ -44,6 +44,8 @@ export function settingsToWire<Message extends { readonly settings: Settings }>(
   const choices = {
     cleanup: messages.Cleanup.find((word) => CLEANUPS[word] === settings.cleanup) ?? "unspecified",
     offload: messages.Offload.find((word) => OFFLOADS[word] === settings.offload) ?? "unspecified",
+    compressionType:
+      messages.CompressionType.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
   };
   return { ...message, settings: { ...Object.fromEntries([...limits, ...times]), ...choices } };
 }
@@ -58,6 +60,7 @@ export function settingsFromWire<
     ...TIMES.map((name) => [name, wire[name] ?? undefined]),
     ["cleanup", CLEANUPS[wire.cleanup]],
     ["offload", OFFLOADS[wire.offload]],
+    [COMPRESSION_NAME, wire.compressionType === "unspecified" ? undefined : wire.compressionType],
   ];
   return { ...message, settings: Object.fromEntries(all.filter(([, sent]) => sent !== undefined)) };
 }

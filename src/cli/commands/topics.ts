@@ -14,6 +14,9 @@ const withSettings = (command: Command) =>
     .addOption(rare("--local-retention-bytes <SIZE>", "or beyond this size of a partition"))
     .addOption(rare("--offload <WHEN>", "on, off or default [on with a local retention]"))
     .addOption(rare("--record-bytes-max <SIZE>", "the largest record [the cluster's limit]"))
+    .addOption(
+      rare("--compression <TYPE>", "of cold records: producer, gzip or uncompressed [producer]"),
+    )
     .addOption(rare("--compact-after <TIME>", "compact only records that are older [0s]"))
     .addOption(rare("--tombstones <TIME>", "how long the deletion of a key stays [1d]"));
 
@@ -32,7 +35,7 @@ export function addTopics(root: Command): void {
   add("list", "List the topics.", "list", "one JSON object per topic")
     .option("--sizes", "add the space of each topic on disk and in object storage")
     .action(async (flags) => (await module()).runTopicList(flags));
-  const described = "Show the settings and partitions of a topic.";
+  const described = "Show the settings, partitions and sizes of a topic.";
   add("describe <NAME>", described, "describe orders").action(async (name, flags) =>
     (await module()).runTopicDescribe(name, flags),
   );

@@ -70,7 +70,8 @@ interface Stats {
    */
   readonly batches: Readonly<Record<string, number>>;
   readonly segments: readonly SegmentStats[];
-  readonly archive: LogFiles["archive"];
+  /** `savedBytes`: by how much its packs are smaller than their frames. */
+  readonly archive: LogFiles["archive"] & { readonly savedBytes: number };
   /** Missing entries that were not trimmed, as text. */
   readonly missing: readonly string[];
 }
@@ -85,11 +86,14 @@ async function statsOf(files: LogFiles, advance: (bytes: number) => void): Promi
   const segments: SegmentStats[] = [];
   const gaps = new Gaps(files.hasArchive ? null : LOG_START);
   const missing: string[] = [];
-  for await (const { entries, lost } of archivedFrames(files)) {
+  const archive = { ...files.archive, savedBytes: 0 };
+  const frames = archivedFrames(files, 1, ({ status }) => {
+    archive.savedBytes = status.archive.savedBytes;
+  });
+  for await (const { entries, lost } of frames) {
     for (const entry of entries) counts.add(entry, false);
     if (lost !== undefined) missing.push(`${describeRange(lost)} of the archive`);
   }
-  const { archive } = files;
   let before = archive.bytes;
   for (const base of files.bases) {
     const header = await files.header(base);
@@ -252,6 +256,9 @@ function linesOf(stats: Stats): string[] {
     ["files", `${mebibytes(stats.fileBytes)}, ${mebibytes(used)} of it used by entries`],
     ["segments", `${segments.length}`],
     ["archive", filesAndBytes(archive.files, archive.bytes)],
+    ...(archive.savedBytes > 0
+      ? [["packs", `save ${mebibytes(archive.savedBytes)}`] as [string, string]]
+      : []),
     ...stats.missing.map((what): [string, string] => ["missing", what]),
     ["producers", grouped(stats.producers)],
     ["corrupt", `${stats.holes} entries${stats.holes === 0 ? "" : "; see cairn log verify"}`],

@@ -96,7 +96,8 @@ function Topics(): VNode {
           Name: ({ name }) => <Link to="topics" name={name} />,
           Partitions: ({ partitions }) => partitions,
           Offsets: ({ records }) => records,
-          Size: ({ sizeBytes }) => <Size bytes={sizeBytes} />,
+          Size: ({ recordBytes }) => <Size bytes={recordBytes} />,
+          "On disk": ({ sizeBytes }) => <Size bytes={sizeBytes} />,
           ...(topics?.rows.some(({ offloadSizes }) => offloadSizes !== null) && {
             Offloaded: ({ offloadSizes }) => <Size bytes={offloadSizes?.offloadedBytes ?? null} />,
             Waiting: ({ offloadSizes }) => <Size bytes={offloadSizes?.waitingBytes ?? null} />,

@@ -54,6 +54,8 @@ export interface TopicRow {
 export interface SizedTopicRow extends TopicRow {
   /** On the leader's disk; null if it is not known. */
   readonly sizeBytes: number | null;
+  /** The size of the same records before packing. */
+  readonly recordBytes: number | null;
   /** Null for a topic that does not offload. */
   readonly offloadSizes: { readonly offloadedBytes: number; readonly waitingBytes: number } | null;
 }
@@ -68,6 +70,7 @@ export interface SettingTexts {
   readonly recordBytesMax: string;
   readonly compactAfter: string;
   readonly tombstones: string;
+  readonly compression: string;
   readonly offload: string;
   /** Empty: the cluster's setting. */
   readonly localRetention: string;
@@ -82,8 +85,9 @@ export interface TopicDetails extends KnownTopic {
   }[];
   /** Null unless it is a retry topic. */
   readonly retryDelayMs: number | null;
-  /** In bytes, by partition, as far as they are known. */
+  /** The bytes on disk and before packing, by partition, as far as they are known. */
   readonly sizes: readonly (number | null)[];
+  readonly recordSizes: readonly (number | null)[];
   readonly settings: SettingTexts;
   /** About settings that have no effect. */
   readonly warnings: readonly string[];

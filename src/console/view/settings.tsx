@@ -27,6 +27,10 @@ const FIELDS: Readonly<Record<Setting, { label: string; hint?: string; effect?: 
   },
   compactAfter: { label: "Compact after", hint: "1h" },
   tombstones: { label: "Keep tombstones", hint: "1d" },
+  compression: {
+    label: "Compression",
+    effect: "It applies to cold records. Every codec is stored as gzip.",
+  },
   offload: { label: "Offload", effect: "Records that are in object storage stay readable there." },
   localRetention: { label: "Local time", hint: "the cluster's", effect: LOCAL },
   localRetentionBytes: { label: "Local size", hint: "the cluster's", effect: LOCAL },
@@ -34,6 +38,7 @@ const FIELDS: Readonly<Record<Setting, { label: string; hint?: string; effect?: 
 const SETTINGS = Object.keys(FIELDS) as Setting[];
 const CHOICES: Partial<Record<Setting, readonly string[]>> = {
   cleanup: ["delete", "compact", "compact,delete"],
+  compression: ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
   offload: ["off", "on"],
 };
 

@@ -23,7 +23,7 @@ export function Topic({ name, query }: { name: string; query: RecordQuery }): VN
 }
 
 function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery }): VNode {
-  const { name, partitions, sizes } = topic;
+  const { name, partitions, sizes, recordSizes } = topic;
   const [open, problem] = usePolled("transactions", { topic: name });
   return (
     <>
@@ -56,7 +56,8 @@ function Sections({ topic, query }: { topic: TopicDetails; query: RecordQuery })
               "End offset": ({ endOffset }, nth) => (
                 <Offset topic={name} partition={nth} offset={endOffset} />
               ),
-              Size: (_, nth) => <Size bytes={sizes[nth] ?? null} />,
+              Size: (_, nth) => <Size bytes={recordSizes[nth] ?? null} />,
+              "On disk": (_, nth) => <Size bytes={sizes[nth] ?? null} />,
             }}
           />
         </section>

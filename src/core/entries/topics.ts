@@ -2,12 +2,16 @@
 // that entries of the log make. src/core/state/topic-state.ts applies them.
 
 import { decodeUtf8, encodeUtf8 } from "../base/encoding/utf8.ts";
+import { PACKS_LEVEL } from "../base/features.ts";
 import { isCount, type Offset, type PartitionId, type WallMs } from "../base/ids.ts";
 
 /**
  * What happens to old records: removal by age and size, removal of older values of a key, or both.
  */
 export type Cleanup = "delete" | "compact" | "compact,delete";
+
+/** The values of a topic's `compression.type`. */
+export type CompressionType = "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" | "zstd";
 
 /**
  * The settings of a topic. For no limit on retention, write null, -1 or a huge number. A setting
@@ -48,6 +52,12 @@ export interface TopicSettings {
    * default.
    */
   readonly localRetentionBytes?: number | null;
+  /**
+   * How cold records are stored. "producer" compresses small batches. "gzip", "snappy", "lz4" and
+   * "zstd" also compress large ones, and all store gzip. "uncompressed" compresses nothing. A batch
+   * that its producer compressed stays as it is. Absent or null: "producer".
+   */
+  readonly "kafka.compression.type"?: CompressionType | null;
   /** The configuration that Kafka clients gave, under their names; null: the default. */
   readonly [name: `kafka.${string}`]: string | null | undefined;
 }
@@ -152,8 +162,31 @@ export type Compression = "producer" | "uncompressed" | "codec";
 
 export type CompressionOf = (id: PartitionId) => Compression;
 
-export function compressionOf(settings: TopicSettings | undefined): Compression {
-  const type = settings?.["kafka.compression.type"] ?? "producer";
+/** The only one of Kafka's settings that Cairn's own API has under Kafka's name. */
+export const COMPRESSION_NAME = "kafka.compression.type";
+export const COMPRESSION_TYPES: readonly CompressionType[] = [
+  "producer",
+  "uncompressed",
+  "gzip",
+  "snappy",
+  "lz4",
+  "zstd",
+];
+
+export function isCompressionType(value: unknown): value is CompressionType {
+  return COMPRESSION_TYPES.includes(value as CompressionType);
+}
+
+/** The warning for a codec in a cluster that writes no packs yet; none otherwise. */
+export function warningsOfCompression(settings: Partial<TopicSettings>, level: number): string[] {
+  if (level >= PACKS_LEVEL || compressionOf(settings) !== "codec") return [];
+  return [
+    `compression.type=${settings[COMPRESSION_NAME]} is not honoured below feature level ${PACKS_LEVEL}: once you need no way back, run \`cairn upgrade finish\``,
+  ];
+}
+
+export function compressionOf(settings: Partial<TopicSettings> | undefined): Compression {
+  const type = settings?.[COMPRESSION_NAME] ?? "producer";
   return type === "producer" || type === "uncompressed" ? type : "codec";
 }
 
@@ -364,6 +397,8 @@ export interface PartitionInfo extends RecordBounds {
   readonly offloaded?: OffloadedRecords | undefined;
   /** The partition's disk space, if that was asked for. */
   readonly sizeBytes?: number;
+  /** The size of its batches outside packs, if that was asked for. */
+  readonly recordBytes?: number;
 }
 
 export interface OffloadedRecords {

@@ -473,9 +473,16 @@ export interface LogExcess {
   readonly trims: readonly PartitionExcess[];
 }
 
-/** The bytes of each partition that has any. */
+/** The bytes of each partition that has any, without indexes. */
+export interface PartitionSizes {
+  /** Those of its frames, which retention counts. */
+  readonly sizes: ReadonlyMap<PartitionId, number>;
+  /** What they take on the disk, where some are in packs. */
+  readonly diskSizes: ReadonlyMap<PartitionId, number>;
+}
+
 export type LogMeasured = { readonly readId: number } & (
-  | { readonly kind: "sizes"; readonly sizes: ReadonlyMap<PartitionId, number> }
+  | ({ readonly kind: "sizes" } & PartitionSizes)
   | { readonly kind: "failed"; readonly fault: Fault }
 );
 

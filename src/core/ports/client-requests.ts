@@ -315,7 +315,9 @@ export type Answer =
   | {
       readonly kind: "sizes";
       readonly requestId: RequestId;
+      /** The bytes of each partition's frames, and what they take on the disk. */
       readonly sizes: ReadonlyMap<PartitionId, number>;
+      readonly diskSizes: ReadonlyMap<PartitionId, number>;
       /** By id, the topics that have objects or waiting records. */
       readonly offloaded?: ReadonlyMap<number, OffloadSizes>;
     }

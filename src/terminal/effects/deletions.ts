@@ -205,14 +205,21 @@ async function excessOf(
   }
 }
 
+/** The bytes that retention counts. COMPAT 0.5: it has no packs, and reports only one size. */
+export function recordBytesOf({ recordBytes, sizeBytes }: Partition): number | undefined {
+  return recordBytes ?? sizeBytes;
+}
+
 /** The records of a partition before an offset, as if all had one size. Offloaded bytes are known by topic. */
 function share(topic: TopicDescription, partition: Partition, before: number): Amount {
-  const { startOffset, endOffset, sizeBytes = 0 } = partition;
+  const { startOffset, endOffset } = partition;
   const offloaded = (topic.offloadSizes?.offloadedBytes ?? 0) / topic.partitions.length;
   const records = Math.max(0, Math.min(before, endOffset) - startOffset);
   return {
     records,
-    bytes: records && (((sizeBytes ?? 0) + offloaded) * records) / (endOffset - startOffset),
+    bytes:
+      records &&
+      (((recordBytesOf(partition) ?? 0) + offloaded) * records) / (endOffset - startOffset),
   };
 }
 

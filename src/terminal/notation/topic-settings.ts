@@ -2,7 +2,14 @@
 
 import { parseSize, parseTime, SIZE_UNITS, TIME_UNITS } from "../../core/base/encoding/units.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
-import type { Cleanup, TopicSettings } from "../../core/entries/topics.ts";
+import {
+  type Cleanup,
+  COMPRESSION_NAME,
+  COMPRESSION_TYPES,
+  type CompressionType,
+  isCompressionType,
+  type TopicSettings,
+} from "../../core/entries/topics.ts";
 import { CommandError, EXIT } from "../exit.ts";
 
 export interface SettingFlags {
@@ -12,6 +19,7 @@ export interface SettingFlags {
   readonly recordBytesMax?: string;
   readonly compactAfter?: string;
   readonly tombstones?: string;
+  readonly compression?: string;
   readonly offload?: string;
   readonly localRetention?: string;
   readonly localRetentionBytes?: string;
@@ -59,6 +67,9 @@ export function settingsOf(flags: SettingFlags): Partial<TopicSettings> {
       ? {}
       : { compactAfterMs: limited("--compact-after", compactAfter) }),
     ...(tombstones === undefined ? {} : { tombstoneMs: limited("--tombstones", tombstones) }),
+    ...(flags.compression !== undefined && {
+      [COMPRESSION_NAME]: compressionTypeOf(flags.compression),
+    }),
     ...offloadSettingsOf(flags),
   };
 }
@@ -81,6 +92,12 @@ function offloadOf(text: string): boolean | null {
   if (text === "on" || text === "off") return text === "on";
   if (text === "default") return null;
   throw new CommandError(`--offload: expected on, off or default, got "${text}"`, EXIT.usage);
+}
+
+function compressionTypeOf(text: string): CompressionType {
+  if (isCompressionType(text)) return text;
+  const known = COMPRESSION_TYPES.join(" or ");
+  throw new CommandError(`--compression: expected ${known}, got "${text}"`, EXIT.usage);
 }
 
 function cleanupOf(text: string): Cleanup {

@@ -126,7 +126,7 @@ test("the log directory has the sizes of the partitions that the client may see"
     { logDir: "/data", topics: [{ name: "default" }, { name: "wages" }] },
   ]);
   const sizes = await run(service.node.ask(null, { kind: "read-sizes" }));
-  const size = sizes.kind === "sizes" ? sizes.sizes.get(1 as never) : 0;
+  const size = sizes.kind === "sizes" ? sizes.diskSizes.get(1 as never) : 0;
   expect(size).toBeGreaterThan(0);
   expect(results[0]?.topics[1]?.partitions).toMatchObject([{ partitionSize: size }]);
   const some = await ask(DescribeLogDirs, { topics: [{ topic: "wages", partitions: [0, 7] }] });

@@ -1327,6 +1327,10 @@ export const Cleanup: readonly Cleanup[] = ["unspecified", "delete", "compact", 
 export type Offload = "unspecified" | "on" | "off" | "default";
 export const Offload: readonly Offload[] = ["unspecified", "on", "off", "default"];
 
+/** How cold records are stored: Kafka's `compression.type`. A batch that its producer compressed stays as it is. */
+export type CompressionType = "unspecified" | "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" | "zstd";
+export const CompressionType: readonly CompressionType[] = ["unspecified", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+
 /** Settings of a topic. Absent ones keep their value or, in a new topic, have their default. */
 export interface TopicSettings {
   /** Records are removed when they are older than this; 0 for never. The default is the cluster's. */
@@ -1347,6 +1351,8 @@ export interface TopicSettings {
   readonly localRetentionMs: number | null;
   /** They also move when a partition has more than this on a disk; 0 for the cluster's default, 2^53-1 for never. */
   readonly localRetentionBytes: number | null;
+  /** How cold records are stored. Members up to version 0.5 ignore it. */
+  readonly compressionType: CompressionType;
 }
 export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   retentionMs: wire.optional(wire.clampedUint(1)),
@@ -1358,6 +1364,7 @@ export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   offload: wire.enumerated(7, "offload", Offload),
   localRetentionMs: wire.optional(wire.clampedUint(8)),
   localRetentionBytes: wire.optional(wire.clampedUint(9)),
+  compressionType: wire.enumerated(10, "compressionType", CompressionType),
 });
 
 /** The topic to create. */
@@ -1445,7 +1452,7 @@ export interface ListTopicsRequest {
   readonly name: string;
   /** LOCAL by default. */
   readonly consistency: Consistency;
-  /** Whether partitions have their `size_bytes`. The member reads a table of each of its files for that. */
+  /** Whether partitions have their `size_bytes` and `record_bytes`. The member reads a table of each of its files for that. */
   readonly withSizes: boolean;
 }
 export const ListTopicsRequest = wire.message<ListTopicsRequest>("ListTopicsRequest", {
@@ -1464,12 +1471,18 @@ export interface Partition {
   readonly sizeBytes?: number;
   /** The offset of the first record on the disks. Absent unless earlier records are in object storage. */
   readonly localStartOffset?: number;
+  /**
+   * The size of the same records before they were packed, with the headers of their batches. Retention by size
+   * counts these bytes. Members up to version 0.5 leave it out, and have no packs.
+   */
+  readonly recordBytes?: number;
 }
 export const Partition = wire.message<Partition>("Partition", {
   startOffset: wire.uint(1),
   endOffset: wire.uint(2),
   sizeBytes: wire.omissible(wire.uint(3)),
   localStartOffset: wire.omissible(wire.uint(4)),
+  recordBytes: wire.omissible(wire.uint(5)),
 });
 
 /** How much of a topic is in object storage. */
@@ -1493,7 +1506,7 @@ export interface Topic {
   readonly name: string;
   /** Its partitions, in the order of their numbers. */
   readonly partitions: readonly Partition[];
-  /** All are set, except those of offloading in a topic that does not offload. */
+  /** All are set, except those of offloading in a topic that does not offload, and a compression that nobody chose. */
   readonly settings: TopicSettings | null;
   /** When it was created, by the log's time, in milliseconds since 1970. */
   readonly createdMs: number;

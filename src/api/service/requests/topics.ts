@@ -17,6 +17,7 @@ import {
   type TopicSettings,
   validateStoredSettings,
   validateTopicName,
+  warningsOfCompression,
   warningsOfSettings,
   withUnlimited,
 } from "../../../core/entries/topics.ts";
@@ -133,7 +134,10 @@ export class TopicRequests {
 
   #warningsOf(settings: TopicSettings): string[] {
     this.#limits.refresh();
-    return warningsOfSettings(settings, this.#limits.of(settings).recordBytesMax);
+    return [
+      ...warningsOfSettings(settings, this.#limits.of(settings).recordBytesMax),
+      ...warningsOfCompression(settings, this.#node.status()?.featureLevel ?? 0),
+    ];
   }
 
   delete(caller: Caller, name: string): Promise<Done | Faulted> {
@@ -196,7 +200,11 @@ export class TopicRequests {
   ): Promise<Topics | Faulted> {
     const answer = await this.#node.ask(caller, { kind: "read-sizes" });
     if (answer.kind !== "sizes") return { kind: "fault", fault: faultOf(answer) };
-    const sized = (each: PartitionInfo) => ({ sizeBytes: answer.sizes.get(each.id) ?? 0, ...each });
+    const sized = (each: PartitionInfo) => ({
+      sizeBytes: answer.diskSizes.get(each.id) ?? 0,
+      recordBytes: answer.sizes.get(each.id) ?? 0,
+      ...each,
+    });
     const slices = await inSlices(topics, pause, (slice) =>
       slice.map((topic) => {
         const offloadSizes =

@@ -143,7 +143,7 @@ export class LogReader {
   *#measure(readId: number): Flow<void> {
     const sizes = yield* this.#persistently(() => partitionSizes(this.#parts, this.#topics));
     this.#parts.reports.next.sizes.push(
-      "kind" in sizes ? { readId, ...sizes } : { kind: "sizes", readId, sizes },
+      "kind" in sizes ? { readId, ...sizes } : { kind: "sizes", readId, ...sizes },
     );
   }
 

@@ -3,12 +3,12 @@
 // never changed.
 
 import type { Fault } from "../../base/faults.ts";
-import { AGEING_LEVEL } from "../../base/features.ts";
+import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER } from "../../base/ids.ts";
 import { withDefaults } from "../../entries/cluster-settings.ts";
 import { controlDraft, makesRoom } from "../../entries/control.ts";
 import type { Draft } from "../../entries/entry.ts";
-import { DEFAULT_TOPIC } from "../../entries/topics.ts";
+import { DEFAULT_TOPIC, hasKafkaSettings, type TopicChange } from "../../entries/topics.ts";
 import type { NodeContext } from "../context.ts";
 import type { DeclaredTopic } from "../protocol.ts";
 import type { Duty } from "./duties.ts";
@@ -31,6 +31,13 @@ export function hasOnlyDeclaredTopics({ options, replica }: NodeContext): boolea
     partitions === topics.partitionsEverCreated &&
     topics.totals.recordsAppended <= committed.endOffset
   );
+}
+
+/** A cluster that is held below KAFKA_LEVEL may get a member that drops Kafka's settings. */
+function faultOfLevel(change: TopicChange, level: number): Fault | null {
+  if (level >= KAFKA_LEVEL || !hasKafkaSettings(change)) return null;
+  const what = `compression needs feature level ${KAFKA_LEVEL}`;
+  return { code: "invalid-topic", topic: change.name, what };
 }
 
 export class DeclaredTopics implements Duty {
@@ -125,19 +132,21 @@ export class DeclaredTopics implements Duty {
 
   /** False if Raft takes no entry now. */
   #create(now: Instant, topic: DeclaredTopic): boolean {
-    const { replica, clocks, output } = this.#context;
+    const { replica, clocks, output, options } = this.#context;
     const { topics, settings, latestFeatureLevel: level } = replica.state;
     const change = withDefaults(
       { kind: "create", ...topic },
       settings.latest,
       level < AGEING_LEVEL,
     );
-    const refusal = topics.checkTopic(change, level);
-    if (refusal !== null) {
+    const fault =
+      topics.checkTopic(change, level)?.fault ??
+      faultOfLevel(change, Math.max(level, options.featureLevelMax ?? 0));
+    if (fault !== null) {
       this.#due.delete(topic);
       output.notice("warn", "declared-topic-refused", {
         topic: topic.name,
-        fault: JSON.stringify(refusal.fault),
+        fault: JSON.stringify(fault),
       });
       return true;
     }

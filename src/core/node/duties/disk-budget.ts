@@ -209,7 +209,7 @@ export class DiskBudget implements Duty {
     const { topics } = this.#context.replica.state;
     const sums = new Map<string, number>();
     let largest = { largestTopic: null as string | null, largestTopicBytes: 0 };
-    for (const [id, bytes] of measured.kind === "sizes" ? measured.sizes : []) {
+    for (const [id, bytes] of measured.kind === "sizes" ? measured.diskSizes : []) {
       const topic = topics.placeOf(id)?.topic;
       if (topic === undefined) continue;
       const sum = (sums.get(topic) ?? 0) + bytes;

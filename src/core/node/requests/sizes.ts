@@ -44,8 +44,10 @@ export class Sizes {
       const offloaded = this.#offloading.sizes();
       for (const requestId of asked) {
         if (result.kind === "failed") this.refuse(requestId, result.fault);
-        else if (this.#waiting.delete(requestId))
-          this.#output.answer({ kind: "sizes", requestId, sizes: result.sizes, offloaded });
+        else if (this.#waiting.delete(requestId)) {
+          const { sizes, diskSizes } = result;
+          this.#output.answer({ kind: "sizes", requestId, sizes, diskSizes, offloaded });
+        }
       }
       this.#isMeasuring = false;
       this.#maybeMeasure(then);

@@ -3,8 +3,9 @@
 import { expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../../../sim/world/sim-disk.ts";
+import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
 import { encodeUtf8 } from "../../../../src/core/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../../../src/core/base/features.ts";
+import { ARCHIVE_LEVEL, PACKS_LEVEL } from "../../../../src/core/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../../src/core/entries/control.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
@@ -21,6 +22,7 @@ const SEGMENT_BYTES = 16_384;
 function start(topics: Record<string, Partial<TopicSettings>>, more: Partial<NodeOptions> = {}) {
   const disks: SimDisk[] = [];
   const node = runAlone({
+    packing: REAL_PACKING,
     options: {
       featureLevelMax: ARCHIVE_LEVEL,
       segmentBytesMax: SEGMENT_BYTES,
@@ -140,6 +142,34 @@ test("the size of a partition follows its records from the log into the archive"
   node.remove("deleted");
   node.rounds(30);
   expect(thousands()).toEqual([0, 20, 0]);
+});
+
+test("packs lower a partition's size on disk, and not the size that retention counts", () => {
+  const topics = { packed: {}, loose: { "kafka.compression.type": "uncompressed" } } as const;
+  const node = start({}, { featureLevelMax: PACKS_LEVEL, logSizes: { coldRounds: 2 } });
+  node.rounds(1);
+  for (const [name, own] of Object.entries(topics)) {
+    const settings = { ...TOPIC_SETTINGS, ...own };
+    const change = { kind: "create", name, partitions: 1, settings } as const;
+    node.append(controlDraft({ kind: "topic", change }, node.time()));
+    node.put(name, 60);
+  }
+  const measure = () => {
+    const answer = node.ask({ kind: "read-sizes" });
+    if (answer.kind !== "sizes") throw new Error(answer.kind);
+    const ofTopics = (sizes: ReadonlyMap<number, number>) => [1, 2].map((id) => sizes.get(id) ?? 0);
+    return { records: ofTopics(answer.sizes), disk: ofTopics(answer.diskSizes) };
+  };
+  const before = measure();
+  expect(before.disk).toEqual(before.records);
+  node.rounds(20);
+  const {
+    records,
+    disk: [packed = 0, loose = 0],
+  } = measure();
+  expect(records).toEqual(before.records);
+  expect(packed).toBeLessThan(20_000);
+  expect(loose).toBeGreaterThan(54_000);
 });
 
 test("size limits count archived records", () => {

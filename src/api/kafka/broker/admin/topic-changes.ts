@@ -5,6 +5,7 @@ import {
   TOPIC_SETTINGS,
   type TopicChange,
   type TopicInfo,
+  warningsOfCompression,
 } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import { type Result, refused } from "../errors.ts";
@@ -20,7 +21,8 @@ export async function changeSettings(
   before?: TopicInfo,
 ): Promise<Result> {
   const { settings, name: topic } = change;
-  const warnings = unkeptIn(settings);
+  const level = call.service.status()?.featureLevel ?? 0;
+  const warnings = [...unkeptIn(settings), ...warningsOfCompression(settings, level)];
   const copies = Number(settings["kafka.min.insync.replicas"] ?? 1);
   const members = call.service.status()?.members ?? [];
   const voters = members.filter(({ standing }) => standing === "voter").length;

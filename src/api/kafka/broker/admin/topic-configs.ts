@@ -8,6 +8,7 @@ import {
 } from "../../../../core/entries/cluster-settings.ts";
 import {
   type Cleanup,
+  COMPRESSION_TYPES,
   MESSAGE_BYTES_MAX,
   NEW_TOPIC_SETTINGS,
   TOPIC_SETTINGS,
@@ -114,7 +115,7 @@ function lacks(why: string, config: Rule): Config {
   return has(`No effect: ${why}.`, config, unkept);
 }
 
-const AS_SENT = "batches keep the compression that their producer chose";
+const ONE_LEVEL = "cold records are stored in gzip, at a fixed level";
 const SHARED = "all topics share the files of one log";
 const UNTHROTTLED = "partitions are never reassigned";
 const SWITCHED = "remote.storage.enable=false stops the uploads, and keeps what was offloaded";
@@ -182,13 +183,13 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
     ),
     "unclean.leader.election.enable": lacks("only a member with all committed records leads", FLAG),
 
-    "compression.type": lacks(
-      AS_SENT,
-      oneOf("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
+    "compression.type": has(
+      "Applies to cold records. With producer, small batches are stored in gzip. With any codec, those of up to 4 MiB are, too. A batch that its producer compressed stays as it is.",
+      oneOf(...(COMPRESSION_TYPES as [string, ...string[]])),
     ),
-    "compression.gzip.level": lacks(AS_SENT, whole("int", -1, -1)),
-    "compression.lz4.level": lacks(AS_SENT, whole("int", 9, 1)),
-    "compression.zstd.level": lacks(AS_SENT, whole("int", 3, -131_072)),
+    "compression.gzip.level": lacks(ONE_LEVEL, whole("int", -1, -1)),
+    "compression.lz4.level": lacks(ONE_LEVEL, whole("int", 9, 1)),
+    "compression.zstd.level": lacks(ONE_LEVEL, whole("int", 3, -131_072)),
     "file.delete.delay.ms": lacks(SHARED, whole("long", 60_000, 0)),
     "index.interval.bytes": lacks(SHARED, whole("int", 4096, 0)),
     preallocate: lacks(SHARED, FLAG),
