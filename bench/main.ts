@@ -34,7 +34,7 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./cluster.ts")).CLUSTER_PARTS,
   },
   kafka: {
-    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, kcat, 20 minutes and 30 GB",
+    what: "the Kafka listener beside Apache Kafka; needs Java, Maven, kcat, 30 minutes and 30 GB",
     load: async () => (await import("./kafka/kafka.ts")).runKafkaBench,
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,

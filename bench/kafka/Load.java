@@ -1,10 +1,15 @@
 // Kafka's Java client as a load. It reads one command a line, and answers each with a line. Every
 // command begins with the properties file of a cluster, so that one warm JVM drives all of them.
 //
-//   create TOPIC PARTITIONS              the address of the leader of partition 0
+//   create TOPIC PARTITIONS [CODEC]      the address of the leader of partition 0
 //   fill TOPIC RECORDS                   appends full batches
 //   singles TOPIC,TOPIC RECORDS BYTES    appends to the topics in turn, each record in a batch of its own
-//   delete TOPIC                         also closes the topic's clients
+//   events TOPIC,TOPIC RECORDS           the same with random partitions, and new values of about 200 bytes:
+//                                        JSON if the topic's name begins with "json", else random bytes
+//   pass TOPIC                           appends one record; the ms until a consumer has it
+//   delays TOPIC MS A_SECOND             appends at this rate; the ms until each acknowledgement
+//   close TOPIC                          closes the topic's clients
+//   delete TOPIC                         also closes them
 //   fsync                                makes Apache Kafka fsync each append
 //   first TOPIC                          creates a topic on one node that is starting, and appends a record
 //
@@ -21,6 +26,7 @@
 import java.io.FileReader;
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.locks.LockSupport;
@@ -37,6 +43,7 @@ import org.apache.kafka.common.serialization.*;
 public class Load {
   static final int RECORD_BYTES = 256;
   static final Map<Integer, byte[][]> values = Map.of(256, valuesOf(256), 1024, valuesOf(1024));
+  static final Map<String, Object> UNBATCHED = Map.of("linger.ms", 0, "batch.size", 0, "acks", "1", "enable.idempotence", false, "max.in.flight.requests.per.connection", 40);
   static final Executor threads = Executors.newCachedThreadPool();
 
   final Properties base = new Properties();
@@ -45,6 +52,9 @@ public class Load {
   final Map<String, Reader> readers = new HashMap<>();
   final ConcurrentHistogram micros = new ConcurrentHistogram(600_000_000L, 3);
   volatile Exception failure;
+  final Random random = new Random(1);
+  /** The time of the last event, and how many there were. Events are 200 ms apart on average. */
+  long eventMs = System.currentTimeMillis() - Duration.ofDays(5).toMillis(), eventCount;
 
   public static void main(String[] args) throws Exception {
     var loads = new HashMap<String, Load>();
@@ -67,9 +77,13 @@ public class Load {
     failure = null;
     try {
       var answer = switch (in.next()) {
-        case "create" -> create(in.next(), in.nextInt());
+        case "create" -> create(in.next(), in.nextInt(), in.hasNext() ? Map.of("compression.type", in.next()) : Map.of());
         case "fill" -> fill(in.next(), in.nextInt());
         case "singles" -> singles(in.next().split(","), in.nextInt(), in.nextInt());
+        case "events" -> events(in.next().split(","), in.nextInt());
+        case "pass" -> pass(in.next());
+        case "delays" -> delays(in.next(), in.nextInt(), in.nextInt());
+        case "close" -> closeTopic(in.next());
         case "delete" -> delete(in.next());
         case "fsync" -> fsync();
         case "first" -> first(in.next());
@@ -159,9 +173,10 @@ public class Load {
         + micros.getValueAtPercentile(99) / 1e3 + " " + micros.getMaxValue() / 1e3;
   }
 
-  String create(String topic, int partitions) throws Exception {
+  String create(String topic, int partitions, Map<String, String> configs) throws Exception {
+    short replicas = (short) base.getProperty("bootstrap.servers").split(",").length;
     try (var admin = Admin.create(base); var producer = newProducer(Map.of())) {
-      admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
+      admin.createTopics(List.of(new NewTopic(topic, partitions, replicas).configs(configs))).all().get();
       for (int n = 0; n < partitions; n++) producer.send(new ProducerRecord<>(topic, n, null, new byte[1]));
       producer.flush();
       var leader = producer.partitionsFor(topic).get(0).leader();
@@ -182,7 +197,7 @@ public class Load {
     var all = valuesOf(bytes);
     // A small window keeps the topics interleaved.
     var free = new Semaphore(240);
-    try (var producer = newProducer(Map.of("linger.ms", 0, "batch.size", 0, "acks", "1", "enable.idempotence", false, "max.in.flight.requests.per.connection", 40))) {
+    try (var producer = newProducer(UNBATCHED)) {
       for (int n = topics.length; n < records; n++) {
         free.acquire();
         producer.send(new ProducerRecord<>(topics[n % topics.length], 0, null, all[n % all.length]), (at, error) -> {
@@ -197,8 +212,72 @@ public class Load {
     return "done";
   }
 
-  String delete(String topic) throws Exception {
+  String events(String[] topics, int records) throws Exception {
+    var producer = producer(topics[0], UNBATCHED);
+    var free = new Semaphore(240);
+    var partitions = Arrays.stream(topics).mapToInt(topic -> producer.partitionsFor(topic).size()).toArray();
+    for (int n = 0; n < records; n++, eventCount++) {
+      free.acquire();
+      eventMs += random.nextInt(400);
+      int at = (int) (eventCount % topics.length), partition = random.nextInt(partitions[at]);
+      var value = topics[at].startsWith("json") ? jsonEvent() : randomBytes(200);
+      producer.send(new ProducerRecord<>(topics[at], partition, eventMs, null, value), (place, error) -> {
+        if (error != null) failure = error;
+        free.release();
+      });
+    }
+    producer.flush();
+    return "done";
+  }
+
+  /** About 200 bytes, with a random UUID, two other ids, a time and an amount. */
+  byte[] jsonEvent() {
+    var type = pick("order.created", "order.paid", "order.shipped", "cart.updated", "page.viewed");
+    return ("{\"id\":\"" + UUID.nameUUIDFromBytes(randomBytes(16)) + "\",\"type\":\"" + type + "\",\"at\":\"" + Instant.ofEpochMilli(eventMs)
+        + "\",\"userId\":\"u_" + (100_000 + random.nextInt(100_000)) + "\",\"orderId\":" + (10_000_000 + random.nextInt(10_000_000))
+        + ",\"cents\":" + (100 + random.nextInt(49_900)) + ",\"currency\":\"" + pick("EUR", "USD", "GBP")
+        + "\",\"channel\":\"" + pick("web", "ios", "android") + "\",\"v\":2}").getBytes();
+  }
+
+  String pick(String... words) {
+    return words[random.nextInt(words.length)];
+  }
+
+  byte[] randomBytes(int count) {
+    var bytes = new byte[count];
+    random.nextBytes(bytes);
+    return bytes;
+  }
+
+  /** The consumer sends its next fetch before it returns a record, so the broker has one waiting. */
+  double pass(String topic) throws Exception {
+    var reader = readers.computeIfAbsent(topic + " new", key -> new Reader(topic, 500));
+    var producer = producer(topic, Map.of("linger.ms", 0));
+    var record = new ProducerRecord<>(topic, randomBytes(4), randomBytes(200));
+    long began = System.nanoTime();
+    var sent = producer.send(record);
+    while (poll(reader, began, 0, value -> {}) == 0) {}
+    double ms = (System.nanoTime() - began) / 1e6;
+    sent.get();
+    return ms;
+  }
+
+  String delays(String topic, int ms, int perSecond) throws Exception {
+    var all = new ConcurrentLinkedQueue<String>();
+    paced(topic, ms, ms * perSecond / 1000, (due, error) -> {
+      if (error != null) failure = error;
+      all.add(String.valueOf((System.nanoTime() - due) / 1e6));
+    }).get();
+    return String.join(" ", all);
+  }
+
+  String closeTopic(String topic) {
     close(key -> key.startsWith(topic + " "));
+    return "done";
+  }
+
+  String delete(String topic) throws Exception {
+    closeTopic(topic);
     try (var admin = Admin.create(base)) {
       admin.deleteTopics(List.of(topic)).all().get();
     }

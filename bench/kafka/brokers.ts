@@ -3,8 +3,10 @@
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import path from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { certificateFolder, LOCAL_HOST, LocalCluster } from "../../src/cli/dev/local-cluster.ts";
@@ -89,25 +91,35 @@ export async function cairnBrokers(
   };
 }
 
+export interface LoneCairn extends Brokers {
+  readonly rpcAddress: string;
+  startWith(flags: readonly string[]): Promise<unknown>;
+}
+
 /** A cluster of one agent with the certificates in `shared`, not started yet. */
 export async function loneCairn(
   folder: string,
   shared: string,
   build = REPOSITORY,
-): Promise<Brokers> {
-  const [address = "", own] = await freeAddresses(2);
+): Promise<LoneCairn> {
+  const [address = "", own = ""] = await freeAddresses(2);
   const words = [
     ...[commandOf(build), "agent", "--node-name", "n1"],
     ...["--data-dir", folder, "--certs-dir", certificateFolder(shared)],
     ...["--peers", `n1=${own}`, "--kafka-addr", address],
   ];
   let child: ChildProcess | null = null;
+  const startWith = (flags: readonly string[]) => {
+    child = spawn(process.execPath, [...words, ...flags], {
+      stdio: ["ignore", "ignore", "ignore", "ipc"],
+    });
+    return once(child, "spawn");
+  };
   return {
     addresses: [address],
-    start() {
-      child = spawn(process.execPath, words, { stdio: ["ignore", "ignore", "ignore", "ipc"] });
-      return once(child, "spawn");
-    },
+    rpcAddress: own,
+    startWith,
+    start: () => startWith([]),
     async kill() {
       if (child?.kill("SIGKILL")) await once(child, "exit");
     },
@@ -174,6 +186,20 @@ export async function apacheBrokers(
     },
     pidOf: (address) => running.get(address)?.pid ?? null,
   };
+}
+
+/** The client's own attempts to connect would take CPU time from the node that starts. */
+export async function untilListening(address: string): Promise<void> {
+  const [host, port] = address.split(":");
+  for (const until = performance.now() + 120_000; performance.now() < until; await sleep(10)) {
+    const socket = connect(Number(port), host);
+    const isOpen = await new Promise((resolve) => {
+      socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
+    });
+    socket.destroy();
+    if (isOpen) return;
+  }
+  throw new Error(`nothing listens on ${address}`);
 }
 
 function hasStarted(log: NodeJS.ReadableStream): Promise<void> {

@@ -11,6 +11,8 @@ export interface Case {
   readonly command: string;
   /** Its name ends in its number of partitions. Those that begin with "old" are filled first. */
   readonly topic: string;
+  /** Kafka's topic, if that is another. */
+  readonly kafkaTopic?: string;
   /** The words after the duration. */
   readonly more: string;
   /** Absent: the Java client. "library": Cairn's own client, and the Java client for Kafka. */

@@ -2,22 +2,23 @@
 // so that a change in the machine's speed affects both readings of a pair. The table goes to standard
 // output, and the progress to standard error.
 
-import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Row, readable, type Size } from "../row.ts";
-import { cairnBrokers, forAll, loneCairn } from "./brokers.ts";
-import { type Case, FIGURES, type Figure, NARROW, WIDE } from "./cases.ts";
-import { CairnAccess, repeatFor, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
+import { cairnBrokers, forAll, loneCairn, untilListening } from "./brokers.ts";
+import { type Case, FIGURES, NARROW, WIDE } from "./cases.ts";
+import { ONE_NODE_PARTS, OneNodeTrial } from "./one-node.ts";
+import { CairnAccess, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
 import { Report } from "./report.ts";
+import { attempt, measure, progress, takeTurn } from "./rounds.ts";
 import { JavaClient, System, securedKafka } from "./systems.ts";
 
 export const KAFKA_PARTS: readonly string[] = [
   ...[...NARROW, ...WIDE].map(({ name }) => name),
   ...["replay", "memory", "failover", "start"],
+  ...ONE_NODE_PARTS,
 ];
 
 export interface KafkaFlags {
@@ -33,28 +34,67 @@ export interface KafkaFlags {
 
 /** Kafka's rates rise for about four minutes of load. `warmUp` is in seconds. */
 const SIZES = {
-  quick: { warmUp: 0, rounds: 2, ms: 300, starts: 1, oldRecords: 40_000, singles: 150_000 },
-  usual: { warmUp: 360, rounds: 9, ms: 500, starts: 3, oldRecords: 250_000, singles: 600_000 },
-  long: { warmUp: 900, rounds: 31, ms: 1000, starts: 7, oldRecords: 1_000_000, singles: 600_000 },
+  quick: {
+    warmUp: 0,
+    rounds: 2,
+    ms: 300,
+    starts: 1,
+    oldRecords: 40_000,
+    singles: 150_000,
+    history: 20_000,
+    trickleSeconds: 6,
+  },
+  usual: {
+    warmUp: 360,
+    rounds: 9,
+    ms: 500,
+    starts: 3,
+    oldRecords: 250_000,
+    singles: 600_000,
+    history: 120_000,
+    trickleSeconds: 45,
+  },
+  long: {
+    warmUp: 900,
+    rounds: 31,
+    ms: 1000,
+    starts: 7,
+    oldRecords: 1_000_000,
+    singles: 600_000,
+    history: 300_000,
+    trickleSeconds: 300,
+  },
 };
 const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
 const IDLE_MS = 60_000;
-const UNITS = { count: "", rate: "a second", median: "median ms", p99: "p99 ms", longest: "ms" };
-
-/** One system's part of a round. `cpuMs` is as in `System.cpuMs`. */
-type Turn = Record<Figure | "seconds" | "cpu", number> & { readonly cpuMs: readonly number[] };
 
 export async function runKafkaBench(
   size: Size,
   only: readonly string[] | null,
   flags: KafkaFlags,
 ): Promise<Row[]> {
+  const options = { ...SIZES[size], ...flags };
+  const parts = only ?? KAFKA_PARTS;
+  const report = new Report(flags.json !== true, flags.against ? "Baseline" : "Kafka");
+  if (parts.some((part) => !ONE_NODE_PARTS.includes(part)))
+    await runTrial((folder) => new Trial(folder, options, parts, report), parts);
+  if (parts.some((part) => ONE_NODE_PARTS.includes(part)))
+    await runTrial((folder) => new OneNodeTrial(folder, options, report), parts);
+  return flags.json === true ? report.rows : [];
+}
+
+/** Gives a trial a folder, and removes that and the trial's processes afterwards. */
+async function runTrial(
+  create: (folder: string) => Trial | OneNodeTrial,
+  parts: readonly string[],
+): Promise<void> {
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
-  const trial = new Trial(folder, { ...SIZES[size], ...flags }, only ?? KAFKA_PARTS);
-  for (const signal of ["SIGINT", "SIGTERM"])
-    process.once(signal, () => void trial.end().finally(() => process.exit(130)));
-  await trial.run().finally(() => trial.end());
-  return flags.json === true ? trial.report.rows : [];
+  const trial = create(folder);
+  const end = () => trial.end().finally(() => rmSync(folder, { recursive: true, force: true }));
+  const interrupt = () => void end().finally(() => process.exit(130));
+  process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
+  await trial.run(parts).finally(end);
+  process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
 }
 
 class Trial {
@@ -65,7 +105,6 @@ class Trial {
   readonly #client = new JavaClient();
   /** Cairn comes first. */
   #systems: System[] = [];
-  readonly #cairns = new Map<System["name"], CairnAccess>();
   /** The archive files that had the single records before topics were deleted. */
   #unmerged: readonly string[] = [];
   readonly #topics = new Set<string>();
@@ -74,24 +113,31 @@ class Trial {
     folder: string,
     options: (typeof SIZES)[Size] & KafkaFlags,
     parts: readonly string[],
+    report: Report,
   ) {
     this.#folder = folder;
     this.#options = options;
     this.#parts = parts;
-    this.report = new Report(options.json !== true, options.against ? "Baseline" : "Kafka");
+    this.report = report;
+  }
+
+  get #cairns(): CairnAccess[] {
+    return this.#systems.flatMap(({ cairn }) => cairn ?? []);
   }
 
   async run(): Promise<void> {
     const { against, alone, fsync, warmUp, waitFor } = this.#options;
     const [folder, client] = [this.#folder, this.#client];
     const cairn = await cairnBrokers(folder, DEFAULT_ELECTION_TIMEOUT_MS);
-    this.#systems.push(new System("Cairn", cairn, client, folder));
-    this.#cairns.set("Cairn", new CairnAccess(cairn.cluster, folder));
+    this.#systems.push(
+      new System("Cairn", cairn, client, folder, CairnAccess.of(cairn.cluster, folder)),
+    );
     if (against) {
       const [own, build] = [path.join(folder, "baseline"), path.resolve(against)];
       const baseline = await cairnBrokers(own, DEFAULT_ELECTION_TIMEOUT_MS, [], [], build);
-      this.#systems.push(new System("Baseline", baseline, client, own));
-      this.#cairns.set("Baseline", new CairnAccess(baseline.cluster, own));
+      this.#systems.push(
+        new System("Baseline", baseline, client, own, CairnAccess.of(baseline.cluster, own)),
+      );
     } else if (alone !== true) {
       const kafka = await securedKafka(path.join(folder, "kafka"), folder, 3);
       this.#systems.push(new System("Kafka", kafka, client, folder));
@@ -123,11 +169,10 @@ class Trial {
   async end(): Promise<void> {
     this.#client.process.kill("SIGKILL");
     await this.#kill();
-    rmSync(this.#folder, { recursive: true, force: true });
   }
 
   async #kill(): Promise<void> {
-    for (const each of this.#cairns.values()) each.close();
+    for (const each of this.#cairns) each.close();
     for (const { brokers } of this.#systems) await forAll(brokers, "kill");
   }
 
@@ -148,21 +193,21 @@ class Trial {
       await system.ask(`singles ${topics.join()} ${records} ${SINGLE_BYTES}`);
       progress("warm-up, replay");
       for (const each of cases)
-        await this.#turn(system, each, (system.name === "Kafka" ? 20 : 6) * ms);
+        await takeTurn(system, each, (system.name === "Kafka" ? 20 : 6) * ms);
     }
     this.#topics.add(SINGLE_TOPICS[0] as string);
     for (const each of cases) await this.#measure(each);
-    for (const [name, cairn] of this.#cairns) {
-      if (cairn.files(".archive").length > 0)
+    for (const { name, cairn } of this.#systems) {
+      if (cairn !== null && cairn.files(".archive").length > 0)
         progress(`${name} has archived some segments before their replays ended`);
     }
     this.#reportMemory("resident memory of the largest node, peak of this load", "VmHWM");
     progress("idling, and waiting for the archive");
     await sleep(IDLE_MS);
     this.#reportMemory("resident memory a minute later", "VmRSS");
-    for (const cairn of this.#cairns.values()) await cairn.untilArchived();
+    for (const cairn of this.#cairns) await cairn.untilArchived();
     for (const each of replays("from the archive")) await this.#measure(each);
-    this.#unmerged = [...this.#cairns.values()].flatMap((each) => each.files(".archive"));
+    this.#unmerged = this.#cairns.flatMap((each) => each.files(".archive"));
     // A file is merged once more than half of it is dead.
     for (const system of this.#systems)
       for (const topic of singleTopicsOf(system).slice(2)) await system.ask(`delete ${topic}`);
@@ -170,7 +215,7 @@ class Trial {
 
   async #replayMerged(): Promise<void> {
     progress("waiting for the merge");
-    for (const cairn of this.#cairns.values()) await cairn.untilMerged(this.#unmerged);
+    for (const cairn of this.#cairns) await cairn.untilMerged(this.#unmerged);
     for (const each of replays("after a merge")) await this.#measure(each);
   }
 
@@ -196,7 +241,7 @@ class Trial {
       const rates: string[] = [];
       for (const system of this.#systems) {
         await attempt(each.name, async () => {
-          const { rate } = await this.#turn(system, each, system.name === "Kafka" ? 1500 : 500);
+          const { rate } = await takeTurn(system, each, system.name === "Kafka" ? 1500 : 500);
           rates.push(`${system.name} ${readable(rate)}`);
         });
       }
@@ -206,42 +251,7 @@ class Trial {
 
   async #measure(each: Case): Promise<void> {
     await this.#prepare(each);
-    const { rounds, ms } = this.#options;
-    const turns = new Map(this.#systems.map((system) => [system, [] as Turn[]]));
-    // The first round connects the clients, and is not counted. The order changes in each round.
-    for (let round = -1; round < rounds; round++) {
-      for (const system of round % 2 === 0 ? this.#systems : this.#systems.toReversed()) {
-        const turn = await this.#turn(system, each, ms);
-        if (round >= 0) turns.get(system)?.push(turn);
-      }
-    }
-    const { per, what, figures } = each;
-    const cpu = [...turns.values()].map((all) => cpuOf(all, per));
-    const unit = typeof per === "number" ? "ms/MB" : per === "second" ? "ms/s" : "ms each";
-    const nodes = cpu.map(([all = 0]) => all);
-    const time = { unit, nodes, leader: Math.max(...(cpu[0]?.slice(1) ?? [])) };
-    for (const [at, figure] of figures.entries()) {
-      const pairs = [...turns.values()].map((all) => all.map((turn) => turn[figure]));
-      const name = figure === "cpu" ? "CPU ms a second" : UNITS[figure];
-      this.report.add(at === 0 ? what : "the same", name, pairs, at === 0 ? time : null);
-    }
-    progress(`measured ${each.name}`);
-  }
-
-  async #turn(system: System, each: Case, ms: number): Promise<Turn> {
-    const { command, topic, more, reader } = each;
-    const other = reader === "library" ? this.#cairns.get(system.name) : reader && system.kcat;
-    const [began, before] = [performance.now(), system.cpuMs()];
-    const answer = await (other
-      ? repeatFor(ms, () => other.read(topic))
-      : system.ask(`${command} ${topic} ${ms} ${more}`));
-    const seconds = (performance.now() - began) / 1000;
-    const cpuMs = system.cpuMs().map((total, at) => total - (before[at] ?? 0));
-    // Otherwise the kernel would write Kafka's records to the disk during Cairn's fsyncs.
-    if (system.name === "Kafka") execFileSync("sync", ["--file-system", this.#folder]);
-    const named = FIGURES.map((name, at) => [name, Number(answer[at])]);
-    const figures = Object.fromEntries(named) as Record<Figure, number>;
-    return { ...figures, seconds, cpu: (cpuMs[0] ?? 0) / seconds, cpuMs };
+    await measure(this.#systems, each, this.#options, this.report);
   }
 
   async #failover(): Promise<void> {
@@ -292,40 +302,4 @@ class Trial {
 /** Kafka has files for each partition, so the other topics would only make the benchmark longer. */
 function singleTopicsOf({ name }: System): readonly string[] {
   return name === "Kafka" ? SINGLE_TOPICS.slice(0, 1) : SINGLE_TOPICS;
-}
-
-/** The times of `Turn.cpuMs`, for each unit of work. */
-function cpuOf(turns: readonly Turn[], per: Case["per"]): number[] {
-  const sum = (of: (turn: Turn) => number) => turns.reduce((total, turn) => total + of(turn), 0);
-  const scale = typeof per === "number" ? per / 1e6 : 1;
-  const work = sum(({ seconds, count }) => (per === "second" ? seconds : count * scale));
-  return turns[0]?.cpuMs.map((_, at) => sum(({ cpuMs }) => cpuMs[at] ?? 0) / work) ?? [];
-}
-
-/** The client's own attempts to connect would take CPU time from the node that starts. */
-async function untilListening(address: string): Promise<void> {
-  const [host, port] = address.split(":");
-  for (const until = performance.now() + 120_000; performance.now() < until; await sleep(10)) {
-    const socket = connect(Number(port), host);
-    const isOpen = await new Promise((resolve) => {
-      socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
-    });
-    socket.destroy();
-    if (isOpen) return;
-  }
-  throw new Error(`nothing listens on ${address}`);
-}
-
-/** Reports a failure, so that the other cases still run. */
-async function attempt(what: string, work: () => Promise<unknown>): Promise<void> {
-  try {
-    await work();
-  } catch (error) {
-    progress(`${what}: ${(error as Error).message}`);
-    process.exitCode = 1;
-  }
-}
-
-function progress(text: string): void {
-  process.stderr.write(`${Math.round(performance.now() / 1000)} s: ${text}\n`);
 }

@@ -1,6 +1,6 @@
 // A history of records that were appended one at a time to six topics, and the replay of one of them.
 // Cairn keeps such records in segments for a minute or two, and then in the archive. A merge sorts
-// them by partition.
+// them by partition, and packs them.
 
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -34,20 +34,27 @@ export function replays(source: string): readonly Case[] {
 /** What the Java client cannot do with a cluster of Cairn. */
 export class CairnAccess {
   readonly #directories: readonly string[];
-  readonly #client: CairnClient;
+  readonly client: CairnClient;
 
-  constructor(cluster: LocalCluster, folder: string) {
-    this.#directories = cluster.names.map((name) => path.join(folder, name));
-    this.#client = connect({
-      addresses: cluster.names.map((name) => cluster.addressOf(name)),
-      credentials: readPems(certificateFolder(folder)),
-    });
+  /** `folder` has the certificates. */
+  constructor(addresses: readonly string[], directories: readonly string[], folder: string) {
+    this.#directories = directories;
+    this.client = connect({ addresses, credentials: readPems(certificateFolder(folder)) });
+  }
+
+  static of(cluster: LocalCluster, folder: string): CairnAccess {
+    const addresses = cluster.names.map((name) => cluster.addressOf(name));
+    return new CairnAccess(
+      addresses,
+      cluster.names.map((name) => path.join(folder, name)),
+      folder,
+    );
   }
 
   /** Reads a topic once, and returns the number of records. */
   async read(topic: string): Promise<number> {
     let count = 0;
-    for await (const _ of this.#client.topic(topic).read()) count++;
+    for await (const _ of this.client.topic(topic).read()) count++;
     return count;
   }
 
@@ -69,7 +76,7 @@ export class CairnAccess {
   }
 
   close(): void {
-    this.#client.close();
+    this.client.close();
   }
 }
 

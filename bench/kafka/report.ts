@@ -21,7 +21,7 @@ export class Report {
   constructor(isPrinted: boolean, peer: string) {
     this.#isPrinted = isPrinted;
     this.#peer = peer;
-    const cpu = ["CPU of 3 nodes", `${peer}'s`, "leader's thread"];
+    const cpu = ["CPU of all nodes", `${peer}'s`, "leader's thread"];
     const head = ["", "Cairn", peer, "ratio (quartiles)", ...cpu];
     this.#print(head);
     this.#print(head.map(() => "---"));

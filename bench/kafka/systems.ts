@@ -20,6 +20,7 @@ import {
   writeProperties,
 } from "./brokers.ts";
 import { Kcat } from "./kcat.ts";
+import type { CairnAccess } from "./replays.ts";
 
 /** Those of kafka-server-start.sh. */
 const KAFKA_JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
@@ -50,11 +51,22 @@ export class System {
   readonly name: "Cairn" | "Kafka" | "Baseline";
   readonly brokers: Brokers;
   readonly kcat: Kcat;
+  /** Null for Kafka, and where the Java client is enough. */
+  readonly cairn: CairnAccess | null;
+  /** It has the certificates, and is on the nodes' file system. */
+  readonly folder: string;
   readonly #client: JavaClient;
   readonly #settings: string;
 
-  /** `folder` has the certificates. */
-  constructor(name: System["name"], brokers: Brokers, client: JavaClient, folder: string) {
+  constructor(
+    name: System["name"],
+    brokers: Brokers,
+    client: JavaClient,
+    folder: string,
+    cairn: CairnAccess | null = null,
+  ) {
+    this.cairn = cairn;
+    this.folder = folder;
     this.name = name;
     this.brokers = brokers;
     this.#client = client;
