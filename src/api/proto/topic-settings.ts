@@ -44,8 +44,8 @@ export function settingsToWire<Message extends { readonly settings: Settings }>(
   const choices = {
     cleanup: messages.Cleanup.find((word) => CLEANUPS[word] === settings.cleanup) ?? "unspecified",
     offload: messages.Offload.find((word) => OFFLOADS[word] === settings.offload) ?? "unspecified",
-    compressionType:
-      messages.CompressionType.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
+    compression:
+      messages.Compression.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
   };
   return { ...message, settings: { ...Object.fromEntries([...limits, ...times]), ...choices } };
 }
@@ -60,7 +60,7 @@ export function settingsFromWire<
     ...TIMES.map((name) => [name, wire[name] ?? undefined]),
     ["cleanup", CLEANUPS[wire.cleanup]],
     ["offload", OFFLOADS[wire.offload]],
-    [COMPRESSION_NAME, wire.compressionType === "unspecified" ? undefined : wire.compressionType],
+    [COMPRESSION_NAME, wire.compression === "unspecified" ? undefined : wire.compression],
   ];
   return { ...message, settings: Object.fromEntries(all.filter(([, sent]) => sent !== undefined)) };
 }

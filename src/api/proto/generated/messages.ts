@@ -1328,8 +1328,8 @@ export type Offload = "unspecified" | "on" | "off" | "default";
 export const Offload: readonly Offload[] = ["unspecified", "on", "off", "default"];
 
 /** How cold records are stored: Kafka's `compression.type`. A batch that its producer compressed stays as it is. */
-export type CompressionType = "unspecified" | "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" | "zstd";
-export const CompressionType: readonly CompressionType[] = ["unspecified", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+export type Compression = "unspecified" | "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" | "zstd";
+export const Compression: readonly Compression[] = ["unspecified", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 
 /** Settings of a topic. Absent ones keep their value or, in a new topic, have their default. */
 export interface TopicSettings {
@@ -1352,7 +1352,7 @@ export interface TopicSettings {
   /** They also move when a partition has more than this on a disk; 0 for the cluster's default, 2^53-1 for never. */
   readonly localRetentionBytes: number | null;
   /** How cold records are stored. Members up to version 0.5 ignore it. */
-  readonly compressionType: CompressionType;
+  readonly compression: Compression;
 }
 export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   retentionMs: wire.optional(wire.clampedUint(1)),
@@ -1364,7 +1364,7 @@ export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   offload: wire.enumerated(7, "offload", Offload),
   localRetentionMs: wire.optional(wire.clampedUint(8)),
   localRetentionBytes: wire.optional(wire.clampedUint(9)),
-  compressionType: wire.enumerated(10, "compressionType", CompressionType),
+  compression: wire.enumerated(10, "compression", Compression),
 });
 
 /** The topic to create. */
