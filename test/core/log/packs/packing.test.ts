@@ -135,7 +135,7 @@ test("a limit that ends in a damaged pack does not stop the retention of other p
     return output;
   };
   const partitions = [limitsOf(), limitsOf(other)];
-  host.step({ kind: "retain", readId: 1, partitions, now: 1 } as LogEvent);
+  host.step({ kind: "retain", readId: 1, partitions, now: 1 } as unknown as LogEvent);
   host.drain();
   expect(excess).toMatchObject([{ trims: [{ partition: other }] }]);
   expect(copy.log.archiveGaps).toHaveLength(1);
