@@ -15,6 +15,7 @@ import {
 import { recordsOfBody } from "../../src/core/entries/entry-records.ts";
 import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/core/entries/kafka-batch.ts";
 import type { RecordView } from "../../src/core/entries/record-batch.ts";
+import { BATCH_BYTES_MAX } from "../../src/core/entries/topics.ts";
 import { crc32 } from "../../src/core/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/core/ports/packing.ts";
 import { deflate, FIXED_BLOCK, inflate } from "./sim-deflate.ts";
@@ -88,5 +89,7 @@ export function inKafkaFormat(draft: Draft, isPacked: boolean): Draft {
 /** The records of a frame or a draft; none if they cannot be read. */
 export function recordsIn(frame: Uint8Array, codec: number): RecordView[] {
   const body = frame.subarray(FRAME_HEADER_BYTES);
-  return recordsOfBody({ codec, rawLength: body.length } as EntryHead, body, SIM_PACKING) ?? [];
+  // Compaction compresses what it keeps, so the records may be longer than the body.
+  const head = { codec, rawLength: BATCH_BYTES_MAX } as EntryHead;
+  return recordsOfBody(head, body, SIM_PACKING) ?? [];
 }
