@@ -50,7 +50,7 @@ export class ArchivedNode {
     this.store = store;
     this.bucket = new BackupBucket(store, null);
     const logSizes = { compactRecordsMin: 1, readBytesMax: 1024, ...more.options?.logSizes };
-    const sizes = { segmentBytesMax: 4096, logSizes };
+    const sizes = { segmentBytesMax: more.options?.segmentBytesMax ?? 4096, logSizes };
     this.node = runAlone({
       ...more,
       options: {
@@ -98,6 +98,10 @@ export class ArchivedNode {
       ];
       this.#append(draftOf([{ key, value }], this.#now as WallMs), topic);
     }
+  }
+
+  putDraft(topic: string, draftAt: (now: WallMs) => Draft): void {
+    this.#append(draftAt(this.#now as WallMs), topic);
   }
 
   /** Appends a record in the transaction of `id`, and returns its offset. */
@@ -171,10 +175,14 @@ export class ArchivedNode {
     }
   }
 
+  /** The durable files. */
+  get image(): ReadonlyMap<string, Uint8Array> {
+    return this.#disk.durableImage();
+  }
+
   copyTo(directory: string): string {
     mkdirSync(directory);
-    for (const [name, bytes] of this.#disk.durableImage())
-      writeFileSync(path.join(directory, name), bytes);
+    for (const [name, bytes] of this.image) writeFileSync(path.join(directory, name), bytes);
     return directory;
   }
 
