@@ -17,12 +17,17 @@ export function packPolicyOf({ featureLevel, topics }: State): CompressionOf | n
   return (id) => compressionOf(topics.get(topics.placeOf(id)?.topic ?? "")?.settings);
 }
 
-/** The last change of a topic that names a codec; NO_INDEX if there is no such topic. */
+/**
+ * The last change of a topic that names a codec; NO_INDEX if there is none. Its creation does not
+ * count, because no older file has its records.
+ */
 export function codecIndexOf({ featureLevel, topics }: State): LogIndex | null {
   if (featureLevel < PACKS_LEVEL) return null;
   let index = NO_INDEX;
-  for (const { settings, changedIndex } of topics.all)
-    if (changedIndex > index && compressionOf(settings) === "codec") index = changedIndex;
+  for (const { settings, createdIndex, changedIndex } of topics.all) {
+    const isLater = changedIndex > Math.max(index, createdIndex);
+    if (isLater && compressionOf(settings) === "codec") index = changedIndex;
+  }
   return index;
 }
 

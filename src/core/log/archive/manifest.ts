@@ -40,6 +40,8 @@ export interface ArchiveFile {
   readonly bytes: number;
   /** Its size on the disk, if it was written to have packs. Its table then has another layout. */
   readonly packedBytes?: number;
+  /** The `codecIndex` of the merge that has packed it. Until that rises, another copy would save nothing. */
+  readonly codecIndex?: LogIndex;
   /** An adopted segment is cut into runs of this size. 0: the file marks the ends of its runs. */
   readonly runBytes: number;
   /** The sum of the header checksums of its frames. */

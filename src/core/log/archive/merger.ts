@@ -1,7 +1,7 @@
 // Frees the space of records that are trimmed, deleted, or replaced by a later one with their key.
 // A pass deletes the archive files with nothing live, and copies the live frames of those that
-// merge-plan.ts chooses. It also copies cold files to pack them (../packs/pack-plan.ts). The newest durable checkpoint says what is live, so the state after a
-// restart never asks for a record that is gone.
+// merge-plan.ts chooses. It also copies cold files to pack them (../packs/pack-plan.ts). The newest
+// durable checkpoint says what is live, so the state after a restart never asks for a record that is gone.
 
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -15,6 +15,7 @@ import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
 import { workOfFrame, workOfRecords } from "../pace.ts";
+import { keepingCompressed } from "../packs/kept-compression.ts";
 import { PackPlan } from "../packs/pack-plan.ts";
 import type { LogEvent } from "../protocol.ts";
 import { readCheckpoint } from "../recovery/checkpoint-files.ts";
@@ -384,13 +385,15 @@ export class Merger implements MergeView {
     };
     assert(archive.preparing.isTaken, "a merge holds the lock `preparing`");
     if (!isValid()) return false;
-    const packer = old.every(mayHavePacks) ? archive.packer() : null;
+    const usual = old.every(mayHavePacks) ? archive.packer() : null;
+    const packer =
+      usual && archive.packer(yield* keepingCompressed(archive.reader, old, usual.compressionOf));
     const writer = yield* archive.newWriter({ pace: this.#parts.pace, packer });
     let isUsed = false;
     try {
       const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request);
-      const copy = yield* writer.finish();
-      for (const file of copy) this.#packPlan.settle(file);
+      const packed = packer && request.packs && { codecIndex: request.packs.codecIndex };
+      const copy = (yield* writer.finish()).map((file) => ({ ...file, ...packed }));
       const removal = yield* proveCopied(archive.reader, old, writer, starts, removed);
       yield* archive.locked(function* () {
         if (!isValid()) return;

@@ -40,11 +40,6 @@ export class PackPlan {
     this.#pace = pace;
   }
 
-  /** The file was just written with packs. */
-  settle({ id, packedBytes }: ArchiveFile): void {
-    if (packedBytes !== undefined) this.#settled.add(id);
-  }
-
   /** Returns the ids of those `files` that are due at `time`, oldest first. */
   *choose(
     files: readonly ArchiveFile[],
@@ -58,7 +53,8 @@ export class PackPlan {
     this.dueAt = Number.POSITIVE_INFINITY;
     const chosen = new Set<number>();
     let bytes = 0;
-    for (const file of files.filter(({ id }) => !known.has(id))) {
+    for (const file of files) {
+      if (known.has(file.id) || (file.codecIndex ?? -1) >= codecIndex) continue;
       const { timestamp } = file.last;
       // A file from the far future was written by a wrong clock, and must not wait for that time.
       const isCold = Math.abs(time - timestamp) >= coldMs;

@@ -35,7 +35,7 @@ export const PACK_CHECKED_FROM: number = FRAME_BYTES;
 
 const PLAIN = 0;
 const READY = 1;
-const KAFKA_HEADS_BYTES = FRAME_HEADER_BYTES + KAFKA_HEAD_BYTES;
+export const KAFKA_HEADS_BYTES: number = FRAME_HEADER_BYTES + KAFKA_HEAD_BYTES;
 
 /** The most bytes of frames in a pack of several. Damage costs this much, and a read unpacks it. */
 export const PACK_BYTES_MAX: number = BLOCK_BYTES;
