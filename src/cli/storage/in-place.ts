@@ -44,12 +44,16 @@ export function refuseHalfMoved(directory: string): void {
 }
 
 /** Throws unless a log of this size fits at `into`, and a node then has room to take appends. */
-export async function checkRoom(into: string, logBytes: number): Promise<void> {
+export async function checkRoom(
+  into: string,
+  logBytes: number,
+  unpackedBytes: number = logBytes,
+): Promise<void> {
   let existing = path.resolve(into);
   while (!existsSync(existing)) existing = path.dirname(existing);
   const { bavail, bsize, blocks } = await statfs(existing);
-  // A node with default settings keeps its reserve, room for control entries, and room to copy a file.
-  const headroomBytes = 16 * MIB + Math.min(logBytes, 64 * MIB) + logBytes / 32;
+  // A node with default settings keeps its reserve, room for control entries, and room to copy a file without packs.
+  const headroomBytes = 16 * MIB + Math.min(unpackedBytes, 64 * MIB) + logBytes / 32;
   const [freeBytes, neededBytes] = [bavail * bsize, logBytes + headroomBytes];
   if (blocks === 0 || freeBytes >= neededBytes) return;
   throw new CommandError([

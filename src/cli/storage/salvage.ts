@@ -117,7 +117,7 @@ async function salvage(
   if (backup === null && losses.length > 0)
     printNote("If a backup may have these records, answer no, and give it with --backup.");
   if (flags.inPlace) await discardUnfinished(directory);
-  await checkRoom(into, plan.bytes);
+  await checkRoom(into, plan.bytes, plan.unpackedBytes);
   await confirm("Write the new log?", "nothing was written", flags);
   const record = await showingProgress("copied", files, () => write(plan, losses, into, flags));
   await print(plan, record, flags.inPlace ? directory : into, flags);

@@ -79,6 +79,8 @@ export class FileScan {
   readonly #file: FrameFile;
   readonly #size: number;
   #position: number;
+  /** By how much the packs so far are smaller than their frames. */
+  #savedBytes = 0;
   #window: Uint8Array = new Uint8Array();
   #view: DataView = viewOf(this.#window);
   #windowAt = 0;
@@ -98,12 +100,12 @@ export class FileScan {
     this.#salt = file.salt;
   }
 
-  /** The pieces in about the next megabyte; null at the end. */
+  /** The pieces in about the next megabyte, as if it had no packs; null at the end. */
   *next(): Procedure<Piece[] | null> {
     if (this.#position >= this.#size) return null;
     const pieces: Piece[] = [];
-    const end = Math.min(this.#size, this.#position + CHUNK_BYTES);
-    while (this.#position < end) {
+    const end = this.#position + this.#savedBytes + CHUNK_BYTES;
+    while (this.#position < Math.min(this.#size, end - this.#savedBytes)) {
       if (this.#lacks(FRAME_ALIGNMENT + FRAME_HEADER_BYTES)) yield* this.#load(0);
       const head = this.#headAt(this.#position - this.#windowAt);
       if (head !== null && this.#follows(head)) {
@@ -192,6 +194,7 @@ export class FileScan {
       pieces.push({ kind: "frame", head: entry ?? head, entry, packedBytes });
     }
     this.slotlessFrames += frames.length - 1;
+    this.#savedBytes += (frames[0]?.bytes.length ?? 0) - pack.length;
     this.#position += paddedLength(pack.length);
     return true;
   }

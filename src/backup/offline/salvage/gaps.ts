@@ -1,8 +1,15 @@
 // Follows the intact batches of each partition, and notes the offsets that damage has taken.
 
-import type { Offset, PartitionId } from "../../../core/base/ids.ts";
-import { FRAME_HEADER_BYTES, type PartitionSpan, spanOf } from "../../../core/entries/entry.ts";
+import { DEFAULT_PARTITION, type Offset, type PartitionId } from "../../../core/base/ids.ts";
+import {
+  type EntryHead,
+  FRAME_HEADER_BYTES,
+  type PartitionSpan,
+  spanOf,
+} from "../../../core/entries/entry.ts";
 import { SLOT_BYTES } from "../../../core/log/archive/table.ts";
+import { SMALL_FRAME_BYTES_MAX } from "../../../core/log/packs/packer.ts";
+import { packPolicyOf } from "../../../core/state/pack-policy.ts";
 import type { State } from "../../../core/state/state.ts";
 import type { Found } from "./log-walk.ts";
 
@@ -16,6 +23,8 @@ interface Followed {
 export class Gaps {
   /** About what the intact frames will take in the new log, with their tables. */
   keptBytes = 0;
+  /** The same without packs. */
+  unpackedBytes = 0;
   readonly #state: State;
   readonly #partitions = new Map<PartitionId, Followed>();
   /** Entries up to here may have been lost. */
@@ -30,8 +39,11 @@ export class Gaps {
     if (lostBytes > 0) this.#lostIndex = head.index - 1;
     const span = spanOf(head);
     const isKept = span === null || this.#state.topics.isKept(span);
-    if (entry !== null && isKept)
-      this.keptBytes += packedBytes ?? FRAME_HEADER_BYTES + head.bodyLength + SLOT_BYTES;
+    if (entry !== null && isKept) {
+      this.keptBytes +=
+        packedBytes === undefined ? bytesOf(head) : this.#repacked(head, packedBytes);
+      this.unpackedBytes += bytesOf(head);
+    }
     if (span === null) return;
     const { id, offset, count } = span;
     const followed = this.#reach(id, offset);
@@ -54,6 +66,14 @@ export class Gaps {
     });
   }
 
+  /** The new log obeys the topic's `compression.type`, which may have changed since the pack was written. */
+  #repacked(head: EntryHead, packedBytes: number): number {
+    const compression = packPolicyOf(this.#state)?.(spanOf(head)?.id ?? DEFAULT_PARTITION);
+    const isLarge = FRAME_HEADER_BYTES + head.bodyLength > SMALL_FRAME_BYTES_MAX;
+    if (isLarge && compression !== "codec") return bytesOf(head);
+    return compression === "uncompressed" ? Math.max(packedBytes, head.bodyLength) : packedBytes;
+  }
+
   #reach(id: PartitionId, offset: number): Followed {
     const followed = this.#partitions.get(id) ?? { end: 0, index: 0, gaps: [] };
     this.#partitions.set(id, followed);
@@ -70,6 +90,10 @@ export class Gaps {
     if (topic?.settings.cleanup !== "delete") return false;
     return topic.changedIndex === topic.createdIndex || index > topic.changedIndex;
   }
+}
+
+function bytesOf({ bodyLength }: EntryHead): number {
+  return FRAME_HEADER_BYTES + bodyLength + SLOT_BYTES;
 }
 
 function addGap({ gaps }: Followed, offset: number, end: number): void {

@@ -54,6 +54,8 @@ export interface SalvagePlan {
   readonly filledCount: number;
   /** About the size of the new log. */
   readonly bytes: number;
+  /** The same without packs. */
+  readonly unpackedBytes: number;
   /** Writes the checkpoint and the frames. The caller ends the log. */
   copy(to: NewLog): Procedure;
 }
@@ -118,6 +120,7 @@ export function* planSalvage(
     keepsAccess: replay.notes.size === 0 && final.access.latest.all().mode === "on",
     filledCount: read.filled?.count ?? 0,
     bytes: gaps.keptBytes + base.state.length,
+    unpackedBytes: gaps.unpackedBytes + base.state.length,
     *copy(to: NewLog): Procedure {
       yield* to.take({ kind: "summary", summary });
       yield* to.take({ kind: "checkpoint", checkpoint: base });

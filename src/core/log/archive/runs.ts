@@ -135,7 +135,9 @@ export function* scanFrames(
     const bytes = yield* read(position);
     const view = viewOf(bytes);
     let at = 0;
-    while (at + least <= Math.min(bytes.length, end - position)) {
+    // A chunk of packs may hold a whole file, which would take too long for one step.
+    let unpackedBytes = 0;
+    while (at + least <= Math.min(bytes.length, end - position) && unpackedBytes < RUN_BYTES) {
       if (!isAdopted && bytes[at] === 0) {
         table.endRun();
         at += FRAME_ALIGNMENT;
@@ -150,6 +152,7 @@ export function* scanFrames(
         if (packed === null) return null;
         for (const each of packed) table.add(each.head, place, each.bytes, each.at, packBytes);
         at += paddedLength(packBytes);
+        unpackedBytes += packed[0]?.bytes.length ?? 0;
         continue;
       }
       const decoded = decodeHead(bytes, at, FRAME_LIMITS, view);
