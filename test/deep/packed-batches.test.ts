@@ -23,7 +23,7 @@ import { PackedNode } from "../backup/packed-node.ts";
 import { cases } from "../effort.ts";
 
 const DAY_MS = 86_400_000;
-const TOPICS = ["default", "producer", "uncompressed", "zstd"];
+const TOPICS = ["default", "producer", "uncompressed", "zstd"] as const;
 const plainRecord = (value: Uint8Array | null): KafkaRecord => ({
   offsetDelta: 0,
   timestampDelta: 0,
@@ -115,7 +115,8 @@ test.each(Array.from({ length: cases(2) }, (_, nth) => nth))("seed %i", (seed) =
   const prng = new Prng(`batches ${seed}`);
   const options = { segmentBytesMax: 2 * 1024 * 1024, indexEntriesMax: 4096 };
   const node = new PackedNode("127.0.0.1:1", { options });
-  for (const name of TOPICS.slice(1)) node.create(name, { "kafka.compression.type": name });
+  for (const name of TOPICS)
+    if (name !== "default") node.create(name, { "kafka.compression.type": name });
   // A record holds a file with packs, as when a directory is copied into a topic.
   const other = new PackedNode("127.0.0.1:1");
   other.put("default", ...Array<string>(20).fill("k=v"));

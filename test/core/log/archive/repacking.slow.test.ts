@@ -6,7 +6,7 @@ import { draftOf } from "../../../../src/core/entries/record-batch.ts";
 import { PackedNode } from "../../../backup/packed-node.ts";
 
 const ADDRESS = "127.0.0.1:1";
-const GZIP = { "kafka.compression.type": "gzip" };
+const GZIP = { "kafka.compression.type": "gzip" } as const;
 
 const archiveFilesOf = (node: PackedNode) =>
   [...node.image.keys()].filter((name) => name.endsWith(".archive")).sort();
@@ -49,7 +49,7 @@ test.each([
   ["gzip", "producer", 5000],
   ["gzip", "uncompressed", 5000],
   ["producer", "uncompressed", 1000],
-])("a change from %s to %s does not make old records grow", (before, after, bytes) => {
+] as const)("a change from %s to %s does not make old records grow", (before, after, bytes) => {
   const node = new PackedNode(ADDRESS);
   node.create("t", { "kafka.compression.type": before });
   node.produceEach("t", ...Array<string>(20).fill(`k=${"v".repeat(bytes)}`));
