@@ -17,7 +17,7 @@ export const RELEASES = [
 const LACKS_COMMIT = 2;
 
 /** The command of a release, which is built if necessary. Null in a clone without its history. */
-export function releasedMain(commit: string): string | null {
+export function releasedMain(commit: (typeof RELEASES)[number]["commit"]): string | null {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     [`${repository}scripts/released.mjs`, commit],
