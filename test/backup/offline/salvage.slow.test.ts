@@ -69,7 +69,7 @@ function damage(
     const at = bytes.indexOf(text);
     if (at < 0) continue;
     let frame = at - (at % 8);
-    while (bytes[frame] !== 1 || bytes[frame + 3] !== 96) frame -= 8;
+    while (frame > 0 && (bytes[frame] !== 1 || bytes[frame + 3] !== 96)) frame -= 8;
     const changed = change(bytes, at, frame);
     fs.writeFileSync(path.join(directory, name), Buffer.isBuffer(changed) ? changed : bytes);
     return name;
@@ -228,7 +228,8 @@ describe("a backup", () => {
     const directory = copyOf(node);
     damage(directory, "orders-5.", flip);
     await runRecover([directory], { inPlace: true, yes: true });
-    damage(directory, "orders-6.", flip);
+    // The recovered log has its records in packs.
+    damage(directory, "PAK", (bytes, at) => bytes.fill(0, at, at + 8));
     await expect(runRecover([directory], { inPlace: true, yes: true, backup })).rejects.toThrow(
       "from before this one was recovered",
     );
