@@ -3,7 +3,7 @@
 
 import { type LogIndex, NO_INDEX, type WallMs } from "../../base/ids.ts";
 import { LOG_START, type LogPoint } from "../../entries/entry.ts";
-import { type Archive, bytesOf } from "../archive/archive.ts";
+import { type Archive, unpackedBytesOf } from "../archive/archive.ts";
 import { ifReadable } from "../archive/file-reader.ts";
 import { filesFrom, timeAscendsFrom } from "../archive/reads.ts";
 import type { Flow } from "../flow.ts";
@@ -82,7 +82,7 @@ export function withArchived(
   const archived = files.map((file, nth) => ({
     before: files[nth - 1]?.last ?? summary.origin,
     last: file.last,
-    bytes: bytesOf([file]),
+    bytes: unpackedBytesOf([file]),
     leaps: summary.leaps,
   }));
   return [...archived, emptyAt(end), ...segments];
