@@ -3,8 +3,8 @@ locals {
 }
 
 output "certificates" {
-  description = "Creates the certificates"
-  value       = "cairn certs cluster ${join(" ", [for name, ip in local.addresses : "${name}=${ip}"])}"
+  description = "Creates the certificates and settings"
+  value       = "cairn init ${join(" ", [for name, ip in local.addresses : "${name}=${ip}"])}"
 }
 
 output "peers" {

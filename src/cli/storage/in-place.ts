@@ -1,9 +1,10 @@
 // What `cairn recover --in-place` does before and after it writes the new log, and `--delete-old`.
 
 import { existsSync } from "node:fs";
-import { rm, statfs } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import path from "node:path";
 import { type DataLock, lockDataDirectory } from "../../adapters/disk/data-lock.ts";
+import { freeBytesAt } from "../../adapters/disk/free-space.ts";
 import { DirectoryFiles } from "../../backup/offline/damaged-files.ts";
 import { mebibytes } from "../../backup/offline/log-files.ts";
 import {
@@ -51,11 +52,10 @@ export async function checkRoom(
 ): Promise<void> {
   let existing = path.resolve(into);
   while (!existsSync(existing)) existing = path.dirname(existing);
-  const { bavail, bsize, blocks } = await statfs(existing);
   // A node with default settings keeps its reserve, room for control entries, and room to copy a file without packs.
   const headroomBytes = 16 * MIB + Math.min(unpackedBytes, 64 * MIB) + logBytes / 32;
-  const [freeBytes, neededBytes] = [bavail * bsize, logBytes + headroomBytes];
-  if (blocks === 0 || freeBytes >= neededBytes) return;
+  const [freeBytes, neededBytes] = [await freeBytesAt(existing), logBytes + headroomBytes];
+  if (freeBytes >= neededBytes) return;
   throw new CommandError([
     `the new log needs ${mebibytes(neededBytes)} with a node's headroom, and ${existing} has ${mebibytes(freeBytes)} free`,
     "nothing was changed: add space, or write it to another volume with --into DIR",

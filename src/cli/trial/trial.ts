@@ -5,12 +5,14 @@ import { randomUUID } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
+import { freeBytesAt } from "../../adapters/disk/free-space.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
 import { findFreePorts } from "../../adapters/sockets/free-ports.ts";
 import { loadAgentConfig } from "../../agent/config/config.ts";
 import { NodeAssembly } from "../../agent/node-assembly.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../../agent/security/certificate-files.ts";
 import { readTlsFiles, type TlsPems } from "../../agent/security/tls-files.ts";
+import { mebibytes } from "../../backup/offline/log-files.ts";
 import type { CairnClient } from "../../client/client.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { printNote } from "../../terminal/terminal.ts";
@@ -22,6 +24,7 @@ import {
 } from "../security/certificate-authority.ts";
 import { openStore } from "../storage/offloaded.ts";
 import { type Restored, type RestoreFlags, restore } from "../storage/restore.ts";
+import { watchRoom } from "./room-watch.ts";
 
 export interface TrialFlags extends RestoreFlags {
   /** Where the temporary folder is created. */
@@ -64,9 +67,21 @@ export class Trial {
     };
     process.on("exit", remove);
     for (const signal of SIGNALS) process.on(signal, interrupt);
+    const endWatch = watchRoom(
+      () => freeBytesAt(trial.#folder),
+      (freeBytes) => {
+        const where = `${path.dirname(trial.#folder)} has only ${mebibytes(freeBytes)} free`;
+        printNote(
+          `cairn: ${where}, which a running node may need: add space, or choose another place with --dir`,
+        );
+        printNote(`cairn: ${trial.interruption}`);
+        process.exit(EXIT.failed);
+      },
+    );
     try {
       return await use(trial);
     } finally {
+      endWatch();
       remove();
       process.off("exit", remove);
       for (const signal of SIGNALS) process.off(signal, interrupt);
