@@ -24,6 +24,10 @@ const IDLE_AFTER = millis(1000);
 /** Appends lengthen the next step by this multiple of their own work, so the background keeps up. */
 const CREDIT_FACTOR = 3;
 const CREDIT_STEPS_MAX = 8;
+/** Work that nothing waits for counts this many times, so its steps are shorter and its rests longer. */
+const GENTLE_FACTOR = 24;
+/** For each append, this multiple of its work counts only once. That is enough to pack it. */
+const GENTLE_CREDIT_FACTOR = 16;
 
 export function workOfBytes(bytes: number): number {
   return bytes / BYTES_PER_WORK;
@@ -57,6 +61,17 @@ export class BackgroundPace implements Pace {
   /** The work since the last rest. Credit makes it negative. */
   #work = 0;
   #busyUntil = 0 as Instant;
+  #gentleCredit = 0;
+
+  /** The pace of packing. At the usual one, its garbage collections would delay every 25th append. */
+  readonly gentle: Pace = {
+    spend: (work) => {
+      const isGentle = this.#gentleCredit <= 0 && this.#turn.now < this.#busyUntil;
+      this.#gentleCredit = Math.max(0, this.#gentleCredit - work);
+      return this.spend(isGentle ? GENTLE_FACTOR * work : work);
+    },
+    rest: () => this.rest(),
+  };
 
   constructor(turn: { readonly now: Instant }, stepWork: number = Number.POSITIVE_INFINITY) {
     this.#turn = turn;
@@ -85,8 +100,11 @@ export class BackgroundPace implements Pace {
     if (entries.length === 0) return;
     this.#busyUntil = after(this.#turn.now, IDLE_AFTER);
     if (this.deadline === NEVER) return;
-    for (const entry of entries) this.#work -= CREDIT_FACTOR * workOfFrame(entry);
-    this.#work = Math.max(this.#work, -CREDIT_STEPS_MAX * this.#stepWork);
+    let work = 0;
+    for (const entry of entries) work += workOfFrame(entry);
+    const creditMax = CREDIT_STEPS_MAX * this.#stepWork;
+    this.#work = Math.max(this.#work - CREDIT_FACTOR * work, -creditMax);
+    this.#gentleCredit = Math.min(this.#gentleCredit + GENTLE_CREDIT_FACTOR * work, creditMax);
   }
 
   alarm(now: Instant): void {

@@ -52,3 +52,17 @@ describe("background work", () => {
     expect([done(), pace.deadline]).toEqual([100_000, NEVER]);
   });
 });
+
+it("packing takes shorter steps beside appends, unless it has to keep up with them", () => {
+  const unitsOfStep = (count: number | null) => {
+    const pace = new BackgroundPace({ now: 0 as Instant }, 2000);
+    pace.rest().next();
+    if (count !== null) pace.appended(appends(count));
+    let units = 1;
+    while (!pace.gentle.spend(1)) units++;
+    return units;
+  };
+  expect(unitsOfStep(null)).toBe(2000);
+  expect(unitsOfStep(1)).toBeLessThan(200);
+  expect(unitsOfStep(100)).toBeGreaterThan(2000);
+});

@@ -23,6 +23,8 @@ export interface Usage {
   readonly hasDead?: boolean;
   /** The file must be copied: it has replaced records, or has had dead ones for too long. */
   readonly isDue: boolean;
+  /** Its copy would only pack it, so nothing waits for that. */
+  readonly onlyNeedsPacks?: boolean;
   /** Trims have reached every partition that is left in it. */
   readonly isExpiring: boolean;
   /** The file cannot be joined with others, because it is damaged or being repaired. */

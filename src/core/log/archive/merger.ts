@@ -14,7 +14,7 @@ import { DiskError, type Flow } from "../flow.ts";
 import { checkpointFile } from "../format/file-names.ts";
 import { compactedFrame, decodeFrame, FRAME_LIMITS } from "../format/frame.ts";
 import type { Headroom } from "../headroom.ts";
-import { workOfFrame, workOfRecords } from "../pace.ts";
+import { type Pace, workOfFrame, workOfRecords } from "../pace.ts";
 import { keepingCompressed } from "../packs/kept-compression.ts";
 import { PackPlan } from "../packs/pack-plan.ts";
 import type { LogEvent } from "../protocol.ts";
@@ -292,6 +292,7 @@ export class Merger implements MergeView {
     file: ArchiveFile,
     isWanted: (head: EntryHead) => boolean,
     take: (entries: readonly Entry[]) => Flow<unknown>,
+    pace: Pace,
   ): Flow<void> {
     const { archive } = this.#parts;
     let through = NO_INDEX;
@@ -303,7 +304,7 @@ export class Merger implements MergeView {
           run,
           (head) => head.index > through && isWanted(head),
           Infinity,
-          this.#parts.pace,
+          pace,
         );
         through = read.through;
         yield* take(read.entries);
@@ -350,7 +351,9 @@ export class Merger implements MergeView {
     if (measure === undefined) return untouched(file);
     const { liveBytes, hasDead, isExpiring, hasReplaced } = measure;
     const isDue = needsPacks || hasReplaced || time - (file.deadSince ?? Infinity) >= deadMsMax;
-    return { file, liveBytes, hasDead, isDue, isExpiring, isApart: this.#isDamaged(file) };
+    const onlyNeedsPacks = needsPacks && !hasReplaced && !hasDead;
+    const isApart = this.#isDamaged(file);
+    return { file, liveBytes, hasDead, isDue, onlyNeedsPacks, isExpiring, isApart };
   }
 
   /**
@@ -362,7 +365,9 @@ export class Merger implements MergeView {
     const files = group.map(({ file }) => file);
     const liveBytes = group.reduce((sum, usage) => sum + usage.liveBytes, 0);
     const tableBytes = files.reduce((sum, file) => sum + tableBytesOf(file), 0);
-    const merge = () => headroom.copying(this.#merge(files, starts, request));
+    const isGentle = request.isUrgent !== true && group.every((usage) => usage.onlyNeedsPacks);
+    const pace = isGentle ? this.#parts.pace.gentle : this.#parts.pace;
+    const merge = () => headroom.copying(this.#merge(files, starts, request, pace));
     const fits = liveBytes + tableBytes <= (yield* headroom.measure());
     // Records wait for a whole reserve. After an absence, readers wait for compaction.
     const isAwaited =
@@ -375,7 +380,12 @@ export class Merger implements MergeView {
   }
 
   /** Replaces neighbouring files with one copy; false if something has changed meanwhile. */
-  *#merge(old: readonly ArchiveFile[], starts: Starts, request: Request): Flow<boolean> {
+  *#merge(
+    old: readonly ArchiveFile[],
+    starts: Starts,
+    request: Request,
+    pace: Pace,
+  ): Flow<boolean> {
     const { archive } = this.#parts;
     const [after = 0, last = 0] = [old[0]?.after, old.at(-1)?.last.index];
     const isValid = () => {
@@ -388,10 +398,10 @@ export class Merger implements MergeView {
     const usual = old.every(mayHavePacks) ? archive.packer() : null;
     const packer =
       usual && archive.packer(yield* keepingCompressed(archive.reader, old, usual.compressionOf));
-    const writer = yield* archive.newWriter({ pace: this.#parts.pace, packer });
+    const writer = yield* archive.newWriter({ pace, packer });
     let isUsed = false;
     try {
-      const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request);
+      const { marks, removed } = yield* this.#copy(old, writer, starts.startOf, request, pace);
       const packed = packer && request.packs && { codecIndex: request.packs.codecIndex };
       const copy = (yield* writer.finish()).map((file) => ({ ...file, ...packed }));
       const removal = yield* proveCopied(archive.reader, old, writer, starts, removed);
@@ -420,11 +430,11 @@ export class Merger implements MergeView {
     writer: FileWriter,
     startOf: StartOf,
     request: Request,
+    pace: Pace,
   ): Flow<{ readonly marks: CompactionMark[]; readonly removed: FrameCounts }> {
     const marks = new Map<PartitionId, CompactionMark>();
     const removed = new Map<PartitionId, number>();
     const isWanted = (head: EntryHead) => isNeeded(head, startOf, request);
-    const { pace } = this.#parts;
     function* write(entries: readonly Entry[]): Flow<void> {
       const kept: Entry[] = [];
       for (const entry of entries) {
@@ -434,7 +444,7 @@ export class Merger implements MergeView {
       }
       yield* writer.add(kept);
     }
-    for (const file of files) yield* this.#readAll(file, isWanted, write);
+    for (const file of files) yield* this.#readAll(file, isWanted, write, pace);
     return { marks: [...marks.values()], removed };
   }
 }

@@ -16,8 +16,8 @@ import { itemAt } from "../reads/tables.ts";
 import { gzipIfSmaller, workOfGzip } from "./blocks.ts";
 import { isCompressible, type Packer, SMALL_FRAME_BYTES_MAX } from "./packer.ts";
 
-/** A pass chooses no more files once it has this many bytes. */
-const PASS_BYTES_MAX = 64 * 1024 * 1024;
+/** A pass chooses no more files once it has this many bytes. Beside appends, they take about a minute. */
+const PASS_BYTES_MAX = 16 * 1024 * 1024;
 /** A copy must be expected to save this part of a file. */
 const SAVING_DIVISOR = 32;
 /** What a pack saves of a small frame at least: its row, and most of its header. */
