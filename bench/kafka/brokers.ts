@@ -93,7 +93,8 @@ export async function cairnBrokers(
 
 export interface LoneCairn extends Brokers {
   readonly rpcAddress: string;
-  startWith(flags: readonly string[]): Promise<unknown>;
+  /** With `aheadMs`, its wall clock is that much ahead. */
+  startWith(flags: readonly string[], aheadMs?: number): Promise<unknown>;
 }
 
 /** A cluster of one agent with the certificates in `shared`, not started yet. */
@@ -109,8 +110,10 @@ export async function loneCairn(
     ...["--peers", `n1=${own}`, "--kafka-addr", address],
   ];
   let child: ChildProcess | null = null;
-  const startWith = (flags: readonly string[]) => {
-    child = spawn(process.execPath, [...words, ...flags], {
+  const startWith = (flags: readonly string[], aheadMs = 0) => {
+    const shift = `data:text/javascript,const{now}=Date;Date.now=()=>now()+${aheadMs}`;
+    const clock = aheadMs > 0 ? ["--import", shift] : [];
+    child = spawn(process.execPath, [...clock, ...words, ...flags], {
       stdio: ["ignore", "ignore", "ignore", "ipc"],
     });
     return once(child, "spawn");

@@ -1,6 +1,5 @@
 // Histories of 200-byte records that were appended one at a time to a single node, and their space on
-// its disk. Cairn packs a file after an hour, or when it merges it. So each of its segments also gets
-// ballast, whose deletion makes it merge them all.
+// its disk. Cairn packs a file after an hour, so its node is then restarted with a clock that is ahead.
 
 import { readdirSync, statSync } from "node:fs";
 import { filesIn } from "../archive/bed.ts";
@@ -25,15 +24,13 @@ export const NARROW_HISTORIES: readonly History[] = [
 ];
 export const WIDE_HISTORY: History = { what: "JSON in 600 busy partitions", topic: "json-600" };
 
-const BALLAST_TOPIC = "ballast-1";
-/** A file is merged once more than half of it is dead. So a chunk's ballast is larger than its frames. */
+const FILLER_TOPIC = "random-filler-1";
 const CHUNK_RECORDS = 2000;
-const BALLAST = { value: new Uint8Array(1_000_000) };
 /** A merge is over when it has not written for this long. */
 const QUIET_MS = 3000;
 const WAIT_MS_MAX = 600_000;
 
-/** Appends about `records` to each history. For Cairn, returns the merge that follows. */
+/** Appends about `records` to each history. For Cairn, returns the merge that will pack them. */
 export async function appendHistories(
   system: System,
   histories: readonly History[],
@@ -43,21 +40,17 @@ export async function appendHistories(
   const own = histories.filter(({ kafkaTopic }) => cairn !== null || kafkaTopic === undefined);
   for (const { topic, compression = "" } of own)
     await system.ask(`create ${topic} ${topic.split("-").at(-1)} ${compression}`);
-  await cairn?.client.createTopic(BALLAST_TOPIC);
-  const ballast = cairn?.client.topic(BALLAST_TOPIC);
   const topics = own.map(({ topic }) => topic).join();
   progress(`appending ${records} single records to each of ${topics} of ${name}`);
-  for (let left = records * own.length; left > 0; left -= CHUNK_RECORDS) {
-    await ballast?.append([BALLAST]);
+  for (let left = records * own.length; left > 0; left -= CHUNK_RECORDS)
     await system.ask(`events ${topics} ${Math.min(left, CHUNK_RECORDS)}`);
-  }
   syncDisk(system.folder);
   if (cairn === null) return null;
   // Nothing leaves the active segment.
   const segments = cairn.files(".store");
+  await system.ask(`create ${FILLER_TOPIC} 1`);
   while (cairn.files(".store").every((file) => segments.includes(file)))
-    await ballast?.append([BALLAST]);
-  await cairn.client.deleteTopic(BALLAST_TOPIC);
+    await system.ask(`events ${FILLER_TOPIC} ${CHUNK_RECORDS}`);
   return new Merge(cairn, segments);
 }
 
@@ -78,10 +71,13 @@ export class Merge {
     return files.flatMap((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? []);
   }
 
-  /** What the node has done since this time. */
-  workSince(time: number): "packing" | "archiving" | "nothing" {
-    const hasWritten = (ending: string) => this.#times(ending).some((each) => each >= time);
-    return hasWritten(".archive") ? "packing" : hasWritten(".table") ? "archiving" : "nothing";
+  /** A copy gets its table last. */
+  get #isCopying(): boolean {
+    return this.#times(".archive").length > this.#times(".table").length;
+  }
+
+  hasPackedSince(time: number): boolean {
+    return this.#isCopying || this.#times(".archive").some((each) => each >= time);
   }
 
   /** Throws if that takes too long. */
@@ -89,7 +85,7 @@ export class Merge {
     const now = Date.now();
     const isArchived = !this.#cairn.files(".store").some((file) => this.#segments.includes(file));
     const isCopy = (time: number) => time > this.#dueAt && time < now - QUIET_MS;
-    if (isArchived && this.#times(".archive").every(isCopy)) return true;
+    if (isArchived && !this.#isCopying && this.#times(".archive").every(isCopy)) return true;
     if (now > this.#dueAt + WAIT_MS_MAX) throw new Error("the records were not merged");
     return false;
   }

@@ -34,8 +34,10 @@ export interface OneNodeOptions extends RoundSizes {
 }
 
 const TRICKLE_PERIOD_MS = 200;
-/** The load whose latency is compared while packing and before. */
-const PROBE = { topic: "probe-1", ms: 1000, perSecond: 200, warmUpTurns: 10 };
+/** The load whose latency is compared while packing and afterwards. */
+const PROBE = { topic: "probe-1", ms: 1000, perSecond: 200, warmUpTurns: 10, samples: 12_000 };
+/** After this time, every file is cold. */
+const AHEAD_MS = 2 * 3_600_000;
 
 export class OneNodeTrial {
   readonly #folder: string;
@@ -54,9 +56,9 @@ export class OneNodeTrial {
     await createMissingCertificates(certificateFolder(this.#folder));
     await this.#client.answer();
     const peers = await this.#startPeers();
-    const [first] = await this.#startCairn("Cairn", "first");
+    const [first, node] = await this.#startCairn("Cairn", "first");
     if (parts.includes("trickle")) await attempt("trickle", () => this.#trickle([first, ...peers]));
-    if (parts.includes("packs")) await attempt("packs", () => this.#packs(first, peers));
+    if (parts.includes("packs")) await attempt("packs", () => this.#packs(first, node, peers));
   }
 
   async end(): Promise<void> {
@@ -79,17 +81,13 @@ export class OneNodeTrial {
     return [kafka];
   }
 
-  async #startCairn(
-    name: "Cairn" | "Baseline",
-    directory: string,
-    flags: readonly string[] = [],
-  ): Promise<[System, LoneCairn]> {
+  async #startCairn(name: "Cairn" | "Baseline", directory: string): Promise<[System, LoneCairn]> {
     const [shared, own] = [this.#folder, path.join(this.#folder, directory)];
     const node = await loneCairn(own, shared, name === "Cairn" ? undefined : this.#options.against);
     const access = new CairnAccess([node.rpcAddress], [own], shared);
     const system = new System(name, node, this.#client, shared, access);
     this.#started.push(system);
-    await node.startWith(flags);
+    await node.startWith([]);
     await untilListening(node.addresses[0] as string);
     return [system, node];
   }
@@ -125,25 +123,23 @@ export class OneNodeTrial {
   }
 
   /** The wide history has a node of its own, because its indexes are much larger. */
-  async #packs(wide: System, peers: readonly System[]): Promise<void> {
+  async #packs(wide: System, wideNode: LoneCairn, peers: readonly System[]): Promise<void> {
     const { history } = this.#options;
-    const merges = [await appendHistories(wide, [WIDE_HISTORY], history)];
+    const wideMerge = (await appendHistories(wide, [WIDE_HISTORY], history)) as Merge;
+    await restartLater(wideNode, []);
     for (const peer of peers) {
-      await appendHistories(peer, [WIDE_HISTORY], history);
-      merges.push(await appendHistories(peer, NARROW_HISTORIES, history));
+      for (const each of [[WIDE_HISTORY], NARROW_HISTORIES])
+        await appendHistories(peer, each, history);
     }
     // Kafka's code takes longer to be compiled. Cairn waits for its merge meanwhile.
     for (const peer of peers) await this.#warm(peer, [...NARROW_HISTORIES, WIDE_HISTORY], 6);
-    const [narrow, node] = await this.#startCairn("Cairn", "second", [
-      `--memory-bytes=${MEMORY_BYTES}`,
-    ]);
+    const [narrow, node] = await this.#startCairn("Cairn", "second");
     const merge = (await appendHistories(narrow, NARROW_HISTORIES, history)) as Merge;
-    progress("waiting for the other merges");
-    while (!merges.every((each) => each?.isDone() ?? true)) await sleep(500);
+    progress("waiting for the other merge");
+    while (!wideMerge.isDone()) await sleep(500);
+    await restartLater(node, [`--memory-bytes=${MEMORY_BYTES}`]);
     await this.#appendWhilePacking(narrow, merge);
-    await forAll(node, "kill");
-    await forAll(node, "start");
-    await untilListening(node.addresses[0] as string);
+    await restartLater(node, []);
     await this.#warm(narrow, NARROW_HISTORIES, 3);
     await this.#warm(wide, [WIDE_HISTORY], 10);
     for (const each of NARROW_HISTORIES) await this.#measure(each, [narrow, ...peers]);
@@ -156,16 +152,18 @@ export class OneNodeTrial {
     await system.ask(`create ${topic} 1`);
     progress("appending until the merge is done");
     for (let turn = 0; turn < warmUpTurns; turn++) await append();
-    const delays = { packing: [] as number[], archiving: [] as number[], nothing: [] as number[] };
-    while (!merge.isDone()) {
+    const [packing, usual] = [[] as number[], [] as number[]];
+    while (!merge.isDone() && packing.length < PROBE.samples) {
       const began = Date.now();
       const turn = await append();
-      delays[merge.workSince(began)].push(...turn);
+      if (merge.hasPackedSince(began)) packing.push(...turn);
     }
+    while (!merge.isDone()) await sleep(500);
+    // Before the merge, the node was still cold and busy with its start.
+    while (usual.length < packing.length / 2) usual.push(...(await append()));
     await system.ask(`close ${topic}`);
-    const { packing, nothing: usual } = delays;
     progress(`${packing.length} appends while packing, and ${usual.length} usual ones`);
-    if (packing.length === 0 || usual.length === 0) throw new Error("the appends missed the merge");
+    if (packing.length === 0) throw new Error("the appends missed the merge");
     const [p99, usualP99] = [quantile(packing, 0.99), quantile(usual, 0.99)];
     const report = this.#report;
     report.add(`one node for 256 MB, ${perSecond} appends a second`, "p99 ms", [[usualP99]]);
@@ -193,6 +191,12 @@ export class OneNodeTrial {
     for (const each of casesOf(history))
       await attempt(each.what, () => measure(systems, each, this.#options, this.#report));
   }
+}
+
+async function restartLater(node: LoneCairn, flags: readonly string[]): Promise<void> {
+  await forAll(node, "kill");
+  await node.startWith(flags, AHEAD_MS);
+  await untilListening(node.addresses[0] as string);
 }
 
 function casesOf(history: History): readonly Case[] {
