@@ -252,7 +252,7 @@ function linesOf(stats: Stats): string[] {
       `${grouped(stats.records)}; in default from offset ${stats.firstOffset} to before ${stats.endOffset}`,
     ],
     ["time", `${stats.firstTime ?? "-"} to ${stats.lastTime ?? "-"}`],
-    ["frames", `${mebibytes(stats.frameBytes)}, ${mebibytes(stats.unpackedBytes)} unpacked`],
+    ["frames", `${mebibytes(stats.frameBytes)}, ${mebibytes(stats.unpackedBytes)} decompressed`],
     ["files", `${mebibytes(stats.fileBytes)}, ${mebibytes(used)} of it used by entries`],
     ["segments", `${segments.length}`],
     ["archive", filesAndBytes(archive.files, archive.bytes)],
