@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import type { Observer } from "../../../sim/observe/observer.ts";
 import { delay, drop, rot } from "../../../sim/plan/rows/parts.ts";
 import { runScript, type ScriptTools } from "../../../sim/scripts/run-script.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../../src/core/base/features.ts";
 import { isJoint } from "../../../src/core/entries/cluster-members.ts";
 import { cases } from "../../effort.ts";
 
@@ -71,7 +70,7 @@ describe.each(SEEDS)("seed %s", (seed) => {
       await until(() => logged("cluster-founded").length > 0);
       await cluster.kill("n2");
       const leader = await cluster.leader();
-      await until(() => tools.node(leader).host?.status().featureLevel === FEATURE_LEVEL_DEFAULT);
+      await until(() => tools.node(leader).host?.status().featureLevel === 4);
       await tools.send({ kind: "append" });
     });
   });
