@@ -468,8 +468,13 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
     this.#duties.wake();
     assert(this.deadline === deadline, "the deadline is known", this.deadline, deadline);
     const output = this.takeOutput();
-    assert(output === null, "a turn calls every part that it concerns", JSON.stringify(output));
+    const shown = JSON.stringify(output, withoutBytes);
+    assert(output === null, "a turn calls every part that it concerns", shown);
   }
+}
+
+function withoutBytes(_key: string, value: unknown): unknown {
+  return value instanceof Uint8Array ? `${value.length} bytes` : value;
 }
 
 /**

@@ -31,20 +31,19 @@ export class SoleVoterCheckpoints implements Duty {
     return this.#next;
   }
 
-  /** A deleted segment is noticed only if a checkpoint covers one of its entries. */
   get awaitsEntries(): boolean {
-    const covered = Math.max(this.#requestedIndex, this.#replica.checkpoints.index);
-    return this.#mayWrite && covered <= this.#sealedIndex;
+    return this.#lacksVitalEntry || this.#lacksActiveSegment;
   }
 
   /** Appends wake no duty, so the timer cannot wait for one, and runs as long as the node is alone. */
   advance(now: Instant): void {
-    const { checkpoints, log, state } = this.#replica;
+    const { checkpoints, state } = this.#replica;
     this.#wasAlone ||= isSoleVoter(this.#replica);
     if (!isSoleVoter(this.#replica)) this.#next = NEVER;
     else if (this.#next === NEVER) this.#next = after(now, this.#interval);
-    if (log.room === "plenty" && checkpoints.index < this.#vitalIndex) checkpoints.take();
-    if (this.awaitsEntries && state.committed.index > this.#sealedIndex) {
+    // New voters can commit an entry before it is durable here.
+    if (this.#lacksVitalEntry && checkpoints.stableIndex >= this.#vitalIndex) checkpoints.take();
+    if (this.#lacksActiveSegment && state.committed.index > this.#sealedIndex) {
       this.#requestedIndex = state.committed.index;
       checkpoints.request();
     }
@@ -66,6 +65,17 @@ export class SoleVoterCheckpoints implements Duty {
     // The archive drops the entries that an older checkpoint would need, and each has its own index.
     else if (log.start.index > 0 && log.checkpointCount === 1 && raft?.role === "leader")
       this.#replica.propose(now, { ...clockDraft(state.end.timestamp), kind: "noop" }, () => {});
+  }
+
+  get #lacksVitalEntry(): boolean {
+    const { checkpoints, log } = this.#replica;
+    return log.room === "plenty" && checkpoints.index < this.#vitalIndex;
+  }
+
+  /** A deleted segment is noticed only if a checkpoint covers one of its entries. */
+  get #lacksActiveSegment(): boolean {
+    const covered = Math.max(this.#requestedIndex, this.#replica.checkpoints.index);
+    return this.#mayWrite && covered <= this.#sealedIndex;
   }
 
   get #sealedIndex(): number {
