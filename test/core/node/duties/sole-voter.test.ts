@@ -6,8 +6,8 @@ import { planOf } from "../../../../sim/plan/plan.ts";
 import { runPlan } from "../../../../sim/run.ts";
 import { indexOfCheckpoint } from "../../../../src/core/log/format/file-names.ts";
 
-/** Null unless the stall hit the last entry of the change. */
-function checkpointsAfterGrowth(stallAtMs: number): { late: number; newest: number } | null {
+/** The first entry that was committed late, and the newest checkpoint. Null if none was late. */
+function grow(stallAtMs: number): { late: number; newest: number } | null {
   const plan = planOf({
     format: 1,
     seed: "late-growth",
@@ -18,14 +18,16 @@ function checkpointsAfterGrowth(stallAtMs: number): { late: number; newest: numb
       { kind: "transfer", client: 200, atMs: 700, to: 0 },
       { kind: "set-members", client: 201, atMs: 850, voters: [0], learners: [1, 2] },
       { kind: "set-members", client: 201, atMs: 2000, voters: [0, 1, 2], learners: [] },
-      { kind: "append", client: 0, atMs: 2000, times: 40, everyMs: 2 },
+      ...[0, 1, 2, 3].map((client) => {
+        return { kind: "append" as const, client, atMs: 2000 + 3 * client, times: 8, everyMs: 2 };
+      }),
     ],
     mishaps: [{ kind: "disk-stall", node: 0, atMs: stallAtMs, forMs: 120 }],
   });
   let [late, newest] = [0, 0];
   const observer: Observer = {
     raftChanged(_node, { role, commitIndex, durableIndex }) {
-      if (role === "leader" && durableIndex < commitIndex) late = commitIndex;
+      if (role === "leader" && durableIndex < commitIndex) late ||= commitIndex;
     },
     operationCompleted(_node, operation) {
       if (operation.kind === "rename") newest = indexOfCheckpoint(operation.to) ?? newest;
@@ -36,9 +38,7 @@ function checkpointsAfterGrowth(stallAtMs: number): { late: number; newest: numb
 }
 
 test("A node that is no longer alone takes a checkpoint that says so, even if its fsync is late", () => {
-  let found: ReturnType<typeof checkpointsAfterGrowth> = null;
-  for (let atMs = 2010; found === null && atMs < 2100; atMs += 5)
-    found = checkpointsAfterGrowth(atMs);
-  expect(found).not.toBeNull();
-  expect(found?.newest).toBeGreaterThanOrEqual(found?.late ?? Infinity);
+  const runs = [2004, 2008, 2012, 2016].flatMap((atMs) => grow(atMs) ?? []);
+  expect(runs).not.toEqual([]);
+  for (const { late, newest } of runs) expect(newest).toBeGreaterThanOrEqual(late);
 });
