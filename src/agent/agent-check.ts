@@ -20,6 +20,7 @@ import { allWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config.ts";
 import { missingFolders } from "./config/data-dir.ts";
 import { isUnspecified, splitAddress } from "./config/member-names.ts";
+import { findContainer, Volumes } from "./kafka-start/volumes.ts";
 
 export interface Findings {
   /** Each would stop a start. */
@@ -73,10 +74,16 @@ export async function checkAgent(config: AgentConfig): Promise<Findings> {
   };
 }
 
-/** An empty directory needs settings that say how its cluster begins, and where others reach it. */
+/**
+ * An empty directory must be in the right volume. It also needs settings that say how its cluster
+ * begins, and where others reach it.
+ */
 export function checkFirstStart(config: AgentConfig): void {
   const { dataDir, mayCreate, gossip } = config;
   if (!isEmptyDirectory(dataDir)) return;
+  const container = findContainer();
+  const misplaced = container && new Volumes(container).whyNotNew(dataDir);
+  if (misplaced !== null) throw new CommandError(misplaced, EXIT.usage);
   const host = splitAddress(config.address)?.host ?? "";
   if (isUnspecified(host))
     throw new CommandError(

@@ -1,12 +1,12 @@
 // How `cairn kafka-start` reads the variables and volumes of a Kafka container, and where it stops.
 
-import { cpSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { setMark } from "../../src/agent/kafka-start/mark.ts";
 import { planStart, type Start } from "../../src/agent/kafka-start/plan.ts";
-import { parseMounts } from "../../src/agent/kafka-start/volumes.ts";
+import { parseMounts, Volumes } from "../../src/agent/kafka-start/volumes.ts";
 import { localAgentFlags } from "../../src/cli/local-agent.ts";
 import { createNode } from "../../src/exports/node.ts";
 import { useFolder } from "../e2e/program.ts";
@@ -31,6 +31,7 @@ interface Service extends Partial<Pick<Start, "command" | "mayBeAgent">> {
   /** The volumes that have a log, and who began it. */
   readonly logs?: Record<string, keyof typeof logs>;
   readonly foreign?: string;
+  readonly dataDir?: string;
 }
 
 /** The settings as they are logged, with the notes; or else the reasons to stop, or "agent". */
@@ -45,19 +46,24 @@ function outcomeOf({ env = {}, volumes = [], files = [], ...service }: Service):
     mkdirSync(root + at, { recursive: true });
   for (const [at, kind] of Object.entries(service.logs ?? {}))
     cpSync(logs[kind], `${root}${at}/cairn`, { recursive: true });
-  const plan = planStart({
-    environment: { CAIRN_DATA_DIR: `${root}/data/cairn`, ...env },
-    container: {
-      root,
-      mounts: [...unnamed, ...volumes].map((at) => ({ at, isAnonymous: unnamed.includes(at) })),
-      checkWritable(at) {
-        if (at === root + service.foreign) throw Object.assign(new Error(), { code: "EACCES" });
-      },
+  const container = {
+    root,
+    mounts: [...unnamed, ...volumes].map((at) => ({ at, isAnonymous: unnamed.includes(at) })),
+    checkWritable(at: string) {
+      if (at === root + service.foreign) throw Object.assign(new Error(), { code: "EACCES" });
     },
+  };
+  const dataDir = root + (service.dataDir ?? "/data/cairn");
+  const plan = planStart({
+    environment: { CAIRN_DATA_DIR: dataDir, ...env },
+    container,
     command: service.command ?? [],
     mayBeAgent: service.mayBeAgent ?? true,
   });
-  if (plan.kind === "agent") return "agent";
+  if (plan.kind === "agent") {
+    const why = existsSync(dataDir) ? null : new Volumes(container).whyNotNew(dataDir);
+    return why === null ? "agent" : `stop: ${why.replaceAll(root, "")}`;
+  }
   if (plan.kind === "stop") return `stop: ${plan.stops.join("\n").replaceAll(root, "")}`;
   const lines = [...plan.settings].map(
     ([name, { value, origin }]) => `${name}=${value} (${origin})`,
@@ -190,6 +196,14 @@ describe("volumes", () => {
       { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/kafka"], logs: { "/kafka": "kafka" } },
       /CAIRN_DATA_DIR: .*records are in \/kafka\/cairn/,
     ],
+    [
+      { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/kafka"], logs: { "/kafka": "agent" } },
+      /CAIRN_DATA_DIR: .*records are in \/kafka\/cairn/,
+    ],
+    [
+      { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/var/lib/kafka/data"] },
+      /volumes: .*go with the container.*CAIRN_DATA_DIR=\/var\/lib\/kafka\/data\/cairn/,
+    ],
     [{ mayBeAgent: false, env: { CAIRN_CERTS_DIR: "/certs" } }, /CAIRN_CERTS_DIR: /],
   ])("%j stops the start", (service, reason) => {
     expect(outcomeOf(service)).toMatch(new RegExp(`^stop: .*${reason.source}`));
@@ -199,6 +213,14 @@ describe("volumes", () => {
     { env: { ...env, CAIRN_BOOTSTRAP: "true" }, files: ["/var/lib/kafka/data/meta.properties"] },
     { env: { CAIRN_CONFIG_FILE: "/etc/cairn.yaml" } },
     { logs: { "/data": "agent" } },
+    { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/data", "/kafka"] },
+    {
+      env: { CAIRN_BOOTSTRAP: "true" },
+      volumes: ["/data/cairn", "/kafka"],
+      dataDir: "/data/cairn/log",
+    },
+    { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/kafka"], dataDir: "/kafka/cairn" },
+    { env: { CAIRN_BOOTSTRAP: "true" }, volumes: ["/old"], logs: { "/old": "agent" } },
   ])("%j runs an agent, as before", (service) => {
     expect(outcomeOf(service)).toBe("agent");
   });

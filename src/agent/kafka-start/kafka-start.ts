@@ -1,7 +1,6 @@
 // `cairn kafka-start`: runs one node in place of a Kafka container, configured by that container's
 // variables and volumes.
 
-import { existsSync, readFileSync } from "node:fs";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { runAgent } from "../agent.ts";
@@ -9,7 +8,7 @@ import { runAgentCheck } from "../agent-check.ts";
 import type { GivenBy } from "../config/config.ts";
 import type { SettingName } from "../config/settings.ts";
 import { planStart } from "./plan.ts";
-import { type Container, checkWritable, OWN_VOLUME, parseMounts } from "./volumes.ts";
+import { findContainer } from "./volumes.ts";
 
 export interface KafkaStartFlags {
   readonly check?: boolean;
@@ -47,15 +46,4 @@ export async function runKafkaStart(
   }
   for (const line of lines) printNote(`cairn: ${line}`);
   await runAgent(flags, version, givenBy);
-}
-
-/** Null outside Cairn's image. */
-function findContainer(): Container | null {
-  if (!existsSync("/opt/cairn") || !existsSync("/proc/self/mountinfo")) return null;
-  const mounts = parseMounts(readFileSync("/proc/self/mountinfo", "utf8"));
-  // Some engines ignore the image's VOLUME, but all keep its variables.
-  const isImage =
-    mounts.some(({ at }) => at === OWN_VOLUME) ||
-    process.env["CAIRN_DATA_DIR"]?.startsWith(`${OWN_VOLUME}/`);
-  return isImage ? { root: "/", mounts, checkWritable } : null;
 }

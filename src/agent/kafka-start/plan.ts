@@ -1,7 +1,6 @@
 // Decides how `cairn kafka-start` starts: with which settings and in which folder, as a plain agent, or
 // not at all. It reads the environment and the volumes, and writes nothing.
 
-import path from "node:path";
 import { isEmptyDirectory } from "../../backup/offline/new-directory.ts";
 import { CLUSTER_SETTING_NAMES } from "../../core/entries/cluster-settings.ts";
 import { defaultDataDir, identityOfLog } from "../config/data-dir.ts";
@@ -9,7 +8,7 @@ import { environmentName, SETTINGS, type SettingName } from "../config/settings.
 import { isMarked, markFileIn } from "./mark.ts";
 import { type KafkaSetup, translate } from "./translate.ts";
 import { brokerVariablesIn, SETUPS_PAGE } from "./variables.ts";
-import { type Choice, type Container, FOLDER, OWN_VOLUME, Volumes } from "./volumes.ts";
+import { type Choice, type Container, isDefaultOf, Volumes } from "./volumes.ts";
 
 /** These go with Kafka's variables. Every other setting is for a node that `cairn agent` runs. */
 const COMPATIBLE: ReadonlySet<SettingName> = new Set([
@@ -42,7 +41,7 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
     .map(environmentName)
     .filter((name) => environment[name]);
   const isPlain = isOfAgent(given) && brokerVariablesIn(environment).length === 0;
-  if (mayBeAgent && (own.length > 0 || isPlain)) return planAgent(given, volumes);
+  if (mayBeAgent && (own.length > 0 || isPlain)) return { kind: "agent" };
 
   const { settings, stops, notes, logDirs } = translate(environment);
   if (command.length > 0)
@@ -52,7 +51,7 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
   for (const name of own)
     stops.push(`${name}: is a setting of \`cairn agent\`; delete it, or run that instead`);
   volumes?.checkLeftovers();
-  const isChosen = container !== null && given === path.join(container.root, OWN_VOLUME, FOLDER);
+  const isChosen = container !== null && isDefaultOf(container, given);
   const named: Choice = {
     dataDir: given,
     origin: environment["CAIRN_DATA_DIR"] ? "CAIRN_DATA_DIR" : "Cairn's default",
@@ -71,14 +70,6 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
   if (name !== undefined && name !== settings.get("node-name")?.value)
     settings.set("node-name", { value: name, origin: "as in data-dir" });
   return { kind: "kafka", settings, notes };
-}
-
-/** An agent beside a log that kafka-start keeps in another volume would look empty. */
-function planAgent(dataDir: string, volumes: Volumes | null): Plan {
-  const hidden = volumes?.logs.find(isMarked);
-  if (hidden === undefined || !isEmptyDirectory(dataDir)) return { kind: "agent" };
-  const stop = `CAIRN_DATA_DIR: Cairn's own settings start \`cairn agent\` in ${dataDir}, but the records are in ${hidden}; set it to that`;
-  return { kind: "stop", stops: [stop] };
 }
 
 function isOfAgent(dataDir: string): boolean {

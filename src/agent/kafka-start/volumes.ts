@@ -1,9 +1,10 @@
 // Chooses the volume in which a container keeps its records: the one that Kafka would have used. It
 // stops where a start would hide records, lose them with the container, or drop mounted settings.
 
-import { accessSync, constants, existsSync, readdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { isEmptyDirectory } from "../../backup/offline/new-directory.ts";
+import { isMarked } from "./mark.ts";
 
 export interface Mount {
   /** Its path in the container. */
@@ -56,7 +57,23 @@ export function parseMounts(mountinfo: string): Mount[] {
   return [...new Map(mounts.map((mount) => [mount.at, mount])).values()];
 }
 
-export function checkWritable(folder: string): void {
+/** Null outside Cairn's image. */
+export function findContainer(): Container | null {
+  if (!existsSync("/opt/cairn") || !existsSync("/proc/self/mountinfo")) return null;
+  const mounts = parseMounts(readFileSync("/proc/self/mountinfo", "utf8"));
+  // Some engines ignore the image's VOLUME, but all keep its variables.
+  const isImage =
+    mounts.some(({ at }) => at === OWN_VOLUME) ||
+    process.env["CAIRN_DATA_DIR"]?.startsWith(`${OWN_VOLUME}/`);
+  return isImage ? { root: "/", mounts, checkWritable } : null;
+}
+
+/** Whether this is the data directory that the image sets, so that nobody has chosen it. */
+export function isDefaultOf({ root }: Container, dataDir: string): boolean {
+  return dataDir === path.join(root, OWN_VOLUME, FOLDER);
+}
+
+function checkWritable(folder: string): void {
   accessSync(folder, constants.R_OK | constants.W_OK | constants.X_OK);
 }
 
@@ -75,9 +92,23 @@ export class Volumes {
     );
   }
 
-  /** The data directories that exist in the volumes. */
-  get logs(): string[] {
-    return this.#withLog.map(({ at }) => this.#real(at, FOLDER));
+  /**
+   * Why an agent must not begin a log in this empty directory; null if it may. Unlike kafka-start, it
+   * does not look for Kafka's volume.
+   */
+  whyNotNew(dataDir: string): string | null {
+    if (!isDefaultOf(this.#container, dataDir)) return null;
+    const hidden = this.#withLog.find(
+      ({ at }) => KAFKA_PLACE.test(at) || isMarked(this.#real(at, FOLDER)),
+    );
+    if (hidden !== undefined)
+      return `CAIRN_DATA_DIR: ${dataDir} is empty, and the records are in ${this.#real(hidden.at, FOLDER)}; set it to that`;
+    const isKept = this.#folders.some(
+      ({ at, isAnonymous }) => !isAnonymous && `${dataDir}/`.startsWith(`${this.#real(at)}/`),
+    );
+    const { at, isAnonymous } = this.#wanted([]);
+    if (isKept || isAnonymous) return null;
+    return `volumes: \`cairn agent\` does not use ${at}, so the records would go with the container; mount that volume at ${OWN_VOLUME}, or set CAIRN_DATA_DIR=${this.#real(at, FOLDER)}`;
   }
 
   get #withLog(): Mount[] {
