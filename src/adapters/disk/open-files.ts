@@ -36,8 +36,9 @@ export function checkNamed(file: string, { fd, isNamed }: OpenFile): void {
   if (!isNamed || fstatSync(fd).nlink > 0) return;
   throw new Error(
     `${file} was removed from the data directory while the node runs: nothing more can be stored. ` +
-      "Read what is left before you stop this node, and find out what deletes its files. Keep the " +
-      "directory; start with an empty one only if the other members have a majority without this one",
+      `Before you stop this node, bring the file back with \`cp /proc/${process.pid}/fd/${fd} DATA-DIR/${file}\` ` +
+      "(on Linux), and find out what deletes its files. Keep the directory; start with an empty one " +
+      "only if the other members have a majority without this one",
   );
 }
 

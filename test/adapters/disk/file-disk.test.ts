@@ -57,6 +57,18 @@ describe("a file disk", () => {
     expect(disk.openFiles).toBeLessThanOrEqual(3);
   });
 
+  test.runIf(process.platform === "linux")(
+    "says how to bring back a file that was deleted while it was open",
+    async () => {
+      await desk.done({ kind: "create", file: "a" });
+      await desk.write("a", 0, Uint8Array.of(1, 2));
+      rmSync(join(directory, "a"));
+      const result = JSON.stringify(await desk.perform({ kind: "sync", file: "a" }));
+      const [, source = ""] = /`cp (\S+) DATA-DIR\/a`/.exec(result) ?? [];
+      expect([...readFileSync(source)]).toEqual([1, 2]);
+    },
+  );
+
   test("waits while the system is short of memory or descriptors, and reports it", async () => {
     const reported: string[] = [];
     const index = new FileIndex();
