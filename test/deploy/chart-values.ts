@@ -26,7 +26,12 @@ export const VARIANTS: Readonly<Record<string, object>> = {
     ...STORES,
     backups: { ...STORES.backups, reloadCredentials: false },
     replicas: 1,
-    restore: { from: "s3://backups/old", until: "2026-01-31T12:00:00Z", allowMissing: true },
+    restore: {
+      from: "s3://backups/old",
+      production: true,
+      until: "2026-01-31T12:00:00Z",
+      allowMissing: true,
+    },
     gossip: { encrypt: false },
     certificates: { source: "secret", secretName: "3" },
   },
