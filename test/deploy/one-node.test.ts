@@ -100,7 +100,11 @@ test("one node survives damage and the loss of its disk, and grows to three unde
     copy(n1, `${name}.tar`, machine);
     await on(machine, start);
   }
-  await on(n1, join, "cairn admin transfer n2");
+  // A node that waits to be added must not advise a restore.
+  const logOfN2 = () => on(n2, "docker compose logs");
+  await expect.poll(logOfN2, { timeout: 150_000, interval: 3000 }).toContain("not-a-member");
+  await on(n1, join);
+  expect(await logOfN2()).not.toContain("no member of it answers");
   await says("cairn doctor", "no faults");
   other.run("kill $(< clients.pid)");
   await clients.says(/all were consumed/);
