@@ -1,6 +1,6 @@
 // Kafka's APIs for ACLs and SCRAM users, and the operations that the other APIs need from those rules.
 
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { bindingOf } from "../../../src/api/kafka/broker/admin/acls.ts";
 import { HANDLERS } from "../../../src/api/kafka/broker/handlers.ts";
 import {
@@ -175,3 +175,18 @@ test("each user is changed as a whole, or refused with Kafka's code", async () =
   await ask(AlterUserScramCredentials, { deletions: [set("bob")] });
   expect(await users()).toHaveLength(1);
 });
+
+test.each([
+  [DescribeAcls, ALL],
+  [DescribeUserScramCredentials, { users: null }],
+] as const)(
+  "a member that may have missed `access enable` lists no rights: %#",
+  async (api, request) => {
+    const { ask, service } = await startWorld();
+    vi.spyOn(service.node, "ask").mockResolvedValue({
+      kind: "fault",
+      fault: { code: "disk-full" },
+    } as never);
+    await expect(ask(api, request)).rejects.toThrow(/leader/);
+  },
+);

@@ -53,11 +53,9 @@ export function ifEnabled<Request, Response>(
   ifDisabled: (call: Call) => Result | null = () => DISABLED,
 ): Right<Request, Response> {
   return async (request, call, handle) => {
+    const cluster = await currentCluster(call);
+    if (cluster instanceof Disconnect) return cluster;
     const { lease } = call.service.rights;
-    if (lease.views !== null || !lease.isSure) {
-      const cluster = await currentCluster(call);
-      if (cluster instanceof Disconnect) return cluster;
-    }
     const denied = lease.views === null ? ifDisabled(call) : denialOfCluster(call, need);
     return denied === null ? handle(request, call) : refuse(request, denied);
   };
