@@ -318,9 +318,8 @@ export class Bootstrap implements Duty {
 
   #reportBackup({ founding, place }: BackupFinding): void {
     if (founding === null || this.#reported === founding) return;
-    // That cluster is alive, and has not added this node yet.
-    if (this.#links.greetings.some(({ clusterInfo }) => clusterInfo?.founding?.id === founding))
-      return;
+    // That cluster, or one that was restored from it, has not added this node yet.
+    if (this.#links.greetings.some(({ clusterInfo }) => clusterInfo?.hasLog === true)) return;
     this.#reported = founding;
     this.#output.notice("error", "not-founding", {
       cluster: founding,
