@@ -29,6 +29,8 @@ import { describeRefusal } from "../../core/node/node-status.ts";
 import type { Disk } from "../../core/ports/disk.ts";
 import { keptFromIn, startOffsetIn } from "../../core/state/checkpoint.ts";
 import { packPolicyIn } from "../../core/state/pack-policy.ts";
+import { PRODUCERS_MAX } from "../../core/state/producers.ts";
+import { keptFromAfter } from "../../core/state/replay.ts";
 import { finish, type Procedure } from "./procedure.ts";
 
 const MIB = 1024 * 1024;
@@ -41,7 +43,14 @@ export function optionsWith(identity: Identity, codecs: Codecs): LogOptions {
   const segmentBytesMax = 64 * MIB;
   const indexEntriesMax = segmentBytesMax / 1024;
   const sizes = { segmentBytesMax, indexEntriesMax, preallocateBytes: MIB, cacheBytesMax: MIB };
-  return { identity, ...sizes, codecs, startOffsetIn, keptFromIn };
+  return {
+    identity,
+    ...sizes,
+    codecs,
+    startOffsetIn,
+    keptFromIn,
+    keptFromAfter: (left) => keptFromAfter(PRODUCERS_MAX, left),
+  };
 }
 
 /** What is wrong with the directory or its disk, as text for people. */

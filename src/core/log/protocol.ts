@@ -89,6 +89,11 @@ export interface LogOptions {
    * sends `keptFrom` with trims must give this, too.
    */
   readonly keptFromIn?: (state: FrozenBytes) => LogIndex | null;
+  /**
+   * The same after the entries that follow the checkpoint. The checkpoint that allowed the removal of
+   * a segment may be damaged, and then only those entries show the trim.
+   */
+  readonly keptFromAfter?: (left: IncompleteLog) => LogIndex | null;
   /** Returns where each partition begins, from a checkpoint's state. Absent: all records are kept. */
   readonly startsIn?: (state: FrozenBytes) => StartOf;
   /** Compresses and decompresses packs. A directory that may have packs needs it. */

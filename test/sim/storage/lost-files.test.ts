@@ -128,6 +128,30 @@ test.each(["index", "seal", "catalogue", "checkpoint"] as const)(
   },
 );
 
+test.each(["delete", "halve"] as const)(
+  "a single node starts without the checkpoint of a trim (%s)",
+  (how) => {
+    const topic = { client: 0, topic: 0 };
+    const plan = planOf({
+      format: 1,
+      seed: "the checkpoint of a trim",
+      nodes: 1,
+      options: { segmentBytesMax: 8192, preallocateBytes: 0 },
+      operations: [
+        { kind: "create-topic", ...topic, atMs: 600 },
+        { kind: "topic-append", ...topic, partition: 0, atMs: 700, times: 20, bytes: 600 },
+        { kind: "topic-trim", ...topic, partition: 0, keep: 3, atMs: 2000 },
+      ],
+      mishaps: [{ ...loss, node: 0, file: "checkpoint", how }],
+      healAtMs: 5000,
+    });
+    const notices: string[] = [];
+    const report = runPlan(plan, [{ noticed: (_, { what }) => void notices.push(what) }]);
+    expect(notices).not.toContain("log-refused");
+    expect(report.violation).toBeNull();
+  },
+);
+
 test("a node without its hard state does not start, and the others continue", () => {
   const { report, notices } = run([{ ...loss, file: "hard-state" }]);
   expect(notices).toContain("n1 log-refused");

@@ -29,6 +29,7 @@ import { decodeManifest } from "../../../core/log/format/manifest.ts";
 import type { Identity, IncompleteLog, LogOpened } from "../../../core/log/protocol.ts";
 import { jointOutcome } from "../../../core/raft/quorum.ts";
 import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
+import { replay } from "../../../core/state/replay.ts";
 import { State } from "../../../core/state/state.ts";
 import type { Topic } from "../../../core/state/topic.ts";
 import { framesOf } from "../archived-frames.ts";
@@ -112,14 +113,10 @@ async function surveyAs(
   try {
     const options = { ...offlineOptions(identity), mayRepair, mayRepairOnline: () => true };
     const { log, opened } = await OfflineLog.open(disk, options);
-    const { checkpoint, tail, end, hardState } = opened;
-    const state =
-      checkpoint === null
-        ? State.empty(PRODUCERS_MAX)
-        : State.restore(PRODUCERS_MAX, checkpoint.at, checkpoint.state);
+    const { end, hardState } = opened;
+    const state = replay(PRODUCERS_MAX, opened);
     if (state === null)
       throw new Error("its checkpoint is of a version that this build cannot read");
-    for (const head of tail) state.append(head);
     state.commit(end.index, () => undefined);
     const { startOffset } = state;
     const membership = (await membershipAfter(directory, end.index)) ?? state.membership;

@@ -41,9 +41,9 @@ import {
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
 } from "../format/segment-header.ts";
-import type { Identity, LogOptions } from "../protocol.ts";
+import type { Identity, IncompleteLog, LogOptions } from "../protocol.ts";
 import { CORRUPT_ENTRIES_MAX, type CorruptEntry } from "../repair/corrupt-entries.ts";
-import { knownTrim, mayDrop, NO_TOPICS, type Trimmed } from "../retention/trimmed.ts";
+import { advanced, knownTrim, mayDrop, NO_TOPICS, type Trimmed } from "../retention/trimmed.ts";
 import { Segment } from "../segment.ts";
 import { createIndex, ifRoomForIndex, mapIndex, writeIndex } from "../segment-files.ts";
 import { TermRuns } from "../term-runs.ts";
@@ -290,20 +290,18 @@ function* findMissing(
   const mayRepair = options.mayRepair?.(left) === true;
   // COMPAT 0.1a: it removed files on a full disk before a checkpoint knew of the trim.
   if (mayRepair && state.founding !== null) return damage;
-  const unproven = missingBefore(facts, before, latestTrim(tail, known));
+  const unproven = missingBefore(facts, before, latestTrim(options, left, known));
   if (unproven === null || mayRepair) return unproven;
   throw new Refused({ kind: "damaged", damage: unproven });
 }
 
-/**
- * Adds the trims in `tail` to what is known. They only show what is trimmed of the default topic,
- * not which entries the other topics still need.
- */
-function latestTrim(tail: readonly EntryHead[], known: Trimmed): Trimmed {
-  const trims = tail.map(({ control }) => {
+/** Adds the trims after the checkpoint to what is known. */
+function latestTrim(options: LogOptions, left: IncompleteLog, known: Trimmed): Trimmed {
+  const trims = left.tail.map(({ control }) => {
     return control?.kind === "trim" && control.partition === undefined ? control.startOffset : 0;
   });
-  return { ...known, offset: Math.max(known.offset, ...trims) as Offset };
+  const offset = trims.reduce((one: number, other) => Math.max(one, other), 0) as Offset;
+  return advanced(known, { offset, keptFrom: options.keptFromAfter?.(left) ?? NO_TOPICS });
 }
 
 function checkBase(start: LogPoint, entry: EntryHead): void {

@@ -7,16 +7,12 @@ import type { MemberId } from "../../base/ids.ts";
 import { type Membership, memberId } from "../../entries/cluster-members.ts";
 import type { IncompleteLog } from "../../log/protocol.ts";
 import { majorityOf } from "../../raft/quorum.ts";
-import { State } from "../../state/state.ts";
+import { replay } from "../../state/replay.ts";
 
 export function mayRepair(producersMax: number, left: IncompleteLog): boolean {
-  const { identity, checkpoint, tail, lacks } = left;
-  const state =
-    checkpoint === null
-      ? State.empty(producersMax)
-      : State.restore(producersMax, checkpoint.at, checkpoint.state);
+  const { identity, lacks } = left;
+  const state = replay(producersMax, left);
   if (state === null) return false;
-  for (const head of tail) state.append(head);
   const self = memberId(identity.nodeName, identity.instanceId);
   return (lacks === "end" ? isDispensable : hasOtherVoters)(state.membership, self);
 }

@@ -5,6 +5,7 @@ import { STEP_WORK } from "../../log/pace.ts";
 import type { LogOptions } from "../../log/protocol.ts";
 import { DISK_TIMEOUT_FACTOR } from "../../raft/disk-health.ts";
 import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
+import { keptFromAfter } from "../../state/replay.ts";
 import { startsIn } from "../../state/starts.ts";
 import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
 import type { NodeOptions } from "../protocol.ts";
@@ -47,6 +48,7 @@ export function logOptionsOf(
     mayRepair: (left) => mayRepair(options.producersMax, left),
     startOffsetIn,
     keptFromIn,
+    keptFromAfter: (left) => keptFromAfter(options.producersMax, left),
     startsIn,
     ...own,
   };
