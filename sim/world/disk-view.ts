@@ -15,8 +15,12 @@ export interface DiskView {
   readonly hasForeignBytes?: boolean;
   /** A read has returned a wrong byte since the node last started. */
   readonly hasMisread: boolean;
-  /** Injected errors and wrong reads. A missing file or a lack of space is none. */
-  readonly errors?: { readonly metEver: number };
+  readonly errors?: {
+    /** Injected errors and wrong reads. A missing file or a lack of space is none. */
+    readonly metEver: number;
+    /** Wrong reads since the node last started. */
+    readonly misread: number;
+  };
   /** Operations have been submitted and are not complete. */
   readonly isBusy: boolean;
   /** The disk is small, or other programs have filled it. */

@@ -32,7 +32,7 @@ import { entriesIn } from "../../sim/cluster/node-files.ts";
 import type { Computer } from "../../sim/observe/observer.ts";
 import { WALL_AT_START_MS } from "../../sim/world/sim-clock.ts";
 import { ERROR } from "../../src/api/kafka/protocol/error-codes.ts";
-import { ListOffsets } from "../../src/api/kafka/protocol/record-apis.ts";
+import { Fetch, ListOffsets } from "../../src/api/kafka/protocol/record-apis.ts";
 import { CreateTopics } from "../../src/api/kafka/protocol/topic-apis.ts";
 import { concat } from "../../src/core/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type WallMs } from "../../src/core/base/ids.ts";
@@ -205,6 +205,27 @@ mustFail((truth) => new KafkaResponses(truth), {
     listOffsets(r, { errorCode: ERROR.unknownTopicOrPartition });
   },
 });
+
+// Only a single node reports damage to a consumer, and not after one wrong read.
+for (const [members, misread] of [
+  [1, 1],
+  [3, 2],
+])
+  mustFail((truth) => new KafkaResponses(truth), {
+    "refusal-true": (r) => {
+      const fetch = (length, count) => {
+        r.turn({ membership: { members: Array.from({ length }) } });
+        r.set(r.leader.disk, { errors: { misread: count } });
+        const partitions = [{ partitionIndex: 0, errorCode: ERROR.corruptMessage }];
+        const asked = { api: Fetch, version: 12, request: { topics: [] } };
+        const responses = [{ topic: r.topic, partitions }];
+        r.event("kafkaAsked", asked).event("kafkaAnswered", asked, { responses });
+      };
+      fetch(1, 2);
+      expect(r.found).toEqual([]);
+      fetch(members, misread);
+    },
+  });
 
 mustFail(() => new OpenRequests(), {
   "answered-once": (r) => r.asks(REMOVAL).answers(DONE).answers(DONE),

@@ -3,6 +3,7 @@
 // when the response left. So neither a deposed leader nor a new one may answer from an older state.
 
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
+import { Fetch } from "../../../src/api/kafka/protocol/record-apis.ts";
 import type { Api } from "../../../src/api/kafka/protocol/schema.ts";
 import type { Computer, KafkaRequest } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
@@ -54,6 +55,7 @@ export class KafkaResponses extends Checker {
     for (const claim of RULES.get(api)?.(request, response, circumstances) ?? []) {
       // Groups may expire by a log time that was set back later.
       if (RETRIES.has(claim.code) || (hasSetBack && claim.group !== undefined)) continue;
+      if (api === Fetch && claim.code === ERROR.corruptMessage && mayReportDamage(node)) continue;
       const from = claim.isLocal && claim.code === ERROR.none ? arrival.own : arrival.all;
       if (this.#holds(claim, from, to)) continue;
       const result = claim.code === ERROR.none ? "success" : (NAMES.get(claim.code) ?? claim.code);
@@ -73,6 +75,13 @@ export class KafkaResponses extends Checker {
       if (isTrue?.(new LogView(this.#truth, this.#led, index, from), claim)) return true;
     return false;
   }
+}
+
+/** Consumers throw on this error, so it needs a node without peers, and more than one wrong read. */
+function mayReportDamage({ raft, disk }: Computer): boolean {
+  return (
+    raft?.membership.members.length === 1 && (disk.isDamaged || (disk.errors?.misread ?? 0) > 1)
+  );
 }
 
 /** Without bytes, and without the empty fields that other versions use. */

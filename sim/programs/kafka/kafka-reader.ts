@@ -112,7 +112,8 @@ export class KafkaReader {
       const next = this.#next[partition] ?? 0;
       if (errorCode === ERROR.none) this.#read(partition, records ?? EMPTY_BYTES);
       else if (RETRIED.includes(errorCode)) this.#client.disconnect();
-      else {
+      // KafkaResponses checks whether the node's disk explains a report of damage.
+      else if (errorCode !== ERROR.corruptMessage) {
         const start = await offsetAt(socket, this.#topic, partition, EARLIEST);
         if (errorCode !== ERROR.offsetOutOfRange || (start !== null && start <= next)) {
           const first = `Fetch refused offset ${next} of ${this.#topic}/${partition} with error ${errorCode}`;

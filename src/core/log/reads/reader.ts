@@ -215,14 +215,14 @@ export class LogReader {
 
   /**
    * Runs `work` to its end. It begins again if the log changes while it waits for the disk, if it
-   * returns null, and after a wrong index was rebuilt, which is tried once for each segment. With
-   * `turns`, it reads a large entry only while no other read does.
+   * returns null, and once for each segment whose store and index disagree. With `turns`, it reads
+   * a large entry only while no other read does.
    */
   *#persistently<Result>(
     work: () => Flow<Result | null>,
     turns: Mutex | null = null,
   ): Flow<Result | Failed> {
-    for (const rebuilt: Segment[] = []; ; ) {
+    for (const retried: Segment[] = []; ; ) {
       const changes = this.#changes;
       const { generation } = this.#indexes;
       try {
@@ -246,11 +246,11 @@ export class LogReader {
         const { segment } = thrown;
         const isCurrent = () => changes === this.#changes && this.#parts.segments.has(segment);
         const fault = segment.isReleased
-          ? yield* this.#rebuild(thrown, rebuilt.includes(segment), generation)
-          : yield* this.#searchRecent(thrown, isCurrent);
+          ? yield* this.#rebuild(thrown, retried.includes(segment), generation)
+          : yield* this.#searchRecent(thrown, retried.includes(segment), isCurrent);
         if (!isCurrent()) continue;
         if (fault !== null) return { kind: "failed", fault };
-        rebuilt.push(segment);
+        retried.push(segment);
       }
     }
   }
@@ -258,14 +258,20 @@ export class LogReader {
   /**
    * The index of a recent segment is in memory, so its store is wrong or was misread. The repair
    * cannot wait until the segment ends: a follower may need the entry from this leader.
+   * Without peers it returns null the first time: clients give up on `damaged`, so read again.
    */
-  *#searchRecent(mismatch: IndexMismatch, isCurrent: () => boolean): Flow<Fault> {
+  *#searchRecent(
+    mismatch: IndexMismatch,
+    hasRetried: boolean,
+    isCurrent: () => boolean,
+  ): Flow<Fault | null> {
     const { options, corruptEntries, bounds, reports } = this.#parts;
     const { segment, position, what } = mismatch;
     const damage = { file: segment.store, position, what };
     const fault: Fault = { code: "damaged", ...damage };
     const last = Math.min(segment.lastIndex, bounds.durableIndex) as LogIndex;
-    if (options.mayRepairOnline?.() !== true || last < segment.baseIndex) return fault;
+    if (options.mayRepairOnline?.() !== true) return hasRetried ? fault : null;
+    if (last < segment.baseIndex) return fault;
     if (corruptEntries.isBeingSearched(segment)) return MISSING.fault;
     try {
       if (!(yield* corruptEntries.searchRecent(segment, last, options.identity, isCurrent)))

@@ -169,6 +169,19 @@ describe("a byte that is read wrong once", () => {
     },
   );
 
+  test("while a client reads is no damage for a node without peers, unless it repeats", () => {
+    for (let position = groupAt; position < end; position += 5) {
+      const disk = new MisreadingDisk(image, STORE, position, Number.POSITIVE_INFINITY);
+      const opened = new LogDriver(disk, { ...OPTIONS, cacheBytesMax: 0 }).open();
+      disk.left = 1;
+      expect(opened.allEntries()).toEqual(all);
+    }
+    const disk = new MisreadingDisk(image, STORE, groupAt + 1, Number.POSITIVE_INFINITY);
+    const opened = new LogDriver(disk, { ...OPTIONS, cacheBytesMax: 0 }).open();
+    Object.assign(disk, { left: 1, times: 2 });
+    expect(() => opened.allEntries()).toThrow(/damaged/);
+  });
+
   test("in the manifest is refused, and correct the next time", () => {
     expect(openMisreading("manifest", 40, 1)).toBe("refused");
   });
