@@ -801,6 +801,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(library.faults).toContain("outcome-unknown");
     expect(counts.unknown).toBeGreaterThan(0);
   },
+  "first-batch-waits-at-a-removed-leader": ({ library }) => {
+    expect(library.faults).toContain("overloaded");
+  },
   "kafka-tools-ask-old-and-new-leaders": ({ library }, { counts }) => {
     expect(counts.leaders).toBeGreaterThan(3);
     expect(library.faults).toContain("not-leader");

@@ -216,7 +216,9 @@ export class Appends {
     const { resumeDelayMs = RESUME_DELAY_MS } = this.#options;
     if (now - this.#clocks.leadershipChangedAt >= resumeDelayMs * 1000) return false;
     const { state } = this.#replica;
-    return state.membership.members.length > 1 && !state.knowsProducerOf(draft);
+    // The old leader may have removed itself.
+    const { members, leftToOperator } = state.membership;
+    return (members.length > 1 || leftToOperator !== undefined) && !state.knowsProducerOf(draft);
   }
 
   /** Only an entry that makes room may overtake those that wait. */
