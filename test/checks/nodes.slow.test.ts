@@ -210,10 +210,10 @@ mustFail((truth) => new KafkaResponses(truth), {
 for (const [members, misread] of [
   [1, 1],
   [3, 2],
-])
+] as const)
   mustFail((truth) => new KafkaResponses(truth), {
     "refusal-true": (r) => {
-      const fetch = (length, count) => {
+      const fetch = (length: number, count: number) => {
         r.turn({ membership: { members: Array.from({ length }) } });
         r.set(r.leader.disk, { errors: { misread: count } });
         const partitions = [{ partitionIndex: 0, errorCode: ERROR.corruptMessage }];
