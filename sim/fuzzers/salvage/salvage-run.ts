@@ -59,6 +59,7 @@ export class SalvageRun {
     this.#findUnanswered(frames);
     const { image: after, story } = new Damage(prng, before, frames, this.#reached);
     try {
+      checkUndamaged(before);
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
     } catch (error) {
       const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
@@ -132,4 +133,10 @@ export class SalvageRun {
     if (doubtIndex < tornIndex) this.#reached.add("an entry after the checkpoint is lost");
     if (tornIndex < Infinity) this.#reached.add("the end looks torn");
   }
+}
+
+function checkUndamaged(image: DiskImage): void {
+  const plan = planFor(image, null);
+  const files = typeof plan === "string" ? [] : plan.damagedFiles;
+  demand(files.length === 0, "a log without damage is not replaced", files.join(", "));
 }

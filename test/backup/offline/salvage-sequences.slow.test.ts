@@ -109,6 +109,27 @@ test("a damaged checkpoint that only backups need counts as damage", () => {
   new SoleNode(new Prng("again"), OPTIONS, salvaged(damaged, 1, node.now), node.now).backUp();
 });
 
+test("a trimmed log that starts within its oldest segment has no damage", () => {
+  const options = { ...OPTIONS, cleanAfter: millis(60_000) };
+  const node = new SoleNode(new Prng("node"), options);
+  for (let left = 40; left > 0; left--) node.get("appended", appendOf(batchOf(node, "trimmed")));
+  const again = new SoleNode(new Prng("again"), options, node.stop("clean"), node.now);
+  again.get("appended", appendOf(batchOf(again, "kept")));
+  control(again, { kind: "trim", startOffset: 40 as Offset });
+  again.wait(millis(1000));
+  const image = again.stop("clean");
+  const oldest = (suffix: string) =>
+    [...image.keys()].filter((name) => name.endsWith(suffix)).sort()[0] ?? "";
+  expect(Number.parseInt(oldest(".checkpoint"), 10)).toBeGreaterThanOrEqual(
+    Number.parseInt(oldest(".store"), 10),
+  );
+  expect(planFor(image, null)).toMatchObject({ damagedFiles: [] });
+
+  const damaged = new Map(image);
+  damaged.delete(oldest(".checkpoint"));
+  expect(planFor(damaged, null)).toMatchObject({ damagedFiles: [expect.any(String)], gaps: [] });
+});
+
 test("a directory whose files are half moved is not recovered into another one", async () => {
   const folder = fs.mkdtempSync(path.join(tmpdir(), "cairn-half-moved-"));
   onTestFinished(() => fs.rmSync(folder, { recursive: true }));

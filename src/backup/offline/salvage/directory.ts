@@ -15,6 +15,14 @@ import {
   type SegmentHeader,
 } from "../../../core/log/format/segment-header.ts";
 import { Refused } from "../../../core/log/recovery/refusal.ts";
+import {
+  advanced,
+  mayDrop,
+  NO_TOPICS,
+  notedIn,
+  type Trimmed,
+} from "../../../core/log/retention/trimmed.ts";
+import type { State } from "../../../core/state/state.ts";
 import type { Procedure } from "../procedure.ts";
 
 /** The files of a stopped node. */
@@ -38,6 +46,8 @@ export interface Directory {
   readonly stoppedAt: LogIndex | null;
   /** Entries up to here were durable, according to the small files. */
   readonly durableIndex: number;
+  /** A trim that the hard state records, because the disk was full. */
+  readonly notedTrim: Trimmed;
   /** Null if there is no archive, or both copies of its manifest are lost. */
   readonly archive: Stored | null;
   /** The first indexes of the segments after the archive, ascending. */
@@ -74,6 +84,7 @@ export function* readDirectory(files: DamagedFiles): Procedure<Directory | null>
     term: state?.hardState.term ?? 0,
     stoppedAt,
     durableIndex,
+    notedTrim: notedIn(state ?? {}),
     archive,
     bases: stores.filter((base) => base > (archive?.end.index ?? 0)),
     checkpoint: yield* newestCheckpoint(files, checkpoints),
@@ -82,18 +93,22 @@ export function* readDirectory(files: DamagedFiles): Procedure<Directory | null>
 
 /**
  * Without an archive, a trimmed log needs the checkpoint at its start for backups, although it opens
- * without it. Returns that file if it is lost.
+ * without it. Returns that file if it is lost. `state` is that of the log's end.
  */
-export function* lostStart({ files, archive, bases, stoppedAt }: Directory): Procedure<string[]> {
-  const fileBefore = (base: number): string => names.checkpointFile((base - 1) as LogIndex);
-  const [first = 1] = bases;
-  if (first === 1 || (archive?.files.length ?? 0) > 0) return [];
-  const file = fileBefore(first);
-  if (files.sizes.has(file)) return decodeCheckpoint(yield* readWhole(files, file)) ? [] : [file];
-  // A crash may have interrupted the deletion of the segments before a later start.
-  const mayStartLater =
-    stoppedAt === null && bases.some((base) => files.sizes.has(fileBefore(base)));
-  return mayStartLater || archive !== null ? [] : [file];
+export function* lostStart(directory: Directory, state: State): Procedure<string[]> {
+  const { files, archive, bases, notedTrim } = directory;
+  const before = ((bases[0] ?? 1) - 1) as LogIndex;
+  if (before === 0 || (archive?.files.length ?? 0) > 0) return [];
+  const missing = archive === null ? [names.checkpointFile(before)] : [];
+  const file = [...files.sizes.keys()].find(
+    (name) => (names.indexOfCheckpoint(name) ?? 0) >= before,
+  );
+  if (file === undefined) return missing;
+  const start = decodeCheckpoint(yield* readWhole(files, file));
+  if (start === null) return [file];
+  // The log may start at a later checkpoint, if everything before that one is trimmed.
+  const logged = { offset: state.startOffset, keptFrom: state.topics.keptFrom ?? NO_TOPICS };
+  return start.at.index === before || mayDrop(advanced(logged, notedTrim), start.at) ? [] : missing;
 }
 
 /** No bytes if the file is missing. */

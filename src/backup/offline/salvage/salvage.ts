@@ -113,7 +113,7 @@ export function* planSalvage(
     self,
     state: final,
     base,
-    damagedFiles: [...walk.damagedFiles, ...(yield* lostStart(directory))],
+    damagedFiles: [...walk.damagedFiles, ...(yield* lostStart(directory, state))],
     gaps: lost,
     hidden: [...replay.hidden, ...aborts.hidden],
     notes: [...replay.notes],
