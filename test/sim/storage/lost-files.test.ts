@@ -148,6 +148,7 @@ test.each(["delete", "halve"] as const)(
     const notices: string[] = [];
     const report = runPlan(plan, [{ noticed: (_, { what }) => void notices.push(what) }]);
     expect(notices).not.toContain("log-refused");
+    expect(notices.includes("checkpoint-skipped")).toBe(how === "halve");
     expect(report.violation).toBeNull();
   },
 );

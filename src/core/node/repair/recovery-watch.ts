@@ -6,6 +6,8 @@ import { describeLoss, describeMissing, LACKS_START, RECOVERING } from "../node-
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 
+const SKIPPED = "this checkpoint cannot be read, so the log was replayed from an earlier point";
+
 export class RecoveryWatch implements Duty {
   readonly #replica: Replica;
   readonly #output: OutputDraft;
@@ -44,6 +46,8 @@ export class RecoveryWatch implements Duty {
 
   #reportOpened(opened: LogOpened): void {
     const { hardState, lost, missing } = opened;
+    for (const { file } of opened.skipped)
+      this.#output.notice("warn", "checkpoint-skipped", { file, why: SKIPPED });
     if (missing !== null) {
       const facts = { from: missing.index, why: describeMissing(missing) };
       this.#output.notice("error", "log-lacks-start", facts);
