@@ -165,6 +165,12 @@ describe("volumes", () => {
     expect(outcomeOf({ volumes, env })).toContain(`data-dir=${at}/cairn (the volume at ${at})`);
   });
 
+  test("with a directory of the user's, Kafka's is reported as unused", () => {
+    const env = { KAFKA_LOG_DIRS: "/disk/logs" };
+    expect(outcomeOf({ env, dataDir: "/own" })).toMatch(/log\.dirs .* the records are in \/own/);
+    expect(outcomeOf({ env, volumes: ["/disk"] })).not.toContain("log.dirs");
+  });
+
   test("a log stays where it is, and keeps its node's name", () => {
     const outcome = outcomeOf({ volumes: ["/kafka", "/disk"], logs: { "/disk": "kafka" } });
     expect(outcome).toContain("data-dir=/disk/cairn");

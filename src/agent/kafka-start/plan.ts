@@ -66,6 +66,8 @@ export function planStart({ environment, container, command, mayBeAgent }: Start
   if (stops.length > 0) return { kind: "stop", stops };
 
   settings.set("data-dir", { value: dataDir, origin });
+  if (logDirs.length > 0 && !isChosen)
+    notes.push(`Kafka's log.dirs only selects a container's volume; the records are in ${dataDir}`);
   const name = identityOfLog(dataDir)?.nodeName;
   if (name !== undefined && name !== settings.get("node-name")?.value)
     settings.set("node-name", { value: name, origin: "as in data-dir" });
