@@ -59,13 +59,14 @@ describe.skipIf(!hasMachines)("one node", () => {
         .start(line)
         .says(/"msg":"serving"/);
     }
-    const [second = "", third = ""] = add.trim().split("\n");
+    const [second = "", third = "", transfer = ""] = add.trim().split("\n");
     on("n1").run(second);
     on("n1").run("pkill -TERM -x node");
     await agent.ended;
     agent = on("n1").start(split(blocksOf("Run one node")[0]).agents[0] ?? "");
     await agent.says(/"msg":"serving"/);
     on("n1").run(third);
+    expect(on("n1").run(transfer)).toContain("n2");
     for (const address of ["10.0.0.1", "10.0.0.2", "10.0.0.3"]) expect(read(address)).toBe(records);
   });
 });
