@@ -400,10 +400,14 @@ class LongPoll {
     this.#short = [];
   }
 
-  /** Clients retry a storage error in silence, which helps only if another broker can serve them. */
+  /**
+   * Clients retry a storage error in silence, which helps only if another broker can serve them, or
+   * the object store may recover. An object also counts as damaged while its folder is not mounted.
+   */
   #failWith(reading: Reading, fault: Fault): void {
     const errorCode = errorOf("read", fault);
-    const isLost = fault.code === "damaged" && this.#call.service.status()?.members.length === 1;
+    const isAlone = this.#call.service.status()?.members.length === 1;
+    const isLost = fault.code === "damaged" && isAlone && !isOffloaded(reading);
     if (isLost || (errorCode === ERROR.kafkaStorageError && isOffloaded(reading))) {
       this.#hasUnreadable = true;
       reading.found = isLost ? ERROR.corruptMessage : errorCode;
