@@ -22,7 +22,7 @@ import { LedTerms } from "../../sim/checks/raft/led-terms.ts";
 import { Limits } from "../../sim/checks/raft/limits.ts";
 import { WireCopies } from "../../sim/checks/raft/wire-copies.ts";
 import { RecordTimes } from "../../sim/checks/retention/record-times.ts";
-import { RetentionWatch } from "../../sim/checks/retention/retention.ts";
+import { clockErrorMs, RetentionWatch } from "../../sim/checks/retention/retention.ts";
 import { StoredObjects } from "../../sim/checks/retention/stored-objects.ts";
 import { Trims } from "../../sim/checks/retention/trims.ts";
 import { CountingMachines } from "../../sim/checks/state/counting-machine.ts";
@@ -352,6 +352,31 @@ for (const [ledMs, hasHeardAll] of [
       trimAfter(10_000, [r.follower]);
       expect(r.found).toEqual([]);
       trimAfter(ledMs, hasHeardAll ? r.stage.nodes : [r.follower]);
+    },
+  });
+
+// Delayed replies excuse an early trim only beside a wrong clock, and only by their delay.
+for (const [byMs, earlyMs] of [
+  [0, 100],
+  [-600_000, 400],
+] as const)
+  mustFail(() => new RetentionWatch(0), {
+    "retention-in-time": (r) => {
+      r.set(r.leader.host, { status: () => ({ startOffset: 1 }) });
+      const trimEarly = (stepMs: number, ms: number) => {
+        const step = { kind: "wall-step", node: r.leader.place, byMs: stepMs };
+        const mishaps = [step, { kind: "rule", message: "append-reply", afterMs: 300 }];
+        const errorMs = clockErrorMs({ ...r.stage.plan, mishaps } as never);
+        const first = r.stage.history.calls.find(
+          ({ question, facts }) =>
+            question.kind === "append" && facts?.kind === "appended" && facts.offset === 0,
+        );
+        r.watch(new RetentionWatch((r.stage.now - (first?.start ?? 0)) / 1000 + ms - errorMs));
+        r.event("raftChanged", r.leader.raft).event("atEnd");
+      };
+      trimEarly(-600_000, 200);
+      expect(r.found).toEqual([]);
+      trimEarly(byMs, earlyMs);
     },
   });
 

@@ -103,7 +103,17 @@ export function clockErrorMs(plan: Plan): number {
     if (each.kind === "frozen-wall") return each.forMs;
     return each.kind === "wall-step" && Math.abs(each.byMs) <= TOLERANCE_MS ? each.byMs : 0;
   });
-  return 2 * [drifted, ...wallAheadMs, ...steps].reduce((sum, error) => sum + Math.abs(error), 0);
+  const errors = [drifted, ...wallAheadMs, ...steps];
+  return 2 * errors.reduce((sum, error) => sum + Math.abs(error), 0) + reportedClockLagMs(plan);
+}
+
+/** A leader whose own clock is wrong takes the time from the voters' replies, which may be delayed. */
+function reportedClockLagMs(plan: Plan): number {
+  if (wrongClocksMax(plan) === 0) return 0;
+  const delays = plan.mishaps.map((each) => {
+    return each.kind === "rule" && each.message === "append-reply" ? each.afterMs : 0;
+  });
+  return Math.min(DRIFT_MS_MAX, Math.max(0, ...delays));
 }
 
 export class RetentionWatch extends Checker {
