@@ -94,7 +94,11 @@ function judgeOrder(story: Story, service: Service): void {
 /** Six crashes find the record, after the one that began the trouble. Each delay costs one more. */
 function judgeKills({ stable, event }: Story, { kills }: Service): void {
   const uncounted = event === "deploy-and-go-back" ? 2 : 1;
-  expect(kills, "crashes").toBeLessThanOrEqual(uncounted + 6 + stable.retryDelaysMs.length);
+  const delays = stable.retryDelaysMs.length;
+  // In key order, a crash just after the record's move leaves a second copy. Another suspect may
+  // have replaced its mark by then, so that it takes two more deaths.
+  const again = event === "crash-after-append" && stable.order === "key" ? 2 + delays : 0;
+  expect(kills, "crashes").toBeLessThanOrEqual(uncounted + 6 + delays + again);
 }
 
 /** How long the last process took for the healthy records. */
