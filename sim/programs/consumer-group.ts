@@ -116,6 +116,8 @@ export class ConsumerGroup {
     });
     let [isRefused, isUnreadable] = [false, false];
     let isFirst = true;
+    // The library leaves before it reports a refusal, and another member may work meanwhile.
+    const wasUnused = this.#ends.length === 0;
     // The library treats programs differently that never look at `lost`.
     const watchesLost = prng.chance(3, 4);
     try {
@@ -131,7 +133,7 @@ export class ConsumerGroup {
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
       // The first group or topic of a cluster needs all members.
-      isRefused = error.code === "topics-unsupported" && this.#ends.length === 0;
+      isRefused = error.code === "topics-unsupported" && wasUnused && isFirst;
       // stored-objects.ts checks that the damage is real. No other fault may end the loop.
       isUnreadable =
         error.code === "damaged" && String(error.facts["file"]).startsWith(OBJECT_PREFIX);

@@ -93,6 +93,17 @@ test.each([
   expect((await runPlanAsync({ ...PLAN, settleMs: 5000 })).verdict).toBe(verdict);
 });
 
+test("a consumer that is refused as the first group after it has worked fails the run", async () => {
+  let batches = 0;
+  distortBatches((batch) => {
+    if (batches++ === 0) return [batch];
+    throw new CairnError("topics-unsupported", "start n1");
+  });
+  const later = { ...PLAN.operations[0], atMs: 1200 } as (typeof PLAN.operations)[number];
+  const report = await runPlanAsync({ ...PLAN, operations: [...PLAN.operations, later] });
+  expect(report.verdict).toBe("crash");
+});
+
 test("a member must honour the log's rights in the end, and a spare node need not", async () => {
   const plan = planOf({
     format: 1,
