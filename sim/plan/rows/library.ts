@@ -3,6 +3,7 @@
 // producers and consumers get such a topic too.
 
 import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../../src/core/base/features.ts";
+import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
 import { FENCED_TOPIC, HANDLER_WAYS } from "../programs.ts";
 import type { Rows, Script } from "../script.ts";
 import { cut } from "./parts.ts";
@@ -89,8 +90,7 @@ export const LIBRARY = {
     const bytes = s.pick(10_000, 40_000);
     s.programs.push({ ...owner, bytes });
     // On a filled disk, a trim can pass only a batch that fits the reserve (docs/reference/failure-model.md).
-    if (s.has("filled disk") && bytes > s.options.reserveEntriesBytes)
-      s.tune({ reserveEntriesBytes: 2 * bytes });
+    if (s.has("filled disk") && bytes > s.options.reserveEntriesBytes) growReserve(s, 2 * bytes);
     freezeLeader(s);
   },
 
@@ -208,4 +208,14 @@ function lives(s: Script): { atMs: number; times: number; forMs: number; everyMs
   const times = s.prng.between(1, 3);
   const forMs = Math.floor(s.forMs / (times + 1));
   return { atMs: s.prng.below(forMs), times, forMs, everyMs: forMs >> 2 };
+}
+
+/** A small disk grows by as much. It might otherwise be too small for an empty node. */
+function growReserve(s: Script, reserveEntriesBytes: number): void {
+  const beforeBytes = reserveBytesOf(s.options);
+  s.tune({ reserveEntriesBytes });
+  const { disk } = s.settings;
+  if (!disk?.capacityBytes) return;
+  const capacityBytes = disk.capacityBytes + reserveBytesOf(s.options) - beforeBytes;
+  s.set({ disk: { ...disk, capacityBytes } });
 }

@@ -14,6 +14,7 @@ import { drawSeed, drawUnmixedPlan } from "../../../sim/plan/swarm.ts";
 import { WEIGHTS } from "../../../sim/plan/table.ts";
 import { runPlan } from "../../../sim/run.ts";
 import { shrink } from "../../../sim/shrink/shrink.ts";
+import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
 
 function plansOf(profile: Profile, count: number, draw = drawSeed): Plan[] {
   return Array.from({ length: count }, (_, seed) => draw(`${seed}`, profile));
@@ -24,6 +25,12 @@ function released(name: string): Plan {
     readFileSync(new URL(`../plans/released/${name}.json`, import.meta.url), "utf8"),
   );
 }
+
+test("a small disk holds the reserve that a large record needs", () => {
+  const { disk, options } = drawSeed("60601913", "quick");
+  expect(options.reserveEntriesBytes).toBe(80_000);
+  expect(disk.capacityBytes).toBeGreaterThan(reserveBytesOf(options) + 100_000);
+});
 
 test("every row fits into some plan", () => {
   const plans = PROFILES.flatMap((profile) =>
