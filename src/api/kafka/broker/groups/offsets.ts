@@ -250,9 +250,10 @@ async function fetchOffsets(
     if (typeof pending === "number") return failed(pending);
     const page = await readGroups(call, storedNameOf(groupId));
     if (typeof page === "number") return failed(page);
+    const [group] = page.groups;
     return {
       groupId,
-      topics: withoutPending(offsetsIn(page.groups[0], wanted, call), pending, call),
+      topics: withoutPending(offsetsIn(group, wanted, call), group, pending, call),
     };
   };
   if (call.version < 8) return fetchOne([request.groupId, request.topics]);
@@ -277,15 +278,20 @@ async function pendingOf(call: Call, group: string): Promise<Set<PartitionId> | 
 /** The consumer asks again until those transactions have ended. */
 function withoutPending(
   topics: Fetched["topics"],
+  group: GroupInfo | undefined,
   pending: ReadonlySet<PartitionId>,
   { service }: Call,
 ): Fetched["topics"] {
   if (pending.size === 0) return topics;
+  // The topic of a stored offset may have been deleted since the group was read.
+  const stored = new Map(group?.offsets.map((each) => [`${each.topic}/${each.partition}`, each]));
   return topics?.map(({ name = "", partitions }) => ({
     name,
     partitions: partitions?.map((each) => {
       const { partitionIndex = 0, errorCode } = each;
-      const found = service.node.partition({ name, partition: partitionIndex });
+      const found =
+        stored.get(`${name}/${partitionIndex}`) ??
+        service.node.partition({ name, partition: partitionIndex });
       if (errorCode !== ERROR.none || "code" in found || !pending.has(found.id)) return each;
       return { partitionIndex, committedOffset: -1, errorCode: ERROR.unstableOffsetCommit };
     }),
