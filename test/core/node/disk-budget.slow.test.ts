@@ -204,6 +204,21 @@ test("they also pass if the node restarts after each round", () => {
   }
 });
 
+test("a full node begins to archive as soon as it starts", () => {
+  const node = start();
+  node.fill(MIX);
+  const cursor = { kind: "cursor", name: "c".repeat(200), offset: 0 as Offset, ttlMs: 0 } as const;
+  for (let count = 0; count < 8; count++) node.control(cursor);
+  node.host.stop();
+  node.disk.fill(4096, 0);
+  const segments = () =>
+    [...node.disk.readImage().keys()].filter((name) => name.endsWith(".store"));
+  node.restart();
+  const before = segments();
+  node.wait(HURRIED_ROUND_MS / 2);
+  expect(segments()).not.toEqual(before);
+});
+
 test("a batch is refused if its copy would not fit afterwards, and smaller ones still pass", () => {
   const node = start();
   node.disk.fill(100_000, 0);

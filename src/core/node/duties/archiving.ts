@@ -126,7 +126,16 @@ export class Archiving implements Duty {
     if (this.#pressure === "plenty") this.#mergedTo = null;
     this.#pressure = pressure;
     if (this.#phase === "resting" && this.#isNeeded(now))
-      this.#next = earlier(this.#next, after(now, this.#restTime));
+      this.#next = earlier(this.#next, this.#isUrgent ? now : after(now, this.#restTime));
+  }
+
+  /**
+   * A full single node waits for no follower. Control entries may use up its headroom meanwhile, and
+   * each restart would begin the wait again.
+   */
+  get #isUrgent(): boolean {
+    const { members } = this.#context.replica.state.membership;
+    return this.#pressure === "full" && members.length === 1;
   }
 
   get #restTime(): Micros {
@@ -254,9 +263,7 @@ export class Archiving implements Duty {
   #adoptable(): LogIndex {
     const { state, raft, log } = this.#context.replica;
     const [oldest = NO_INDEX] = this.#commits;
-    // A single node has neither, and control entries may use up its headroom while it waits.
-    const isUrgent = this.#pressure === "full" && state.membership.members.length === 1;
-    let upTo: number = isUrgent ? state.committed.index : (this.#commits.at(-1) ?? NO_INDEX);
+    let upTo: number = this.#isUrgent ? state.committed.index : (this.#commits.at(-1) ?? NO_INDEX);
     const followers = raft?.status().peers ?? [];
     for (const { peer: id, matchIndex } of followers) {
       const isCatchingUp =
