@@ -91,7 +91,11 @@ export class ObjectExpiry {
     const extents = objects.map(({ newestAt: timestamp, bytes }) => {
       return { before: LOG_START, last: { ...LOG_START, timestamp }, bytes };
     });
-    const newest = newestOf([...extents, ...replica.log.extents], time, retentionMs);
+    // A time in the future gives way to the next one, which must not be that of an earlier segment.
+    const last = objects.at(-1);
+    const from = last !== undefined && last.newestAt > time ? last.index : 0;
+    const segments = replica.log.extents.filter((each) => each.last.index >= from);
+    const newest = newestOf([...extents, ...segments], time, retentionMs);
     return newest.slice(0, objects.length).findLastIndex((at) => time - at > retentionMs) + 1;
   }
 
