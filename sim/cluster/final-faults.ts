@@ -123,6 +123,10 @@ function* replaceDiverged(
   diverged.overstatesCommits = false;
   yield { idleMicros: 1000 * datacenter.plan.options.electionTimeoutMaxMs };
   yield connected(recovered, diverged, others);
+  // The leader may still count what this instance has confirmed.
+  yield until(recovered, `the others lack entries of ${diverged.name}`, () =>
+    others.every(({ raft }) => (raft?.durableIndex ?? 0) >= (diverged.raft?.durableIndex ?? 0)),
+  );
   diverged.replaceDisk(new Map(), null, "process");
   diverged.maybeStart();
   const isLeading = () => leader.raft?.role === "leader";
