@@ -23,7 +23,8 @@ export function useFolder(inRepository = false): string {
   const parent = inRepository ? path.join(repository, ".cairn") : tmpdir();
   mkdirSync(parent, { recursive: true });
   const folder = mkdtempSync(path.join(parent, "e2e-"));
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  // Several clones with their packages take minutes to delete on a busy disk.
+  afterAll(() => rmSync(folder, { recursive: true, force: true }), 1_200_000);
   return folder;
 }
 
