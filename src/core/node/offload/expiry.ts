@@ -91,7 +91,7 @@ export class ObjectExpiry {
     const extents = objects.map(({ newestAt: timestamp, bytes }) => {
       return { before: LOG_START, last: { ...LOG_START, timestamp }, bytes };
     });
-    // A time in the future gives way to the next one, which must not be that of an earlier segment.
+    // `newestOf` replaces a future time by that of the next extent, so leave out earlier segments.
     const last = objects.at(-1);
     const from = last !== undefined && last.newestAt > time ? last.index : 0;
     const segments = replica.log.extents.filter((each) => each.last.index >= from);
