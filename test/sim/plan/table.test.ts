@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { describeRows, rowsOf } from "../../../sim/commands/row-shares.ts";
 import { describePlan } from "../../../sim/observe/report.ts";
 import { decodePlan, FUZZER_NAMES, fuzzersOf, type Plan } from "../../../sim/plan/plan.ts";
@@ -26,10 +26,26 @@ function released(name: string): Plan {
   );
 }
 
-test("a small disk holds the reserve that a large record needs", () => {
-  const { disk, options } = drawSeed("60601913", "quick");
-  expect(options.reserveEntriesBytes).toBe(80_000);
-  expect(disk.capacityBytes).toBeGreaterThan(reserveBytesOf(options) + 100_000);
+/** Plans that draw each of these rows if it fits, and no other. */
+function plansWith(rows: readonly string[], count: number): Plan[] {
+  const before = structuredClone(WEIGHTS);
+  for (const [name, weights] of Object.entries(WEIGHTS))
+    Object.assign(weights, [rows.includes(name) ? 100 : 0]);
+  try {
+    return plansOf("quick", count);
+  } finally {
+    Object.assign(WEIGHTS, before);
+  }
+}
+
+test("a small disk grows with the reserve that a large record needs", () => {
+  const rows = ["unfocused", "disk-turnover", "lost-trim", "topics", "topic-owner"];
+  const plans = plansWith(rows, 20).filter(({ disk }) => disk.capacityBytes > 0);
+  const reserves = new Set(plans.map(({ options }) => reserveBytesOf(options)));
+  const rests = new Set(
+    plans.map((each) => each.disk.capacityBytes - reserveBytesOf(each.options)),
+  );
+  expect([reserves.size, rests.size]).toEqual([2, 1]);
 });
 
 test("every row fits into some plan", () => {
@@ -46,14 +62,10 @@ test.each([
   ["operator-mistakes", "joint-change", "trims", "backups", "topic-traffic"],
   ["restored-objects", "crash", "ageing", "partial-change"],
 ] as const)("an unfocused plan may have %s with %s and others that it avoids", (...rows) => {
-  const before = structuredClone(WEIGHTS);
   const meet = (names: readonly string[]) => {
-    for (const [name, weights] of Object.entries(WEIGHTS))
-      Object.assign(weights, [names.includes(name) ? 100 : 0]);
-    const drawn = plansOf("quick", 20).map(rowsOf);
+    const drawn = plansWith(names, 20).map(rowsOf);
     return drawn.some((all) => rows.every((name) => all.includes(name)));
   };
-  onTestFinished(() => void Object.assign(WEIGHTS, before));
   expect([meet(rows), meet([...rows, "unfocused"])]).toEqual([false, true]);
 });
 
