@@ -92,6 +92,7 @@ export class ObjectExpiry {
       return { before: LOG_START, last: { ...LOG_START, timestamp }, bytes };
     });
     // `newestOf` replaces a future time by that of the next extent, so leave out earlier segments.
+    // Otherwise keep them: the time between a record and its upload must not look like a clock jump.
     const last = objects.at(-1);
     const from = last !== undefined && last.newestAt > time ? last.index : 0;
     const segments = replica.log.extents.filter((each) => each.last.index >= from);
