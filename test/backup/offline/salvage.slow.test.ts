@@ -202,17 +202,20 @@ describe("damage in the archive of a running node", () => {
   });
 });
 
-test("a deleted newest segment is named", async () => {
+test.each([
+  ["the newest", -1],
+  ["a middle", -2],
+])("if %s segment is deleted, it is named", async (_, position) => {
   const node = filled();
-  while (node.node.disk.files.filter((name) => name.endsWith(".store")).length < 2)
+  while (node.node.disk.files.filter((name) => name.endsWith(".store")).length < 3)
     node.put("orders", `k=${"x".repeat(900)}`);
   node.node.wait(50);
   const directory = copyOf(node);
-  const newest = namesIn(directory, /\.store$/).at(-1) ?? "";
-  fs.rmSync(path.join(directory, newest));
-  await expect(clientOf(directory, address, FEATURE_LEVEL_MAX)).rejects.toThrow(newest);
+  const deleted = namesIn(directory, /\.store$/).at(position) ?? "";
+  fs.rmSync(path.join(directory, deleted));
+  await expect(clientOf(directory, address, FEATURE_LEVEL_MAX)).rejects.toThrow(deleted);
   await runRecover([directory], { inPlace: true, yes: true });
-  expect(printed).toContain(`in these files:\n  ${newest}\n`);
+  expect(printed.match(/^ {2}\d+\.store$/gm)).toEqual([`  ${deleted}`]);
 });
 
 describe("a backup", () => {

@@ -94,7 +94,9 @@ export class LogWalk {
         ? this.#walkSegment(scan, file, take)
         : this.#walkRuns(scan, file, take);
       if (!isWhole) this.#lostBytes = Infinity;
-      if ((!isWhole || scan.hasCorrected) && file.name !== "") this.damagedFiles.add(file.name);
+      if (scan.hasCorrected) this.damagedFiles.add(file.name);
+      if (!isWhole && file.name !== "")
+        this.damagedFiles.add(this.#deletedAfter(this.#index) ?? file.name);
     }
     return this.#index < this.end.lastIndex ? Infinity : 0;
   }
@@ -189,9 +191,8 @@ export class LogWalk {
     const hadNext = [...files.sizes.keys()].some(
       (name) => (names.baseOfIndex(name) ?? 0) > base || (names.baseOfSeal(name) ?? 0) >= base,
     );
-    const next = (reached + 1) as LogIndex;
-    const hasLostNext = next > base && files.sizes.has(names.indexFile(next));
-    if (hasLostNext && reached < proven) this.damagedFiles.add(names.storeFile(next));
+    const deleted = this.#deletedAfter(reached);
+    if (deleted !== null && reached < proven) this.damagedFiles.add(deleted);
     // A start takes this for a torn write. But if the file was shortened, offsets would be used again.
     else if (scan.isCutShort) this.damagedFiles.add(file.name);
     if (reached < proven || scan.isCutShort || hadNext) return { lastIndex, lostBytes: Infinity };
@@ -245,6 +246,14 @@ export class LogWalk {
     if (isForeign || (header === null && last !== Infinity)) this.damagedFiles.add(name);
     const salt = this.#instanceId === undefined ? null : markerSalt(this.#instanceId, base);
     return { name: isForeign ? "" : name, after: base - 1, last, isSegment: true, salt, guide };
+  }
+
+  /** The store that follows this entry, if only its index file is left. */
+  #deletedAfter(index: number): string | null {
+    const { sizes } = this.#directory.files;
+    const base = (index + 1) as LogIndex;
+    const store = names.storeFile(base);
+    return sizes.has(names.indexFile(base)) && !sizes.has(store) ? store : null;
   }
 
   #sizeOf(name: string): number {

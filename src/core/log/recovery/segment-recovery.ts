@@ -346,14 +346,12 @@ function* readChain(
         ? yield* readHeader(facts, base)
         : { ...facts.identity, before: sealed.before };
     const previous = chain.at(-1);
+    // A segment is created only when everything before it is durable.
+    if (previous !== undefined) checkReaches(facts, previous, base);
     if (header === null) {
-      if (previous === undefined)
-        throw lostEnd(storeFile(base), 0, "segment header is missing", base);
-      // A segment is created only when everything before it is durable.
-      checkReaches(previous, base);
       // Created just before a crash: its header was not synced yet, so nothing was written after
       // it.
-      if (base === kept.at(-1)) break;
+      if (previous !== undefined && base === kept.at(-1)) break;
       throw lostEnd(storeFile(base), 0, "segment header is missing", base);
     }
     if (previous !== undefined) checkJoin(previous, header, base);
@@ -470,15 +468,26 @@ function* isBlank(file: string): Flow<boolean> {
 }
 
 function checkJoin(previous: Recovered, header: SegmentHeader, base: LogIndex): void {
-  checkReaches(previous, base);
   if (!isSamePoint(previous.point, header.before)) throw lostEnd(storeFile(base), 0, NO_JOIN, base);
 }
 
-function checkReaches({ point, segment }: Recovered, base: LogIndex): void {
-  if (point.index >= base - 1) return;
-  const what = `ends after entry ${point.index}, but the next segment begins at ${base}`;
-  const proven = (base - 1) as LogIndex;
-  throw lostEnd(segment.store, segment.end, what, (point.index + 1) as LogIndex, proven);
+function checkReaches(facts: RecoveryFacts, previous: Recovered, base: LogIndex): void {
+  if (previous.point.index >= base - 1) return;
+  throw endsEarly(facts, previous, `the next segment begins at ${base}`, (base - 1) as LogIndex);
+}
+
+/** `proof` says how it is known that the log had the entries up to `proven`. */
+function endsEarly(
+  { files }: RecoveryFacts,
+  { point, segment }: Recovered,
+  proof: string,
+  proven: LogIndex,
+): Refused {
+  const next = (point.index + 1) as LogIndex;
+  const hadNext = next > segment.baseIndex && files.has(indexFile(next));
+  const missing = hadNext ? `: ${storeFile(next)} is missing` : "";
+  const what = `ends after entry ${point.index}, but ${proof}${missing}`;
+  return lostEnd(segment.store, segment.end, what, next, proven);
 }
 
 function checkStart(point: LogPoint, header: SegmentHeader, base: LogIndex): void {
@@ -522,14 +531,8 @@ function checkEvidence(
   const { point } = last;
   const cut = state.truncateFrom ?? Number.MAX_SAFE_INTEGER;
   const durable = Math.max(state.durableIndex, cleanStop?.endIndex ?? 0, checkpoint?.at.index ?? 0);
-  if (Math.min(durable, cut - 1) > point.index) {
-    const next = (point.index + 1) as LogIndex;
-    const { store, end, baseIndex } = last.segment;
-    const hadNext = next > baseIndex && facts.files.has(indexFile(next));
-    const missing = hadNext ? `: ${storeFile(next)} is missing` : "";
-    const what = `ends after entry ${point.index}, but entries up to ${durable} were durable${missing}`;
-    throw lostEnd(store, end, what, next, durable as LogIndex);
-  }
+  if (Math.min(durable, cut - 1) > point.index)
+    throw endsEarly(facts, last, `entries up to ${durable} were durable`, durable as LogIndex);
   const sequence = Math.max(...chain.map(({ hardSequence }) => hardSequence));
   if (sequence > state.sequence || point.term > state.hardState.term) {
     throw damaged(HARD_STATE_FILE, 0, "it is older than the log shows to be durable");
