@@ -141,7 +141,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: "Uploads or deletions in the object store do not proceed"
+              summary: "Uploads, deletions or reads in the object store do not proceed"
               what_to_do: "cairn status says why. Records that are due wait on the disks meanwhile."
 
   - name: a consumer group that falls behind is reported, one with a steady backlog is not

@@ -213,7 +213,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Uploads or deletions in the object store do not proceed"
+          summary: "Uploads, deletions or reads in the object store do not proceed"
           what_to_do: "cairn status says why. Records that are due wait on the disks meanwhile."
       - alert: CairnOffloadStoreWrong
         expr: cairn_offload_store_wrong{job="cairn"} == 1

@@ -313,7 +313,7 @@ const GAUGES = {
     ["state"],
   ],
   cairn_offload_held: [
-    "1 while uploads, copies or deletions do not proceed; cairn status says why.",
+    "1 while uploads, copies, deletions or reads do not proceed; cairn status says why.",
   ],
   cairn_offload_store_wrong: [
     "1 while this member lacks a store, the newest offloaded objects, or a key that objects need.",

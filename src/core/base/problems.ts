@@ -334,7 +334,10 @@ const CLIENT_PROBLEMS = {
     "correct the profile or --addr",
   ),
   "log-trouble": fault("its log needs attention", "see docs/operate/disks.md#disk-damage"),
-  "offload-trouble": fault("offloading is held up", "see docs/operate/offloading.md"),
+  "offload-trouble": fault(
+    "offloading or a read of offloaded records is held up",
+    "see docs/operate/offloading.md",
+  ),
   "permission-denied": fault(
     "it denies this command",
     "compare its rules with those of the others",

@@ -60,6 +60,14 @@ interface Cursor {
   found: Found | undefined;
 }
 
+/** A read that has failed. */
+interface FailedRead {
+  readonly id: PartitionId;
+  readonly from: Offset;
+  readonly fault: Fault;
+  readonly activeUntil: Instant;
+}
+
 export class ObjectReader {
   readonly #listener: LoadListener;
   readonly #blockBytes: number;
@@ -70,6 +78,7 @@ export class ObjectReader {
   readonly #cursors = new Map<PartitionId, Cursor>();
   /** The bytes that a reader has gone through, by the partition and offset of its next block. */
   readonly #streaks = new Map<string, number>();
+  #failed: FailedRead | null = null;
 
   constructor(store: ObjectSource, listener: LoadListener, sizes: LogSizes = {}) {
     const { objectBlockBytes = BLOCK_BYTES, objectCacheBytes = CACHE_BYTES } = sizes;
@@ -85,10 +94,22 @@ export class ObjectReader {
     return this.#cache.bytes;
   }
 
+  /** Why a recent read has failed, unless it has succeeded since. The fault names no topic. */
+  lastFault(now: Instant): Fault | null {
+    return this.#failed !== null && now < this.#failed.activeUntil ? this.#failed.fault : null;
+  }
+
   read(now: Instant, query: BlockQuery): BlockAnswer {
     const answer = this.#read(now, query);
-    if (typeof answer !== "object" || !("code" in answer)) return answer;
+    if (typeof answer !== "object") return answer;
+    const { from } = query;
+    const { id } = query.partition;
+    if (!("code" in answer)) {
+      if (this.#failed?.id === id && this.#failed.from === from) this.#failed = null;
+      return answer;
+    }
     if (answer.code !== "damaged" && answer.code !== "store-unavailable") return answer;
+    this.#failed = { id, from, fault: answer, activeUntil: after(now, ACTIVE_FOR) };
     const fault = { ...answer, topic: query.place.name, partition: query.place.partition ?? 0 };
     this.#listener.failed(now, fault);
     return fault;

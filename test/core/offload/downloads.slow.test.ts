@@ -96,6 +96,26 @@ test.each([
   expect(cluster.offsets("t")).toEqual(range(0, 120));
 });
 
+test("the status shows an unreadable object until its reader goes on or gives up", () => {
+  const cluster = filled(1, 120, MANY);
+  const bad = cluster.objects.slice(5, 7);
+  cluster.intercept = (_, operation) =>
+    operation.kind === "get" && bad.includes(operation.name) ? MISSING : undefined;
+  const problem = () => cluster.leader.host.offload()?.problem;
+  const readsFrom = (from: number) => cluster.read("t", { from }).kind === "fetched";
+  expect([readsFrom(10), readsFrom(90)]).toEqual([false, true]);
+  expect(problem()).toContain(`a reader cannot go on: the offloaded object ${bad[0]} is damaged`);
+  // Whoever may see the status need not have a right to the topic.
+  expect(problem()).not.toContain("t/0");
+  cluster.wait(31_000);
+  expect(problem()).toBe("");
+
+  expect([readsFrom(10), problem() === ""]).toEqual([false, false]);
+  bad.length = 0;
+  cluster.until(() => readsFrom(10), 500);
+  expect(problem()).toBe("");
+});
+
 test("a store that is away gets few requests, however often a reader asks", () => {
   const cluster = filled(1, 120, MANY);
   cluster.intercept = () => AWAY;

@@ -307,6 +307,8 @@ export class Offloading implements Duty {
     if (!hasStore && !needsStore) return null;
     const problems = [...this.#allJobs, this.#checking].flatMap(({ problem }) => problem ?? []);
     if (!hasStore) problems.push(`topics offload, but ${NO_STORE}`);
+    const unread = this.objects.lastFault(this.#context.now());
+    if (unread !== null) problems.push(`a reader cannot go on: ${describeFault(unread)}`);
     return {
       ...totals,
       address: options.offloadTo ?? "",
