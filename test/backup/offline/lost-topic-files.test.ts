@@ -97,11 +97,11 @@ test("verify reports them", async () => {
 });
 
 test("recover says that their records are lost", async () => {
-  const { mayBeLost, into } = await recover(
-    [await directoryOf("old")],
-    { yes: true },
-    () => undefined,
-  );
+  const directory = await directoryOf("old");
+  const lines: string[] = [];
+  const { mayBeLost, into } = await recover([directory], { yes: true }, (line) => lines.push(line));
+  const [, named] = /(\d+\.store): a segment before this one/.exec(lines.join()) ?? [];
+  expect(readdirSync(directory)).toContain(named);
   expect(mayBeLost).toEqual([naming("entries 3 to 20")]);
   await expectWholeFrom(into, 21);
 });

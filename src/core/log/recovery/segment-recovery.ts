@@ -478,14 +478,14 @@ function checkReaches(facts: RecoveryFacts, previous: Recovered, base: LogIndex)
 
 /** `proof` says how it is known that the log had the entries up to `proven`. */
 function endsEarly(
-  { files }: RecoveryFacts,
+  { files, catalogue }: RecoveryFacts,
   { point, segment }: Recovered,
   proof: string,
   proven: LogIndex,
 ): Refused {
   const next = (point.index + 1) as LogIndex;
-  const hadNext = next > segment.baseIndex && files.has(indexFile(next));
-  const missing = hadNext ? `: ${storeFile(next)} is missing` : "";
+  const hadNext = files.has(indexFile(next)) || catalogue.seals.has(next);
+  const missing = hadNext && next > segment.baseIndex ? `: ${storeFile(next)} is missing` : "";
   const what = `ends after entry ${point.index}, but ${proof}${missing}`;
   return lostEnd(segment.store, segment.end, what, next, proven);
 }
@@ -739,16 +739,16 @@ function describeMissing(
     return base > (archiveEnd?.index ?? 0) && base <= before.index && !mayDrop(trimmed, last);
   });
   const { offset, keptFrom } = trimmed;
-  const from = Math.min(
-    offset === 0 && keptFrom === NO_TOPICS ? 1 : before.index,
-    ...known.map(([base]) => base),
-  ) as LogIndex;
-  const file = storeFile(from);
-  const state = files.has(file) ? "cannot be used" : "is missing";
+  const base = offset === 0 && keptFrom === NO_TOPICS ? 1 : Math.min(...known.map(([at]) => at));
+  const isNamed = Number.isFinite(base);
+  const file = storeFile((isNamed ? base : before.index + 1) as LogIndex);
+  const state = !isNamed
+    ? "a segment before this one is missing"
+    : `the file ${files.has(file) ? "cannot be used" : "is missing"}`;
   const records =
     before.endOffset > offset
       ? `records at offsets ${offset} to ${before.endOffset - 1} are missing`
       : `records of topics in entries from ${keptFrom} on are missing`;
-  const what = `the file ${state}: ${records}, and the log continues at entry ${before.index + 1}`;
-  return { file, position: 0, what, index: from };
+  const what = `${state}: ${records}, and the log continues at entry ${before.index + 1}`;
+  return { file, position: 0, what, index: Math.min(base, before.index) as LogIndex };
 }
