@@ -62,7 +62,8 @@ function settingMismatches(template: string): string[] {
 function kafkaVariables(): Row[] {
   const applied = [...new Set(APPLIED.map(({ setting }) => setting))].map((setting): Row => {
     const keys = APPLIED.filter((row) => row.setting === setting).map(({ key }) => code(key));
-    return [keys.join(", "), code(setting)];
+    const effect = setting === "data-dir" ? "select a container's volume for " : "";
+    return [keys.join(", "), effect + code(setting)];
   });
   const fixed = Object.entries(FIXED).map(([key, value]) => code(`${key}=${value}`));
   const [stops, isLogged] = ["stop the start", "are logged as having no meaning"];
