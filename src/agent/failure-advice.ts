@@ -12,6 +12,6 @@ export async function explainFailure(
   if (reason !== "log-damaged") return why;
   const isSingle = (await isSingleNode(dataDir).catch(() => null)) ?? (peers?.length ?? 0) <= 1;
   if (!isSingle) return why;
-  const remedy = `to keep every intact record, run: ${recoverCommand(dataDir)} (add --backup BACKUP if you have one)`;
+  const remedy = `to recover the log, run: ${recoverCommand(dataDir)} (add --backup BACKUP if you have one)`;
   return `${withoutStartAgain(why)}; ${remedy}`;
 }

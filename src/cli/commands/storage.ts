@@ -214,7 +214,8 @@ export function addRecover(root: Command): void {
     .summary("repair a single node, or go on after a majority was lost")
     .description(
       "Create a new cluster of one node from data directories. A single node keeps every " +
-        "intact record. After a majority was lost for good, the most complete log is taken. " +
+        "intact record, except in the topic default, which cannot have gaps. After a majority " +
+        "was lost for good, the most complete log is taken. " +
         "Shows what may be lost, and asks, before it writes anything.",
     )
     .addOption(

@@ -98,7 +98,7 @@ function describeRecovery({ directory, lines }: Losses): string[] {
     ...(lines.length === 0
       ? ["No acknowledged record is lost."]
       : ["What may be lost:", ...lines.map((line) => `  ${line}`)]),
-    `To keep every intact record, run: ${recoverCommand(directory)}`,
+    `To recover the log, run: ${recoverCommand(directory)}`,
     ...(lines.length > 0 ? ["Add --backup BACKUP if you have one."] : []),
   ];
 }

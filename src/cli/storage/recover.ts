@@ -23,7 +23,7 @@ import {
   PartCopy,
   withTopicRecords,
 } from "../../backup/offline/recover/copy.ts";
-import { largest, type Part, partsOf } from "../../backup/offline/recover/parts.ts";
+import { largest, type Part, partsOf, recordsIn } from "../../backup/offline/recover/parts.ts";
 import {
   canElectLeader,
   greatest,
@@ -187,7 +187,7 @@ async function planFor(
   const chosen = greatest(found);
   if (flags.inPlace && !flags.majorityLost) checkAlone(chosen);
   await checkNoQuorum(chosen, found);
-  const { lacking, ...kept } = await partFor(chosen, found, flags);
+  const { lacking, leftOut, ...kept } = await partFor(chosen, found, flags);
   return {
     chosen,
     found,
@@ -207,6 +207,7 @@ async function planFor(
       ...describeMissing(chosen),
       ...(kept.archive?.losses ?? []),
       ...lacking.map(describeEntry),
+      ...leftOut.map((each) => `${describePart(each)}, intact but left out`),
       ...possibleLoss(chosen, found),
     ],
   };
@@ -265,12 +266,18 @@ async function checkNoQuorum(chosen: SurveyedLog, found: readonly SurveyedLog[])
   ]);
 }
 
+interface Choice
+  extends Pick<Plan, "filled" | "lacking" | "parts" | "part" | "hasMachine" | "archive"> {
+  /** The other parts, if they have records. */
+  readonly leftOut: readonly Part[];
+}
+
 /** The whole chosen log if every entry is available, or else one of its parts. */
 async function partFor(
   chosen: SurveyedLog,
   found: readonly SurveyedLog[],
   { part: wanted }: RecoverFlags,
-): Promise<Pick<Plan, "filled" | "lacking" | "parts" | "part" | "hasMachine" | "archive">> {
+): Promise<Choice> {
   const filled = await filledFrom(chosen, found);
   const archive = await RecoveredArchive.survey(chosen, found);
   const archivedTo = archive?.base.at.index ?? 0;
@@ -289,8 +296,10 @@ async function partFor(
   const hasMachine = opened.checkpoint !== null && machineIn(opened.checkpoint) > 0;
   const parts: readonly [Part, ...Part[]] = hasMachine ? [first] : [first, ...others];
   const part = wanted === undefined ? largest(parts) : parts[Number(wanted) - 1];
-  if (part !== undefined) return { filled, lacking, parts, part, hasMachine, archive };
-  throw new CommandError(`--part ${wanted}: the log has parts 1 to ${parts.length}`, EXIT.usage);
+  if (part === undefined)
+    throw new CommandError(`--part ${wanted}: the log has parts 1 to ${parts.length}`, EXIT.usage);
+  const leftOut = all.filter((each) => each !== part && recordsIn(each) > 0);
+  return { filled, lacking, parts, part, leftOut, hasMachine, archive };
 }
 
 function freeInto({ into }: RecoverFlags, chosen: SurveyedLog): Promise<string> {
@@ -342,13 +351,9 @@ function describeCorruptEntries({ filled, lacking, parts, part, hasMachine }: Pl
     ([index, { from }]) => `Entry ${index} is corrupt: taken from ${from}.`,
   );
   if (lacking.length === 0) return taken;
-  const rows = parts.map((each, at) => {
-    const entries = `entries ${each.firstIndex} to ${each.lastIndex}`;
-    const { topicRecords } = each;
-    const topics =
-      topicRecords === undefined ? "" : ` in default, ${grouped(topicRecords)} in other topics`;
-    return `  ${at + 1}  ${entries}: ${describeRecords(each)}${topics}${each === part ? "  <-" : ""}`;
-  });
+  const rows = parts.map(
+    (each, at) => `  ${at + 1}  ${describePart(each)}${each === part ? "  <-" : ""}`,
+  );
   return [
     ...taken,
     "Corrupt, and in none of these directories:",
@@ -356,6 +361,13 @@ function describeCorruptEntries({ filled, lacking, parts, part, hasMachine }: Pl
     ...(hasMachine ? FIRST_ONLY : ANY_PART),
     ...rows,
   ];
+}
+
+function describePart(part: Part): string {
+  const { firstIndex, lastIndex, topicRecords } = part;
+  const topics =
+    topicRecords === undefined ? "" : ` in default, ${grouped(topicRecords)} in other topics`;
+  return `entries ${firstIndex} to ${lastIndex}: ${describeRecords(part)}${topics}`;
 }
 
 const ANY_PART = [

@@ -18,7 +18,7 @@ import {
   planSalvage,
   type SalvagePlan,
 } from "../../backup/offline/salvage/salvage.ts";
-import { isRefused } from "../../backup/offline/single-node.ts";
+import { isRefused, recordsInLargestPart } from "../../backup/offline/single-node.ts";
 import { readBackup, suspendedIn } from "../../backup/restore.ts";
 import { STREAM } from "../../backup/tar.ts";
 import { Failure } from "../../core/base/failure.ts";
@@ -107,7 +107,7 @@ async function salvage(
     await reportIntact(directory, plan, flags);
     return true;
   }
-  if (backup === null && (await prefersPart(directory, plan, files))) return false;
+  if (backup === null && (await prefersPart(directory, plan))) return false;
   const named = flags.into ?? `${path.resolve(directory)}-recovered`;
   const into = flags.inPlace
     ? path.resolve(directory)
@@ -139,13 +139,9 @@ async function reportIntact(
 
 /**
  * `default` cannot have gaps, and a salvage keeps only its records after the last one. If no other
- * topic has records, one part of the log keeps at least as many.
+ * topic has records, an earlier part of the log may keep more.
  */
-async function prefersPart(
-  directory: string,
-  { state, gaps }: SalvagePlan,
-  files: DirectoryFiles,
-): Promise<boolean> {
+async function prefersPart(directory: string, { state, gaps }: SalvagePlan): Promise<boolean> {
   const hasOthers = state.topics.all.some(({ partitions }) =>
     partitions.some((id) => {
       const { startOffset, endOffset } = state.topics.infoOf(id);
@@ -154,7 +150,7 @@ async function prefersPart(
     }),
   );
   if (hasOthers || !gaps.some(({ id }) => id === DEFAULT_PARTITION)) return false;
-  return !(await isRefused(directory, files, "with repairs"));
+  return (await recordsInLargestPart(directory)) > state.end.endOffset - state.startOffset;
 }
 
 async function showingProgress<Result>(

@@ -218,6 +218,20 @@ test.each([
   expect(printed.match(/^ {2}\d+\.store$/gm)).toEqual([`  ${deleted}`]);
 });
 
+test.each([
+  ["after an early", 1, { startOffset: 5, endOffset: 20 }],
+  ["before a late", -2, { startOffset: 0, endOffset: 17 }],
+])("a log with only `default` keeps the records %s deleted segment", async (_, position, kept) => {
+  const node = newNode();
+  node.put("default", ...numbers(20).map(() => `k=${"x".repeat(900)}`));
+  node.node.wait(1000);
+  const directory = copyOf(node);
+  const base = path.parse(namesIn(directory, /\.store$/).at(position) ?? "").name;
+  for (const name of namesIn(directory, new RegExp(`^${base}`)))
+    fs.rmSync(path.join(directory, name));
+  expect(await (await recovered(directory)).status()).toMatchObject(kept);
+});
+
 describe("a backup", () => {
   async function backupOf(node: ArchivedNode): Promise<string> {
     await serveS3(node.store);
@@ -363,5 +377,6 @@ describe("in place", () => {
     const directory = copyOf(node);
     damage(directory, "default-8.", flip);
     expect(await missingIn(await recovered(directory), "default", 10)).toEqual([8, 9]);
+    expect(printed).toMatch(/What may be lost:\n.*offset 8 .*\n.*offset 9 .*intact/);
   });
 });

@@ -42,7 +42,7 @@ export function partsOf({ start, end, trimmedTo }: Extent, lacking: readonly Ent
   return parts;
 }
 
-const recordsIn = ({ startOffset, endOffset, topicRecords = 0 }: Part): number =>
+export const recordsIn = ({ startOffset, endOffset, topicRecords = 0 }: Part): number =>
   endOffset - startOffset + topicRecords;
 
 /** The part with the most records; of equal ones the last, with which consumers continue. */

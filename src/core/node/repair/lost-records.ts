@@ -13,7 +13,7 @@ const WITH_PEERS =
   "deletes all earlier records of their partitions";
 
 const ALONE =
-  "to keep every intact record, stop the node and run `cairn recover DIR --in-place`, with " +
+  "to recover the log, stop the node and run `cairn recover DIR --in-place`, with " +
   "--backup if you have one; it lists what is lost before it asks";
 
 /** Null if the archive has no damage, or only in records that were trimmed or deleted since. */
