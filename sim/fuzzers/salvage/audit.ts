@@ -27,6 +27,8 @@ export interface Report {
   readonly notes: readonly string[];
   /** The last entry that it has kept. */
   readonly lastIndex: number;
+  /** Where it has ended `default`, if it has left out later records. */
+  readonly earlyEnd?: number | undefined;
 }
 
 type Server = Pick<SoleNode, "ask" | "get" | "access">;
@@ -47,6 +49,7 @@ export class Audit {
   run(model: Model): void {
     this.#checkTopics(model);
     this.#checkUsers(model);
+    this.checkEarlyEnd(model.default);
     const [group] = this.#node.get("groups", { kind: "read-groups", names: [GROUP] }).groups;
     for (const partition of [...model.partitions, model.default]) {
       const { id, place, commits } = partition;
@@ -97,6 +100,29 @@ export class Audit {
     }
   }
 
+  /** `default` may end at a lost record, if that keeps more. The model then forgets the rest. */
+  checkEarlyEnd(partition: Partition): void {
+    const { earlyEnd, gaps } = this.#report;
+    if (earlyEnd === undefined) return;
+    const { records, ends, commits } = partition;
+    const isLost = ({ index, offset }: StoredRecord): boolean =>
+      !this.#survivors.isWhole(index) && isIn(gaps, 0, offset);
+    const earlier = records.filter(({ offset }) => offset < earlyEnd);
+    const next = records[earlier.length];
+    demand(next?.offset === earlyEnd && isLost(next), "default ends at a lost record", earlyEnd);
+    const lastRunOf = (all: StoredRecord[]): number => all.length - 1 - all.findLastIndex(isLost);
+    const counted = records.filter(({ index }) => index < this.#survivors.tornIndex);
+    demand(lastRunOf(earlier) > lastRunOf(counted), "default keeps its longer run", earlyEnd);
+    const limited = ({ index, value }: Fact<number>) => ({
+      index,
+      value: Math.min(value, earlyEnd),
+    });
+    partition.records = earlier;
+    partition.ends = ends.map(limited);
+    partition.commits = commits.map(limited);
+    this.#reached.add("default ends early");
+  }
+
   checkRecords(partition: Partition, found: Found): void {
     const survivors = this.#survivors;
     const { id, place, records, isCompacted } = partition;
@@ -127,9 +153,9 @@ export class Audit {
       demand(older === undefined, "a deleted key does not return", place, record, older);
       this.#reached.add("a deleted key stays deleted");
     }
-    // `default` has no gaps, so it begins after its last one, and cannot skip offsets at its end.
+    // `default` has no gaps, so it begins after the last one before its end, and cannot skip offsets at its end.
     const gapEnds = this.#report.gaps.flatMap((gap) =>
-      id === 0 && gap.id === 0 ? gap.offset + gap.count : [],
+      id === 0 && gap.id === 0 && gap.offset < endOffset ? gap.offset + gap.count : [],
     );
     const isCut = gapEnds.at(-1) === startOffset;
     const lastLost = records.findLast(({ index }) => !survivors.isWhole(index));

@@ -5,6 +5,8 @@
 import type { ArchivedFile } from "../../../src/api/backup-format/source.ts";
 import { millis, type WallMs } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
+import { spanOf } from "../../../src/core/entries/entry.ts";
+import { storeFile } from "../../../src/core/log/format/file-names.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { demand } from "../expectations.ts";
@@ -59,7 +61,7 @@ export class SalvageRun {
     this.#findUnanswered(frames);
     const { image: after, story } = new Damage(prng, before, frames, this.#reached);
     try {
-      checkUndamaged(before);
+      checkUndamaged(before, how === "power");
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
     } catch (error) {
       const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
@@ -94,7 +96,9 @@ export class SalvageRun {
     this.#node.wait(millis(50));
     const lastIndex = plan.base.at.index;
     const silent = { gaps: [], hidden: [], notes: [], lastIndex };
-    const report: Report = isSalvaged ? { ...plan, lastIndex } : silent;
+    const { endOffset } = plan.base.at;
+    const earlyEnd = endOffset < plan.defaultEndOffset ? endOffset : undefined;
+    const report: Report = isSalvaged ? { ...plan, lastIndex, earlyEnd } : silent;
     if (!isSalvaged) this.#reached.add("a node starts without a salvage");
     else if (this.#baseIndex > 0) this.#reached.add("a salvaged log is salvaged again");
     if (isSalvaged) this.#baseIndex = lastIndex;
@@ -115,14 +119,15 @@ export class SalvageRun {
 
   /** A batch without an answer may be on the disk. */
   #findUnanswered(frames: readonly PlacedFrame[]): void {
-    for (const partition of this.#model.partitions) {
+    for (const partition of [...this.#model.partitions, this.#model.default]) {
       const batch = partition.sent.at(-1);
       if (batch?.first !== null) continue;
       const { producerId, sequence } = batch.draft;
       for (const { head } of frames) {
         const isSame = head.producerId === producerId && head.sequence === sequence;
-        if (!isSame || head.partition?.id !== partition.id) continue;
-        const first = { index: head.index, offset: head.partition.offset, isUnanswered: true };
+        const span = spanOf(head);
+        if (!isSame || span?.id !== partition.id) continue;
+        const first = { index: head.index, offset: span.offset, isUnanswered: true };
         batch.first = partition.add(first, batch.records);
       }
     }
@@ -135,8 +140,12 @@ export class SalvageRun {
   }
 }
 
-function checkUndamaged(image: DiskImage): void {
+/** A power cut can end the newest store inside a frame. Nothing tells that from a shortened file. */
+export function checkUndamaged(image: DiskImage, isPowerCut: boolean): void {
   const plan = planFor(image, null);
-  const files = typeof plan === "string" ? [] : plan.damagedFiles;
+  if (typeof plan === "string") return;
+  const newest = plan.directory.bases.at(-1);
+  const torn = isPowerCut && newest !== undefined ? storeFile(newest) : null;
+  const files = plan.damagedFiles.filter((name) => name !== torn);
   demand(files.length === 0, "a log without damage is not replaced", files.join(", "));
 }

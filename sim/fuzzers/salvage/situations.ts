@@ -13,6 +13,7 @@ export const SITUATIONS = [
   "a salvaged log is salvaged again",
   "a pack is damaged",
   "a record is lost",
+  "default ends early",
   "an abort list is lost",
   "an entry after the checkpoint is lost",
   "the end looks torn",

@@ -45,6 +45,8 @@ export class Workload {
   readonly #model: Model;
   readonly #life: number;
   readonly #usesDefault: boolean;
+  /** Only then can a recovery keep an earlier run of `default`. */
+  readonly #usesOnlyDefault: boolean;
   readonly #writers: Writer[];
   /** Some lives have few changes, so that many entries follow their last checkpoint. */
   readonly #weights: typeof WEIGHTS;
@@ -56,8 +58,13 @@ export class Workload {
     this.#model = model;
     this.#life = life;
     this.#usesDefault = prng.chance(1, 4);
+    this.#usesOnlyDefault = this.#usesDefault && prng.chance(1, 2);
     const calm = { changeTopic: 0, addPartition: 0, changeUser: 0, churn: 0, rest: 0 };
-    this.#weights = prng.chance(1, 4) ? { ...WEIGHTS, ...calm } : WEIGHTS;
+    this.#weights = {
+      ...WEIGHTS,
+      ...(prng.chance(1, 4) && calm),
+      ...(this.#usesOnlyDefault && { appendInTransaction: 0, churn: 0 }),
+    };
     const { mode } = node.access;
     if (mode !== "on") this.#changeAccess({ act: mode === "off" ? "enable" : "resume" });
     for (const name of TOPICS) if (model.topic(name) === null) this.#create(name);
@@ -226,11 +233,15 @@ export class Workload {
   }
 
   #pick(): Partition {
-    return this.#prng.pick(this.#model.partitions);
+    return this.#prng.pick(this.#partitions);
+  }
+
+  get #partitions(): readonly Partition[] {
+    return this.#usesOnlyDefault ? [this.#model.default] : this.#model.partitions;
   }
 
   #nextOfProducer(): { partition: Partition; batch: SentBatch } {
-    const partition = this.#prng.pick(this.#model.partitions.filter((each) => !each.isCompacted));
+    const partition = this.#prng.pick(this.#partitions.filter((each) => !each.isCompacted));
     const { draft, records } = this.#batchFor(partition);
     const sequence = partition.sent.reduce((sum, each) => sum + each.records.length, 0);
     const stamp = { producerId: 1 + this.#life, epoch: 0, sequence };

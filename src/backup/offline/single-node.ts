@@ -9,8 +9,6 @@ import { DirectoryFiles } from "./damaged-files.ts";
 import { OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { offlineOptions } from "./offline-options.ts";
 import { finish } from "./procedure.ts";
-import { partsOf, recordsIn } from "./recover/parts.ts";
-import { isUsable, survey } from "./recover/survey.ts";
 import { readDirectory, readWhole } from "./salvage/directory.ts";
 
 /** Whether the newest readable checkpoint has one member. Null if there is no checkpoint. */
@@ -41,18 +39,6 @@ export async function isRefused(directory: string, files: DirectoryFiles): Promi
   } finally {
     await disk.close();
   }
-}
-
-/** How many records of `default` the largest intact part of the log has. It changes nothing. */
-export async function recordsInLargestPart(directory: string): Promise<number> {
-  const found = await survey(directory);
-  if (!isUsable(found)) return 0;
-  const { log, opened, begin, end, startOffset: trimmedTo, corruptEntries } = found;
-  const start = found.hasArchive ? log.summary.origin : (begin?.at ?? opened.base);
-  await found.close();
-  // No part has the records before a gap in the archive.
-  if (found.hasGaps) return 0;
-  return Math.max(0, ...partsOf({ start, end, trimmedTo }, corruptEntries).map(recordsIn));
 }
 
 export function recoverCommand(directory: string): string {

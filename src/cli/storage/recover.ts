@@ -112,7 +112,8 @@ export async function runRecover(
   if (others.length === 0 && flags.part === undefined && (await runSalvage(directory, flags)))
     return;
   if (flags.backup !== undefined) {
-    const what = "--backup fills gaps only in the log of a single node without a state machine";
+    const what =
+      "--backup fills gaps only in the log of a single node without a state machine, and not with --part";
     throw new CommandError([what, "recover without it, or use `cairn restore`"], EXIT.usage);
   }
   await print(await recover(directories, flags, printNote), flags);

@@ -18,7 +18,7 @@ import {
   planSalvage,
   type SalvagePlan,
 } from "../../backup/offline/salvage/salvage.ts";
-import { isRefused, recordsInLargestPart } from "../../backup/offline/single-node.ts";
+import { isRefused } from "../../backup/offline/single-node.ts";
 import { readBackup, suspendedIn } from "../../backup/restore.ts";
 import { STREAM } from "../../backup/tar.ts";
 import { Failure } from "../../core/base/failure.ts";
@@ -26,7 +26,7 @@ import { DEFAULT_PARTITION, type WallMs } from "../../core/base/ids.ts";
 import { nameOf } from "../../core/entries/cluster-members.ts";
 import { termAfterLoss } from "../../core/entries/founding.ts";
 import type { Identity } from "../../core/log/protocol.ts";
-import { describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
+import { describeOffsets, describeSpan, placeSpans } from "../../core/state/placed-spans.ts";
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
@@ -107,7 +107,6 @@ async function salvage(
     await reportIntact(directory, plan, flags);
     return true;
   }
-  if (backup === null && (await prefersPart(directory, plan))) return false;
   const named = flags.into ?? `${path.resolve(directory)}-recovered`;
   const into = flags.inPlace
     ? path.resolve(directory)
@@ -137,22 +136,6 @@ async function reportIntact(
   ]);
 }
 
-/**
- * `default` cannot have gaps, and a salvage keeps only its records after the last one. If no other
- * topic has records, an earlier part of the log may keep more.
- */
-async function prefersPart(directory: string, { state, gaps }: SalvagePlan): Promise<boolean> {
-  const hasOthers = state.topics.all.some(({ partitions }) =>
-    partitions.some((id) => {
-      const { startOffset, endOffset } = state.topics.infoOf(id);
-      const lost = gaps.reduce((sum, gap) => sum + (gap.id === id ? gap.count : 0), 0);
-      return id !== DEFAULT_PARTITION && startOffset + lost < endOffset;
-    }),
-  );
-  if (hasOthers || !gaps.some(({ id }) => id === DEFAULT_PARTITION)) return false;
-  return (await recordsInLargestPart(directory)) > state.end.endOffset - state.startOffset;
-}
-
 async function showingProgress<Result>(
   label: string,
   files: DirectoryFiles,
@@ -168,7 +151,8 @@ async function showingProgress<Result>(
   return work().finally(() => progress.stop());
 }
 
-function describeLosses({ state, gaps, hidden, notes }: SalvagePlan): string[] {
+function describeLosses(plan: SalvagePlan): string[] {
+  const { state, gaps, defaultEndOffset, hidden, notes } = plan;
   const { topics } = state;
   const lines = gaps.flatMap((gap) =>
     placeSpans(state, [gap]).map((span) => {
@@ -180,14 +164,18 @@ function describeLosses({ state, gaps, hidden, notes }: SalvagePlan): string[] {
   );
   for (const span of placeSpans(state, hidden))
     lines.push(`${describeSpan(span)}: a transaction whose outcome is lost counts as aborted`);
-  if (gaps.some(({ id }) => id === DEFAULT_PARTITION))
+  const { startOffset, end } = state;
+  const isCut = end.endOffset < defaultEndOffset;
+  if (gaps.some(({ id }) => id === DEFAULT_PARTITION)) {
+    const which = isCut
+      ? `except ${describeOffsets(startOffset, end.endOffset)}`
+      : `before offset ${startOffset}`;
     lines.push(
-      `default: all records before offset ${state.startOffset}, because it cannot have gaps; --part 1 --into DIR saves the first ones`,
+      `default: all records ${which}, because it cannot have gaps; \`cairn log dump --values --from INDEX\` reads the old files up to their next damage`,
     );
-  if (notes.length > 0 && state.end.endOffset > 0)
-    lines.push(
-      `default: new records may get the offsets of lost ones, from ${state.end.endOffset} on`,
-    );
+  }
+  if (isCut || (notes.length > 0 && end.endOffset > 0))
+    lines.push(`default: new records may get the offsets of lost ones, from ${end.endOffset} on`);
   for (const { name, partitions } of topics.compacted) {
     if (gaps.some(({ id }) => partitions.includes(id)))
       lines.push(

@@ -370,13 +370,42 @@ describe("in place", () => {
     expect(namesIn(directory, /^(before|users)/)).toEqual(["users.txt"]);
   });
 
-  test("a log with only `default` keeps its longer part", async () => {
-    const node = newNode();
-    node.put("default", ...numbers(10).map((nth) => `k=default-${nth}.`));
-    node.node.wait(1000);
-    const directory = copyOf(node);
-    damage(directory, "default-8.", flip);
-    expect(await missingIn(await recovered(directory), "default", 10)).toEqual([8, 9]);
-    expect(printed).toMatch(/What may be lost:\n.*offset 8 .*\n.*offset 9 .*intact/);
+  describe("`default`, with damage near its end,", () => {
+    function damagedLate(more: (node: ArchivedNode) => void = () => undefined): string {
+      const node = newNode();
+      node.put("default", ...numbers(10).map((nth) => `k=default-${nth}.`));
+      more(node);
+      node.node.wait(1000);
+      const directory = copyOf(node);
+      damage(directory, "default-8.", flip);
+      return directory;
+    }
+
+    test("keeps its longer run, and later trims and topics", async () => {
+      const directory = damagedLate((node) => {
+        node.trim("default", 2);
+        node.create("later");
+      });
+      const client = await recovered(directory);
+      expect(await client.status()).toMatchObject({ startOffset: 2, endOffset: 8 });
+      expect(await missingIn(client, "later", 0)).toEqual([]);
+      expect(printed).toMatch(/all records except offsets 2 to 7.*\n.*lost ones, from 8 on/);
+    });
+
+    test("keeps its last run if another topic has later records", async () => {
+      const directory = damagedLate((node) => {
+        node.create("orders");
+        node.put("orders", "k=orders-0.");
+      });
+      const client = await recovered(directory);
+      expect(await client.status()).toMatchObject({ startOffset: 9, endOffset: 10 });
+      expect(await missingIn(client, "orders", 1)).toEqual([]);
+    });
+
+    test("lists the intact records that --part leaves out", async () => {
+      const client = await recovered(damagedLate(), { part: "1" });
+      expect(await missingIn(client, "default", 10)).toEqual([8, 9]);
+      expect(printed).toMatch(/What may be lost:\n.*offset 8 .*\n.*offset 9 .*intact/);
+    });
   });
 });

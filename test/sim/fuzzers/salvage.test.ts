@@ -5,7 +5,7 @@ import { Audit, type Report } from "../../../sim/fuzzers/salvage/audit.ts";
 import { planFor } from "../../../sim/fuzzers/salvage/command.ts";
 import { framesIn, type PlacedFrame } from "../../../sim/fuzzers/salvage/damage.ts";
 import { Model, type Partition } from "../../../sim/fuzzers/salvage/model.ts";
-import { SalvageRun } from "../../../sim/fuzzers/salvage/salvage-run.ts";
+import { checkUndamaged, SalvageRun } from "../../../sim/fuzzers/salvage/salvage-run.ts";
 import { SITUATIONS, type Situation } from "../../../sim/fuzzers/salvage/situations.ts";
 import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
 import { Survivors } from "../../../sim/fuzzers/salvage/survivors.ts";
@@ -13,6 +13,7 @@ import { Workload } from "../../../sim/fuzzers/salvage/workload.ts";
 import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
+import { spanOf } from "../../../src/core/entries/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 
 test("seeds pass, and reach every situation", () => {
@@ -34,7 +35,7 @@ test.each(["a checkpoint", "an earlier marker"])(
     for (let left = 10; left > 0; left--) workload.produce();
     const image = node.stop("process");
     const frames = framesIn(image);
-    const { file, position } = frames.find(({ head }) => head.partition) as PlacedFrame;
+    const { file, position } = frames.find(({ head }) => spanOf(head)) as PlacedFrame;
     const hasCheckpoint = source === "a checkpoint";
     const store = Uint8Array.from(image.get(file) ?? []).fill(0xff, position, position + 8);
     store.fill(0xff, 0, hasCheckpoint ? frames[1]?.position : SEGMENT_HEADER_BYTES);
@@ -94,6 +95,37 @@ describe("the checker", () => {
   test("demands that a loss is listed, also after a crash", () => {
     const check = damaged("process", 4, "header");
     expect(() => check([4], { isListed: false })).toThrow("a lost record is in a listed gap");
+  });
+
+  test("lets a power cut excuse only the newest store", () => {
+    const prng = new Prng("checker");
+    const options = { ...drawOptions(prng), segmentBytesMax: 4096, cleanAfter: millis(60_000) };
+    const node = new SoleNode(prng, options);
+    const workload = new Workload(prng, node, new Model(), 0);
+    for (let left = 30; left > 0; left--) workload.produce();
+    const image = node.stop("process");
+    const frames = framesIn(image).filter(({ head }) => spanOf(head));
+    const cutIn = ({ file, position }: PlacedFrame) =>
+      new Map(image).set(file, Uint8Array.from(image.get(file) ?? []).slice(0, position + 100));
+    const [oldest, newest] = [frames[0], frames.at(-1)] as [PlacedFrame, PlacedFrame];
+    checkUndamaged(cutIn(newest), true);
+    expect(() => checkUndamaged(cutIn(newest), false)).toThrow("is not replaced");
+    expect(() => checkUndamaged(cutIn(oldest), true)).toThrow("is not replaced");
+  });
+
+  test("lets `default` end early only at a lost record, and only to keep more", () => {
+    const endAt = (earlyEnd: number, lost: number) => () => {
+      const partition = new Model().default;
+      for (let offset = 0; offset < 9; offset++)
+        partition.add({ index: offset, offset }, [{ key: "", value: "" }]);
+      const survivors = { isWhole: (index: number) => index !== lost, tornIndex: Infinity };
+      const gaps = [{ id: partition.id, offset: lost as Offset, count: 1 }];
+      const report = { gaps, hidden: [], notes: [], lastIndex: 0, earlyEnd };
+      new Audit({} as never, survivors as Survivors, report, new Set()).checkEarlyEnd(partition);
+    };
+    endAt(5, 5)();
+    expect(endAt(4, 5)).toThrow("default ends at a lost record");
+    expect(endAt(4, 4)).toThrow("default keeps its longer run");
   });
 
   test("takes only the last write before a crash for torn", () => {

@@ -11,12 +11,14 @@ import {
 import type { PartitionSpan } from "../../../core/entries/entry.ts";
 import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
 import type { Producer } from "../../../core/state/producers.ts";
-import { encodeStateAt, type State } from "../../../core/state/state.ts";
+import { encodeStateAt, type State, type StateAt } from "../../../core/state/state.ts";
 import { pagesOf } from "../../../core/state/topic-pages.ts";
 import type { RebuiltAborts } from "./aborts.ts";
+import type { DefaultRun } from "./default-run.ts";
 
 export interface Losses {
   readonly gaps: readonly PartitionSpan[];
+  readonly run: DefaultRun;
   readonly aborts: RebuiltAborts;
   readonly isTableStale: boolean;
   /** Trims have removed all files up to this entry. */
@@ -24,9 +26,13 @@ export interface Losses {
 }
 
 export function baseOf(state: State, losses: Losses): Checkpoint {
-  const { topics, committed: at } = state;
+  const { topics, committed } = state;
+  const { startOffset, endOffset } = losses.run;
+  const at = { ...committed, endOffset };
+  const count = committed.endOffset - endOffset;
+  const cut = count > 0 ? [{ id: DEFAULT_PARTITION, offset: endOffset, count }] : [];
   const gaps = new Map<PartitionId, PartitionSpan[]>();
-  for (const gap of losses.gaps) gaps.set(gap.id, [...(gaps.get(gap.id) ?? []), gap]);
+  for (const gap of [...losses.gaps, ...cut]) gaps.set(gap.id, [...(gaps.get(gap.id) ?? []), gap]);
   // Checks of backups accept gaps only before a topic's last change.
   const marked = topics.all.map((topic) =>
     topic.partitions.some((id) => gaps.has(id)) ? { ...topic, changedIndex: at.index } : topic,
@@ -47,7 +53,9 @@ export function baseOf(state: State, losses: Losses): Checkpoint {
   const table = losses.isTableStale ? { producers: [], markers: [] } : end.transactions;
   const changed = {
     ...end,
-    startOffset: startOfDefault(state, losses.gaps),
+    ...(count > 0 && withPositionsIn(end, endOffset)),
+    at,
+    startOffset,
     producers: intact(end.producers),
     topics: end.topics && {
       ...end.topics,
@@ -59,10 +67,22 @@ export function baseOf(state: State, losses: Losses): Checkpoint {
   return { at, state: encodeStateAt(changed, EMPTY_BYTES) };
 }
 
-/** Readers of `default` cannot pass a gap, so it begins after its last one. */
-export function startOfDefault(state: State, gaps: readonly PartitionSpan[]): Offset {
-  const last = gaps.findLast(({ id }) => id === DEFAULT_PARTITION);
-  return last === undefined ? state.startOffset : ((last.offset + last.count) as Offset);
+/** A position beyond the end of `default` would skip the new records that get those offsets. */
+function withPositionsIn(
+  { cursors, groups }: StateAt,
+  endOffset: Offset,
+): Pick<StateAt, "cursors" | "groups"> {
+  const limited = <Position extends { readonly offset: Offset }>(each: Position): Position =>
+    each.offset > endOffset ? { ...each, offset: endOffset } : each;
+  return {
+    cursors: cursors.map(limited),
+    groups: groups.map((group) => ({
+      ...group,
+      offsets: group.offsets.map((each) =>
+        each.partition === DEFAULT_PARTITION ? limited(each) : each,
+      ),
+    })),
+  };
 }
 
 /** The retry of a lost batch must not pass for a duplicate. If it was the last, it is stored again. */

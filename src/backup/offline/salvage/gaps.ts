@@ -25,6 +25,8 @@ export class Gaps {
   keptBytes = 0;
   /** The same without packs. */
   unpackedBytes = 0;
+  /** Where `default` ended at the last intact frame that another topic needs. */
+  defaultEndMin = 0 as Offset;
   readonly #state: State;
   readonly #partitions = new Map<PartitionId, Followed>();
   /** Entries up to here may have been lost. */
@@ -43,6 +45,7 @@ export class Gaps {
       this.keptBytes +=
         packedBytes === undefined ? bytesOf(head) : this.#repacked(head, packedBytes);
       this.unpackedBytes += bytesOf(head);
+      if (head.partition !== undefined) this.defaultEndMin = head.offset;
     }
     if (span === null) return;
     const { id, offset, count } = span;

@@ -4,7 +4,7 @@
 import type { BackupSource } from "../../../api/backup-format/source.ts";
 import { Failure } from "../../../core/base/failure.ts";
 import { ARCHIVE_LEVEL } from "../../../core/base/features.ts";
-import { type LogIndex, NO_INDEX, type PartitionId } from "../../../core/base/ids.ts";
+import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../../core/base/ids.ts";
 import { listedSpanOf } from "../../../core/entries/abort-list.ts";
 import { type Member, memberId, nameOf } from "../../../core/entries/cluster-members.ts";
 import { type Entry, LOG_START, type PartitionSpan } from "../../../core/entries/entry.ts";
@@ -20,6 +20,7 @@ import type { Procedure } from "../procedure.ts";
 import { ListGaps, RebuiltAborts } from "./aborts.ts";
 import { BackupFill } from "./backup-fill.ts";
 import { baseOf } from "./base.ts";
+import { longestRun } from "./default-run.ts";
 import { type DamagedFiles, type Directory, lostStart, readDirectory } from "./directory.ts";
 import { Gaps } from "./gaps.ts";
 import { type Found, LogWalk, type TakeFound } from "./log-walk.ts";
@@ -44,6 +45,8 @@ export interface SalvagePlan {
   readonly damagedFiles: readonly string[];
   /** The lost offsets. In a compacted topic, and at the end of a partition, some may have had no record. */
   readonly gaps: readonly PartitionSpan[];
+  /** Where `default` ended. The new log may end it earlier (default-run.ts). */
+  readonly defaultEndOffset: Offset;
   /** Where transactions are hidden whose outcome is lost. */
   readonly hidden: readonly PartitionSpan[];
   /** What the state may lack, as text for people. Empty if it is exact. */
@@ -106,7 +109,8 @@ export function* planSalvage(
 
   const { isTableStale, ignored } = replay;
   const originIndex = summary.origin.index;
-  const base = baseOf(state, { gaps: lost, aborts, isTableStale, originIndex });
+  const run = longestRun(state, lost, gaps.defaultEndMin);
+  const base = baseOf(state, { gaps: lost, run, aborts, isTableStale, originIndex });
   const final = State.restore(PRODUCERS_MAX, base.at, base.state) as State;
   return {
     directory,
@@ -115,6 +119,7 @@ export function* planSalvage(
     base,
     damagedFiles: [...walk.damagedFiles, ...(yield* lostStart(directory, state))],
     gaps: lost,
+    defaultEndOffset: state.end.endOffset,
     hidden: [...replay.hidden, ...aborts.hidden],
     notes: [...replay.notes],
     keepsAccess: replay.notes.size === 0 && final.access.latest.all().mode === "on",
@@ -255,6 +260,7 @@ function keptIn(
   return (entry) => {
     const list = listedSpanOf(entry);
     if (entry.index <= originIndex || ignored.has(entry.index)) return false;
+    if (entry.offset + entry.count > base.at.endOffset) return false;
     return isLive(entry, startOf) && (list === null || topics.ranges.isListed(list));
   };
 }
