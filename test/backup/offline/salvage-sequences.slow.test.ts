@@ -14,6 +14,7 @@ import { runRecover } from "../../../src/cli/storage/recover.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
 import { millis, type Offset, type WallMs } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
+import { NO_CHANGE } from "../../../src/core/entries/access.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import type { Control, EntryKind } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
@@ -95,6 +96,26 @@ test.each(["header", "body"])(
     expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, node.now))).toEqual(["kept"]);
   },
 );
+
+test("intact rules are kept if the entry that enabled them is lost with every checkpoint", () => {
+  const node = nodeWithTopic();
+  const resource = { resourceType: "topic", name: "*", patternType: "literal" } as const;
+  const right = { operation: "read", permission: "deny", host: "*" } as const;
+  const rules = [{ principal: "User:bob", ...resource, ...right }];
+  const { index } = control(node, { kind: "access", change: { ...NO_CHANGE, act: "enable" } });
+  control(node, { kind: "access", change: { ...NO_CHANGE, addRules: rules } });
+  const image = new Map([...node.stop("clean")].filter(([name]) => !name.endsWith(".checkpoint")));
+  const { file = "", position = 0 } =
+    framesIn(image).find(({ head }) => head.index === index && head.kind === "access") ?? {};
+  image.set(file, Uint8Array.from(image.get(file) ?? []).fill(0xee, position, position + 8));
+  const recovered = new SoleNode(
+    new Prng("again"),
+    OPTIONS,
+    salvaged(image, 1, node.now),
+    node.now,
+  );
+  expect(recovered.access).toMatchObject({ mode: "suspended", rules });
+});
 
 test("a damaged checkpoint that only backups need counts as damage", () => {
   const node = new SoleNode(new Prng("node"), { ...OPTIONS, cleanAfter: millis(60_000) });

@@ -8,6 +8,7 @@ import {
   type Offset,
   type PartitionId,
 } from "../../../core/base/ids.ts";
+import { NO_CHANGE } from "../../../core/entries/access.ts";
 import {
   type Control,
   clockDraft,
@@ -167,6 +168,9 @@ export class Replay {
         this.#skipTo(partitionOf(head), control.startOffset);
         this.#state.topics.trim(partitionOf(head), control, head.index);
       });
+    else if (control?.kind === "access")
+      // Any such change proves that the users were enabled, perhaps by a lost entry.
+      this.#append(head, () => this.#state.access.accept({ ...NO_CHANGE, act: "enable" }));
     else this.#append(head);
   }
 
