@@ -3,10 +3,11 @@
 // that was intact. That node then goes on with the workload, so later salvages get salvaged logs.
 
 import type { ArchivedFile } from "../../../src/api/backup-format/source.ts";
-import { millis, type WallMs } from "../../../src/core/base/ids.ts";
+import { millis, NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
-import { spanOf } from "../../../src/core/entries/entry.ts";
+import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
 import { storeFile } from "../../../src/core/log/format/file-names.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import { demand } from "../expectations.ts";
@@ -61,7 +62,7 @@ export class SalvageRun {
     this.#findUnanswered(frames);
     const { image: after, story } = new Damage(prng, before, frames, this.#reached);
     try {
-      checkUndamaged(before, how === "power");
+      checkUndamaged(before);
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
     } catch (error) {
       const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
@@ -140,12 +141,21 @@ export class SalvageRun {
   }
 }
 
-/** A power cut can end the newest store inside a frame. Nothing tells that from a shortened file. */
-export function checkUndamaged(image: DiskImage, isPowerCut: boolean): void {
+/** A crash can end the newest store inside a frame. Nothing tells that from a shortened file. */
+export function checkUndamaged(image: DiskImage): void {
   const plan = planFor(image, null);
   if (typeof plan === "string") return;
-  const newest = plan.directory.bases.at(-1);
-  const torn = isPowerCut && newest !== undefined ? storeFile(newest) : null;
-  const files = plan.damagedFiles.filter((name) => name !== torn);
+  const newest = storeFile(plan.directory.bases.at(-1) ?? NO_INDEX);
+  const files = plan.damagedFiles.filter((name) => name !== newest || !isTorn(image, name));
   demand(files.length === 0, "a log without damage is not replaced", files.join(", "));
+}
+
+/** Whether a store has written bytes after its last frame that fits into it. */
+function isTorn(image: DiskImage, file: string): boolean {
+  const bytes = image.get(file) ?? new Uint8Array();
+  const ends = framesIn(new Map([[file, bytes]])).map(
+    ({ position, head }) => position + FRAME_HEADER_BYTES + head.bodyLength,
+  );
+  const end = ends.findLast((each) => each <= bytes.length) ?? SEGMENT_HEADER_BYTES;
+  return bytes.subarray(end).some((byte) => byte !== 0);
 }

@@ -97,7 +97,7 @@ describe("the checker", () => {
     expect(() => check([4], { isListed: false })).toThrow("a lost record is in a listed gap");
   });
 
-  test("lets a power cut excuse only the newest store", () => {
+  test("lets a crash excuse only a torn end of the newest store", () => {
     const prng = new Prng("checker");
     const options = { ...drawOptions(prng), segmentBytesMax: 4096, cleanAfter: millis(60_000) };
     const node = new SoleNode(prng, options);
@@ -108,9 +108,12 @@ describe("the checker", () => {
     const cutIn = ({ file, position }: PlacedFrame) =>
       new Map(image).set(file, Uint8Array.from(image.get(file) ?? []).slice(0, position + 100));
     const [oldest, newest] = [frames[0], frames.at(-1)] as [PlacedFrame, PlacedFrame];
-    checkUndamaged(cutIn(newest), true);
-    expect(() => checkUndamaged(cutIn(newest), false)).toThrow("is not replaced");
-    expect(() => checkUndamaged(cutIn(oldest), true)).toThrow("is not replaced");
+    checkUndamaged(cutIn(newest));
+    expect(() => checkUndamaged(cutIn(oldest))).toThrow("is not replaced");
+    const flipped = Uint8Array.from(image.get(newest.file) ?? []);
+    flipped[SEGMENT_HEADER_BYTES + 8] ^= 1;
+    const damaged = new Map(image).set(newest.file, flipped);
+    expect(() => checkUndamaged(damaged)).toThrow("is not replaced");
   });
 
   test("lets `default` end early only at a lost record, and only to keep more", () => {
