@@ -106,7 +106,7 @@ export class Audit {
     if (earlyEnd === undefined) return;
     const { records, ends, commits } = partition;
     const isLost = ({ index, offset }: StoredRecord): boolean =>
-      !this.#survivors.isWhole(index) && isIn(gaps, 0, offset);
+      this.#isGone(index) && isIn(gaps, 0, offset);
     const earlier = records.filter(({ offset }) => offset < earlyEnd);
     const next = records[earlier.length];
     demand(next?.offset === earlyEnd && isLost(next), "default ends at a lost record", earlyEnd);
@@ -158,7 +158,7 @@ export class Audit {
       id === 0 && gap.id === 0 && gap.offset < endOffset ? gap.offset + gap.count : [],
     );
     const isCut = gapEnds.at(-1) === startOffset;
-    const lastLost = records.findLast(({ index }) => !survivors.isWhole(index));
+    const lastLost = records.findLast(({ index }) => this.#isGone(index));
     if (isCut)
       demand(
         startOffset <= (lastLost?.offset ?? -1) + 1,
@@ -175,6 +175,10 @@ export class Audit {
     partition.hadGaps ||= this.#report.gaps.some((gap) => gap.id === id);
     partition.trimmed = known.filter(({ offset }) => offset < startOffset);
     partition.records = known.filter(({ offset }) => read.has(offset));
+  }
+
+  #isGone(index: number): boolean {
+    return !this.#survivors.isWhole(index) || this.#survivors.hasLostRemovalOf(index);
   }
 
   /** Whether a missing record has a reason, and the operator was told. */
@@ -198,8 +202,7 @@ export class Audit {
       this.#reached.add("a record is lost");
       if (isListed) return true;
     }
-    // The trim or deletion that has removed it is lost.
-    if (survivors.wasRemoved(index) && survivors.doubtIndex < Infinity) return true;
+    if (survivors.hasLostRemovalOf(index)) return true;
     if (transaction === undefined) return false;
     // Only a transaction's own markers decide it after a lost entry, or without its abort list.
     const isPurged =
@@ -221,7 +224,9 @@ export class Audit {
       first !== null && (first.offset < partition.start || partition.records.includes(first));
     const hasAll = sent.every(isKept);
     for (const batch of sent.splice(0).slice(-3)) {
-      if (batch.first !== null && batch.first.offset < partition.start) continue;
+      const { first } = batch;
+      if (first !== null && first.offset < partition.start) continue;
+      if (first !== null && this.#survivors.hasLostRemovalOf(first.index)) continue;
       const answer = this.#node.ask(appendOf(batch.draft, place));
       if (answer.kind !== "appended") {
         demand(!hasAll, "a producer without a lost batch goes on", place, answer);

@@ -3,9 +3,11 @@
 // that was intact. That node then goes on with the workload, so later salvages get salvaged logs.
 
 import type { ArchivedFile } from "../../../src/api/backup-format/source.ts";
+import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { millis, NO_INDEX, type WallMs } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
+import { decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
 import { storeFile } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
@@ -73,7 +75,9 @@ export class SalvageRun {
   }
 
   #recover(wreck: Omit<Wreck, "backupIndex" | "baseIndex">): void {
-    const backup = this.#backup && fillingOf(this.#backup);
+    // The salvage refuses a backup that it cannot match to the log. The user then goes on without it.
+    const { knowsOwner } = new Survivors({ ...wreck, backupIndex: 0, baseIndex: this.#baseIndex });
+    const backup = knowsOwner ? this.#backup && fillingOf(this.#backup) : null;
     const backupIndex = backup?.state.end.index ?? 0;
     const plan = planFor(wreck.after, backup);
     const isSalvaged =
@@ -146,7 +150,12 @@ export function checkUndamaged(image: DiskImage): void {
   const plan = planFor(image, null);
   if (typeof plan === "string") return;
   const newest = storeFile(plan.directory.bases.at(-1) ?? NO_INDEX);
-  const files = plan.damagedFiles.filter((name) => name !== newest || !isTorn(image, name));
+  const files = plan.damagedFiles.filter((name) => {
+    // Damage that has needed no salvage may still be there.
+    const bytes = name.endsWith(".checkpoint") ? image.get(name) : undefined;
+    if (bytes !== undefined) return decodeCheckpoint(freeze(bytes)) !== null;
+    return name !== newest || !isTorn(image, name);
+  });
   demand(files.length === 0, "a log without damage is not replaced", files.join(", "));
 }
 

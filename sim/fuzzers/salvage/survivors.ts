@@ -14,6 +14,7 @@ import { decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
 import * as names from "../../../src/core/log/format/file-names.ts";
 import { FRAME_ALIGNMENT } from "../../../src/core/log/format/frame.ts";
 import { INDEX_SLOT_BYTES } from "../../../src/core/log/format/index-file.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import type { PlacedFrame } from "./damage.ts";
 import type { Fact, StoredRecord } from "./model.ts";
@@ -57,6 +58,7 @@ export class Survivors {
   readonly lost: EntryHead[] = [];
   readonly backupIndex: number;
   readonly #wreck: Wreck;
+  readonly #checkpointIndex: number;
   /** The lost entries, and those whose write has lost the marker with which it begins. */
   readonly #defects: number[] = [];
   readonly #remains = new Map<number, Remains>();
@@ -69,7 +71,8 @@ export class Survivors {
     const checkpoints = files
       .filter((file) => file.endsWith(".checkpoint") && this.#isSame(file))
       .map((file) => decodeCheckpoint(freeze(wreck.before.get(file) as Uint8Array))?.at.index);
-    this.stateIndex = Math.max(wreck.backupIndex, ...checkpoints.map((index) => index ?? 0));
+    this.#checkpointIndex = Math.max(0, ...checkpoints.map((index) => index ?? 0));
+    this.stateIndex = Math.max(wreck.backupIndex, this.#checkpointIndex);
     const provenIndex = Math.max(this.stateIndex, this.#compareFrames());
     this.knowsEnd =
       wreck.isCleanStop && this.#isSame(names.MANIFEST_FILE) && this.#isSame(names.HARD_STATE_FILE);
@@ -98,9 +101,21 @@ export class Survivors {
     return this.stateIndex > 0 && (!isOfEarlierInstance || this.#isSame(names.MANIFEST_FILE));
   }
 
-  /** Whether the node had removed this entry before the damage. */
-  wasRemoved(index: number): boolean {
-    return !this.#remains.has(index);
+  /** Whether the node had removed this entry, and the trim or deletion that says so may be lost. */
+  hasLostRemovalOf(index: number): boolean {
+    return !this.#remains.has(index) && this.doubtIndex < Infinity;
+  }
+
+  /**
+   * Whether the manifest, a segment's header or a checkpoint since the last recovery shows whose log
+   * this is. Otherwise neither its markers nor its backups can be recognised.
+   */
+  get knowsOwner(): boolean {
+    const { before, baseIndex } = this.#wreck;
+    const hasHeader = (file: string): boolean =>
+      file.endsWith(".store") && this.#wrongBits(file, 0, SEGMENT_HEADER_BYTES) === 0;
+    if (this.#isSame(names.MANIFEST_FILE) || [...before.keys()].some(hasHeader)) return true;
+    return this.#checkpointIndex > baseIndex;
   }
 
   /** Whether the archive's manifest says which records compaction has kept, and no backup adds any. */
@@ -161,11 +176,14 @@ export class Survivors {
       ...[...after.keys()].map((file) => (names.baseOfStore(file) ?? 0) - 1),
     );
     let afterHole: string | null = null;
+    // A checkpoint from before the last recovery names an instance whose markers differ.
+    const isMisled = !this.knowsOwner && this.stateIndex > 0;
     for (const frame of frames) {
       const { file, head } = frame;
       let remains = this.#remainsOf(frame, afterHole === file);
-      const isFound: boolean =
-        remains !== "nothing" && (afterHole !== file || this.#isVouchedFor(frame));
+      const isVouchedFor = (): boolean =>
+        !(isMisled && head.kind === "marker") && this.#isVouchedFor(frame);
+      const isFound: boolean = remains !== "nothing" && (afterHole !== file || isVouchedFor());
       if (!isFound) remains = "nothing";
       afterHole = isFound ? null : file;
       if (head.kind === "marker") {

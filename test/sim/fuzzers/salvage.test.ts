@@ -103,6 +103,7 @@ describe("the checker", () => {
     const node = new SoleNode(prng, options);
     const workload = new Workload(prng, node, new Model(), 0);
     for (let left = 30; left > 0; left--) workload.produce();
+    node.wait(millis(20));
     const image = node.stop("process");
     const frames = framesIn(image).filter(({ head }) => spanOf(head));
     const cutIn = ({ file, position }: PlacedFrame) =>
@@ -110,10 +111,24 @@ describe("the checker", () => {
     const [oldest, newest] = [frames[0], frames.at(-1)] as [PlacedFrame, PlacedFrame];
     checkUndamaged(cutIn(newest));
     expect(() => checkUndamaged(cutIn(oldest))).toThrow("is not replaced");
-    const flipped = Uint8Array.from(image.get(newest.file) ?? []);
-    flipped[SEGMENT_HEADER_BYTES + 8] ^= 1;
-    const damaged = new Map(image).set(newest.file, flipped);
+    const from = SEGMENT_HEADER_BYTES;
+    const store = Uint8Array.from(image.get(newest.file) ?? []).fill(0xee, from, from + 8);
+    const damaged = new Map(image).set(newest.file, store);
     expect(() => checkUndamaged(damaged)).toThrow("is not replaced");
+  });
+
+  test("excuses an unknown owner only if every file that names it is lost", () => {
+    const prng = new Prng("checker");
+    const node = new SoleNode(prng, drawOptions(prng));
+    new Workload(prng, node, new Model(), 0).produce();
+    const before = node.stop("clean");
+    const knowsOwnerWith = (ending: string) => {
+      const after = new Map([...before].filter(([name]) => name.endsWith(ending)));
+      const wreck = { before, after, frames: framesIn(before), isCleanStop: true };
+      return new Survivors({ ...wreck, backupIndex: 0, baseIndex: 0 }).knowsOwner;
+    };
+    const endings = ["manifest", ".store", ".checkpoint", "hard-state"];
+    expect(endings.map(knowsOwnerWith)).toEqual([true, true, true, false]);
   });
 
   test("lets `default` end early only at a lost record, and only to keep more", () => {
@@ -121,7 +136,8 @@ describe("the checker", () => {
       const partition = new Model().default;
       for (let offset = 0; offset < 9; offset++)
         partition.add({ index: offset, offset }, [{ key: "", value: "" }]);
-      const survivors = { isWhole: (index: number) => index !== lost, tornIndex: Infinity };
+      const isWhole = (index: number) => index !== lost;
+      const survivors = { isWhole, hasLostRemovalOf: (_: number) => false, tornIndex: Infinity };
       const gaps = [{ id: partition.id, offset: lost as Offset, count: 1 }];
       const report = { gaps, hidden: [], notes: [], lastIndex: 0, earlyEnd };
       new Audit({} as never, survivors as Survivors, report, new Set()).checkEarlyEnd(partition);
