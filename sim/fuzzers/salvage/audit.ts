@@ -105,11 +105,11 @@ export class Audit {
     const { earlyEnd, gaps } = this.#report;
     if (earlyEnd === undefined) return;
     const { records, ends, commits } = partition;
-    const isLost = ({ index, offset }: StoredRecord): boolean =>
-      this.#isGone(index) && isIn(gaps, 0, offset);
+    const isLost = ({ index }: StoredRecord): boolean => this.#isGone(index);
     const earlier = records.filter(({ offset }) => offset < earlyEnd);
     const next = records[earlier.length];
-    demand(next?.offset === earlyEnd && isLost(next), "default ends at a lost record", earlyEnd);
+    const isAtLoss = next?.offset === earlyEnd && isLost(next) && isIn(gaps, 0, earlyEnd);
+    demand(isAtLoss, "default ends at a lost record", earlyEnd);
     const lastRunOf = (all: StoredRecord[]): number => all.length - 1 - all.findLastIndex(isLost);
     const counted = records.filter(({ index }) => index < this.#survivors.tornIndex);
     demand(lastRunOf(earlier) > lastRunOf(counted), "default keeps its longer run", earlyEnd);

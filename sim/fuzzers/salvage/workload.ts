@@ -32,7 +32,7 @@ const WEIGHTS = {
   rest: 2,
 };
 
-interface Writer {
+export interface Writer {
   readonly id: string;
   by: ProducerEpoch;
   open: Transaction | null;

@@ -8,7 +8,7 @@ import { readPartition } from "../../../sim/fuzzers/salvage/audit.ts";
 import { copyOf, planFor } from "../../../sim/fuzzers/salvage/command.ts";
 import { framesIn } from "../../../sim/fuzzers/salvage/damage.ts";
 import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
-import { appendOf, startWriters } from "../../../sim/fuzzers/salvage/workload.ts";
+import { appendOf, startWriters, type Writer } from "../../../sim/fuzzers/salvage/workload.ts";
 import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { runRecover } from "../../../src/cli/storage/recover.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
@@ -84,6 +84,38 @@ test("a lost abort list hides no committed transaction whose marker compaction h
   const recovered = salvaged(without(image, "abort-list"), 1, node.now);
   const keys = keysIn(new SoleNode(new Prng("again"), OPTIONS, recovered, node.now));
   expect([...new Set(keys)]).toEqual(["first", "second", "later"]);
+});
+
+test("a batch that one recovery has hidden stays hidden when the next lacks its abort list", () => {
+  const node = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
+  const fill = (each: SoleNode) => {
+    for (let left = 40; left > 0; left--) {
+      each.get("appended", appendOf(batchOf(each, "other")));
+      each.wait(millis(200));
+    }
+  };
+  node.get("appended", appendOf(batchOf(node, "kept"), place));
+  fill(node);
+  const [{ id, by }] = startWriters(node, new Prng("writer")) as [Writer];
+  const draft = { ...batchOf(node, "open"), ...by, sequence: 0, transaction: "records" } as const;
+  node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
+  const change = {
+    kind: "end",
+    id,
+    by,
+    outcome: "abort",
+    raisesEpoch: false,
+    commits: [],
+  } as const;
+  control(node, { kind: "transaction", change });
+  node.wait(millis(20));
+  // Without its manifest, the archive may have purged anything.
+  const image = [...node.stop("clean")].filter(([name]) => !name.startsWith("archive-"));
+  const first = salvaged(without(new Map(image), "topic-records"), 1, node.now);
+  const next = new SoleNode(new Prng("next"), OPTIONS, first, node.now);
+  fill(next);
+  const second = salvaged(without(next.stop("clean"), "abort-list"), 2, next.now);
+  expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, next.now))).toEqual(["kept"]);
 });
 
 test.each(["header", "body"])(

@@ -104,7 +104,12 @@ export function* planSalvage(
   const lost = gaps.finish(read.lostBytes + walk.end.lostBytes > 0);
   const unlisted = lists.finish(state);
   const summary = summaryOf(directory, state, read.filled?.partitions ?? new Set());
-  const aborts = new RebuiltAborts(unlisted, summary.marks);
+  // An earlier recovery may have guessed `purgedTo` (see `marksOf`). Then it proves no purge.
+  const mayBeGuessed = replay.isTableStale || state.membership.founding?.madeOf != null;
+  const proven = summary.marks.map((mark) =>
+    mayBeGuessed ? { ...mark, purgedTo: NO_INDEX } : mark,
+  );
+  const aborts = new RebuiltAborts(unlisted, proven);
   if (unlisted.length > 0) yield* frames.read(walk, (found) => aborts.take(found));
 
   const { isTableStale, ignored } = replay;
