@@ -213,10 +213,9 @@ export function addRecover(root: Command): void {
     .command("recover <DIR...>")
     .summary("repair a single node, or go on after a majority was lost")
     .description(
-      "Create a new cluster of one node from data directories. A single node keeps every " +
-        "intact record, except in the topic default, which cannot have gaps. After a majority " +
-        "was lost for good, the most complete log is taken. " +
-        "Shows what may be lost, and asks, before it writes anything.",
+      "Create a cluster of one node from data directories. A single node keeps every " +
+        "intact record (in the topic default, one run of them). After a lost majority, " +
+        "the most complete log is taken. Shows what may be lost, and asks first.",
     )
     .addOption(
       new Option(
