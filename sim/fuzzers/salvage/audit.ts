@@ -105,7 +105,10 @@ export class Audit {
     const { earlyEnd, gaps } = this.#report;
     if (earlyEnd === undefined) return;
     const { records, ends, commits } = partition;
-    const isLost = ({ index }: StoredRecord): boolean => this.#isGone(index);
+    const isSupplied = ({ index, offset }: StoredRecord): boolean =>
+      index <= this.#survivors.backupIndex && !isIn(gaps, 0, offset);
+    const isLost = (record: StoredRecord): boolean =>
+      this.#isGone(record.index) && !isSupplied(record);
     const earlier = records.filter(({ offset }) => offset < earlyEnd);
     const next = records[earlier.length];
     const isAtLoss = next?.offset === earlyEnd && isLost(next) && isIn(gaps, 0, earlyEnd);
@@ -206,7 +209,7 @@ export class Audit {
     if (transaction === undefined) return false;
     // Only a transaction's own markers decide it after a lost entry, or without its abort list.
     const isPurged =
-      isCompacted && !hadGaps && survivors.knowsCompaction && !survivors.hadMarker(record);
+      isCompacted && !hadGaps && survivors.knowsCompactionOf(index) && !survivors.hadMarker(record);
     const lacksList = survivors.lost.some(({ kind }) => kind === "abort-list");
     const isUndecided = survivors.doubtIndex < Infinity || (lacksList && !isPurged);
     const mayHide =

@@ -118,8 +118,12 @@ export class Survivors {
     return this.#checkpointIndex > baseIndex;
   }
 
-  /** Whether the archive's manifest says which records compaction has kept, and no backup adds any. */
-  get knowsCompaction(): boolean {
+  /**
+   * Whether the archive's manifest says that compaction has kept this entry, and no backup adds any.
+   * What it says of entries from before the last recovery may be that recovery's guess.
+   */
+  knowsCompactionOf(index: number): boolean {
+    if (index <= this.#wreck.baseIndex) return false;
     return this.backupIndex === 0 && names.ARCHIVE_MANIFESTS.every((file) => this.#isSame(file));
   }
 

@@ -60,25 +60,28 @@ function salvaged(image: DiskImage, nth: number, wallMs: WallMs): DiskImage {
   return copyOf(plan, nth, wallMs);
 }
 
-test("a lost abort list hides no committed transaction whose marker compaction has removed", () => {
-  const node = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
-  for (const [key, outcome] of [
-    ["first", "commit"],
-    ["second", "commit"],
-    ["aborted", "abort"],
-  ] as const) {
-    const [writer] = startWriters(node, new Prng(key));
-    if (writer === undefined) throw new Error("there is no writer");
-    const { id, by } = writer;
-    const draft = { ...batchOf(node, key), ...by, sequence: 0, transaction: "records" } as const;
-    node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
-    const change = { kind: "end", id, by, outcome, raisesEpoch: false, commits: [] } as const;
-    control(node, { kind: "transaction", change });
-  }
+function transact(node: SoleNode, key: string, outcome: "commit" | "abort"): void {
+  const [{ id, by }] = startWriters(node, new Prng(key)) as [Writer];
+  const draft = { ...batchOf(node, key), ...by, sequence: 0, transaction: "records" } as const;
+  node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
+  const change = { kind: "end", id, by, outcome, raisesEpoch: false, commits: [] } as const;
+  control(node, { kind: "transaction", change });
+}
+
+/** Appends to `to`, or to `default`, until compaction has passed all earlier entries. */
+function fill(node: SoleNode, to?: typeof place): void {
   for (let left = 40; left > 0; left--) {
-    node.get("appended", appendOf(batchOf(node, "later"), place));
+    node.get("appended", appendOf(batchOf(node, "later"), to));
     node.wait(millis(200));
   }
+}
+
+test("a lost abort list hides no committed transaction whose marker compaction has removed", () => {
+  const node = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
+  transact(node, "first", "commit");
+  transact(node, "second", "commit");
+  transact(node, "aborted", "abort");
+  fill(node, place);
   const image = node.stop("clean");
   expect(framesIn(image).filter(({ head }) => head.transaction === "commit")).toEqual([]);
   const recovered = salvaged(without(image, "abort-list"), 1, node.now);
@@ -86,28 +89,26 @@ test("a lost abort list hides no committed transaction whose marker compaction h
   expect([...new Set(keys)]).toEqual(["first", "second", "later"]);
 });
 
+test("a purged marker proves a commit that came after an earlier recovery", () => {
+  const former = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
+  const first = salvaged(former.stop("clean"), 1, former.now);
+  const node = new SoleNode(new Prng("next"), OPTIONS, first, former.now);
+  transact(node, "committed", "commit");
+  transact(node, "aborted", "abort");
+  node.wait(millis(20));
+  node.get("appended", appendOf(batchOf(node, "lost"), place));
+  fill(node);
+  const image = node.stop("clean");
+  expect(framesIn(image).filter(({ head }) => head.transaction === "commit")).toEqual([]);
+  const second = salvaged(without(without(image, "topic-records"), "abort-list"), 2, node.now);
+  expect(keysIn(new SoleNode(new Prng("again"), OPTIONS, second, node.now))).toEqual(["committed"]);
+});
+
 test("a batch that one recovery has hidden stays hidden when the next lacks its abort list", () => {
   const node = nodeWithTopic({ cleanup: "compact", tombstoneMs: 100 });
-  const fill = (each: SoleNode) => {
-    for (let left = 40; left > 0; left--) {
-      each.get("appended", appendOf(batchOf(each, "other")));
-      each.wait(millis(200));
-    }
-  };
   node.get("appended", appendOf(batchOf(node, "kept"), place));
   fill(node);
-  const [{ id, by }] = startWriters(node, new Prng("writer")) as [Writer];
-  const draft = { ...batchOf(node, "open"), ...by, sequence: 0, transaction: "records" } as const;
-  node.get("appended", { ...appendOf(draft, place), transaction: { id, isImplicit: true } });
-  const change = {
-    kind: "end",
-    id,
-    by,
-    outcome: "abort",
-    raisesEpoch: false,
-    commits: [],
-  } as const;
-  control(node, { kind: "transaction", change });
+  transact(node, "open", "abort");
   node.wait(millis(20));
   // Without its manifest, the archive may have purged anything.
   const image = [...node.stop("clean")].filter(([name]) => !name.startsWith("archive-"));

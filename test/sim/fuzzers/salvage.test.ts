@@ -14,6 +14,7 @@ import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { spanOf } from "../../../src/core/entries/entry.ts";
+import { ARCHIVE_MANIFESTS } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 
 test("seeds pass, and reach every situation", () => {
@@ -131,20 +132,34 @@ describe("the checker", () => {
     expect(endings.map(knowsOwnerWith)).toEqual([true, true, true, false]);
   });
 
+  test("trusts what compaction says of every entry since the last recovery", () => {
+    const image = new Map(ARCHIVE_MANIFESTS.map((name) => [name, new Uint8Array(8)]));
+    const wreck = { before: image, after: image, frames: [], isCleanStop: true };
+    const survivors = new Survivors({ ...wreck, backupIndex: 0, baseIndex: 5 });
+    expect([5, 6].map((index) => survivors.knowsCompactionOf(index))).toEqual([false, true]);
+  });
+
   test("lets `default` end early only at a lost record, and only to keep more", () => {
-    const endAt = (earlyEnd: number, lost: number) => () => {
-      const partition = new Model().default;
-      for (let offset = 0; offset < 9; offset++)
-        partition.add({ index: offset, offset }, [{ key: "", value: "" }]);
-      const isWhole = (index: number) => index !== lost;
-      const survivors = { isWhole, hasLostRemovalOf: (_: number) => false, tornIndex: Infinity };
-      const gaps = [{ id: partition.id, offset: lost as Offset, count: 1 }];
-      const report = { gaps, hidden: [], notes: [], lastIndex: 0, earlyEnd };
-      new Audit({} as never, survivors as Survivors, report, new Set()).checkEarlyEnd(partition);
-    };
+    const endAt =
+      (earlyEnd: number, lost: number, supplied = -1) =>
+      () => {
+        const partition = new Model().default;
+        for (let offset = 0; offset < 9; offset++)
+          partition.add({ index: offset, offset }, [{ key: "", value: "" }]);
+        const isWhole = (index: number) => index !== lost && index !== supplied;
+        const hasLostRemovalOf = (_: number) => false;
+        const survivors = { isWhole, hasLostRemovalOf, tornIndex: Infinity, backupIndex: supplied };
+        const gaps = [{ id: partition.id, offset: lost as Offset, count: 1 }];
+        const report = { gaps, hidden: [], notes: [], lastIndex: 0, earlyEnd };
+        new Audit({} as never, survivors as Survivors, report, new Set()).checkEarlyEnd(partition);
+      };
     endAt(5, 5)();
     expect(endAt(4, 5)).toThrow("default ends at a lost record");
     expect(endAt(4, 4)).toThrow("default keeps its longer run");
+    // A damaged record that the backup supplies does not end a run.
+    endAt(5, 5, 3)();
+    expect(endAt(3, 5, 3)).toThrow("default ends at a lost record");
+    expect(endAt(4, 4, 3)).toThrow("default keeps its longer run");
   });
 
   test("takes only the last write before a crash for torn", () => {

@@ -55,14 +55,18 @@ interface Unlisted {
   /** The end of its last batch, and that entry. */
   end: number;
   index: number;
+  term: number;
 }
 
 export class RebuiltAborts {
   /** The transactions that readers will not get, although they may have been committed. */
   readonly hidden: PartitionSpan[] = [];
   readonly #partitions = new Map<PartitionId, Unlisted>();
+  readonly #firstTerm: number;
 
-  constructor(gaps: readonly PartitionSpan[], marks: readonly CompactionMark[]) {
+  /** A recovery may guess `purgedTo`. So it proves nothing for batches before that one's `firstTerm`. */
+  constructor(gaps: readonly PartitionSpan[], marks: readonly CompactionMark[], firstTerm: number) {
+    this.#firstTerm = firstTerm;
     for (const id of new Set(gaps.map(({ id }) => id))) {
       const own = gaps.filter((gap) => gap.id === id);
       const compacted = marks.find((mark) => mark.id === id) ?? {
@@ -76,6 +80,7 @@ export class RebuiltAborts {
         compacted,
         end: 0,
         index: 0,
+        term: 0,
       });
     }
   }
@@ -90,6 +95,7 @@ export class RebuiltAborts {
     if (head.index <= own.compacted.cleanTo) own.open.clear();
     if (span.offset > own.end) this.#hideOpen(span.id, own);
     own.index = head.index;
+    own.term = head.term;
     own.end = span.offset + span.count;
     const open = own.open.get(producerId);
     if (transaction === "records") {
@@ -122,9 +128,10 @@ export class RebuiltAborts {
     return { partition, open, aborted, ...(listedTo > 0 && { listedTo }) };
   }
 
-  #hideOpen(id: PartitionId, { open, aborted, compacted, index }: Unlisted): void {
+  #hideOpen(id: PartitionId, { open, aborted, compacted, index, term }: Unlisted): void {
     // A later entry was purged, so a pass has read beyond these batches.
-    if (index < Math.min(compacted.cleanTo, compacted.purgedTo)) open.clear();
+    const readTo = Math.min(compacted.cleanTo, compacted.purgedTo);
+    if (index < readTo && term >= this.#firstTerm) open.clear();
     for (const range of open.values()) {
       aborted.push(range);
       const { firstOffset: offset, endOffset } = range;

@@ -8,6 +8,7 @@ import { type LogIndex, NO_INDEX, type Offset, type PartitionId } from "../../..
 import { listedSpanOf } from "../../../core/entries/abort-list.ts";
 import { type Member, memberId, nameOf } from "../../../core/entries/cluster-members.ts";
 import { type Entry, LOG_START, type PartitionSpan } from "../../../core/entries/entry.ts";
+import { firstTermOf } from "../../../core/entries/founding.ts";
 import { isLive } from "../../../core/log/archive/runs.ts";
 import { type ArchiveSummary, EMPTY_SUMMARY } from "../../../core/log/archive/summary.ts";
 import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
@@ -104,12 +105,7 @@ export function* planSalvage(
   const lost = gaps.finish(read.lostBytes + walk.end.lostBytes > 0);
   const unlisted = lists.finish(state);
   const summary = summaryOf(directory, state, read.filled?.partitions ?? new Set());
-  // An earlier recovery may have guessed `purgedTo` (see `marksOf`). Then it proves no purge.
-  const mayBeGuessed = replay.isTableStale || state.membership.founding?.madeOf != null;
-  const proven = summary.marks.map((mark) =>
-    mayBeGuessed ? { ...mark, purgedTo: NO_INDEX } : mark,
-  );
-  const aborts = new RebuiltAborts(unlisted, proven);
+  const aborts = new RebuiltAborts(unlisted, summary.marks, termOfLastRecovery(state, replay));
   if (unlisted.length > 0) yield* frames.read(walk, (found) => aborts.take(found));
 
   const { isTableStale, ignored } = replay;
@@ -223,6 +219,12 @@ function soleMemberOf({ membership }: State, { owner }: Directory): Member | nul
 function formerSelfIn({ membership }: State, { nodeName }: Directory): Member | null {
   const [self, ...others] = membership.members;
   return self !== undefined && others.length === 0 && nameOf(self.id) === nodeName ? self : null;
+}
+
+/** 0 if the log was never recovered. A lost entry may have been a recovery. */
+function termOfLastRecovery({ membership: { founding } }: State, replay: Replay): number {
+  if (replay.isTableStale) return Infinity;
+  return founding === undefined ? 0 : firstTermOf(founding);
 }
 
 /** Without the archive's manifest, any tombstone may have been purged. */
