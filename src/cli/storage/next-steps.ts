@@ -41,5 +41,8 @@ export function describeNextSteps(node: NewNode): string[] {
 }
 
 export function describeSuspended({ users, rules }: SuspendedAccess): string {
-  return `warning: the log's users (${users.join(", ") || "none"}) and its ${rules} rules are suspended until \`cairn access resume\`, because later revocations may be missing`;
+  return (
+    `warning: the log's users (${users.join(", ") || "none"}) and its ${rules} rules are suspended until \`cairn access resume\`, because later revocations may be missing. ` +
+    "If a deny rule is missing, clients get what the policy or allow-everyone grants them as soon as the node starts"
+  );
 }

@@ -114,7 +114,7 @@ async function salvage(
   const losses = describeLosses(plan);
   for (const line of describePlan(plan, losses, flags.inPlace ? null : into)) printNote(line);
   if (backup === null && losses.length > 0)
-    printNote("If a backup may have these records, answer no, and give it with --backup.");
+    printNote("If a backup may have these records, recover with --backup instead.");
   if (flags.inPlace) await discardUnfinished(directory);
   await checkRoom(into, plan.bytes, plan.unpackedBytes);
   await confirm("Write the new log?", "nothing was written", flags);
@@ -158,7 +158,7 @@ function describeLosses(plan: SalvagePlan): string[] {
     placeSpans(state, [gap]).map((span) => {
       const isEnd = span.endOffset === topics.committedRecords(gap.id).endOffset;
       if (isEnd && notes.length > 0 && gap.id !== DEFAULT_PARTITION)
-        return `${describeSpan(span)} are skipped, in case they were used; they count as lag until the next record`;
+        return `${describeSpan(span)} are skipped, and any records that they had are lost; they count as lag until the next record`;
       return describeSpan(span);
     }),
   );
@@ -176,6 +176,8 @@ function describeLosses(plan: SalvagePlan): string[] {
   }
   if (isCut || (notes.length > 0 && end.endOffset > 0))
     lines.push(`default: new records may get the offsets of lost ones, from ${end.endOffset} on`);
+  if (isCut)
+    lines.push(`default: cursors and groups beyond offset ${end.endOffset} move back to it`);
   for (const { name, partitions } of topics.compacted) {
     if (gaps.some(({ id }) => partitions.includes(id)))
       lines.push(

@@ -302,7 +302,8 @@ describe("after the last checkpoint", () => {
     expect(await missingIn(client, "orders", 2)).toEqual([1]);
     expect((await client.topic("orders").append([{ value: "new" }]))[0]?.offset).toBeGreaterThan(1);
     expect((await client.topic("clicks").append([{ value: "new" }]))[0]?.offset).toBe(2);
-    expect(printed).toContain("suspended");
+    expect(printed).toMatch(/suspended.*If a deny rule is missing/);
+    expect(printed).toContain("Take a new backup.");
   });
 
   test("a lost body leaves the users in force", async () => {
@@ -390,6 +391,7 @@ describe("in place", () => {
       expect(await client.status()).toMatchObject({ startOffset: 2, endOffset: 8 });
       expect(await missingIn(client, "later", 0)).toEqual([]);
       expect(printed).toMatch(/all records except offsets 2 to 7.*\n.*lost ones, from 8 on/);
+      expect(printed).toContain("beyond offset 8 move back");
     });
 
     test("keeps its last run if another topic has later records", async () => {

@@ -107,7 +107,8 @@ export class Replay {
   /** The entries up to `last` are missing. */
   #skip(last: number, lostBytes: number, next: EntryHead | null): void {
     const { end, topics } = this.#state;
-    const which = lostBytes > 0 ? `entries ${end.index + 1} to ${last}` : "archived entries";
+    const lost = last === end.index + 1 ? `entry ${last}` : `entries ${end.index + 1} to ${last}`;
+    const which = lostBytes > 0 ? lost : "archived entries";
     this.#lose(last, "unknown", `${which}: any changes of groups, users, settings or topics`);
     // The archive drops a partition's last record only with a trim, which it keeps, or as a tombstone.
     if (lostBytes > 0) this.#expect(this.#partitions, lostBytes);
