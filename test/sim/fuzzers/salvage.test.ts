@@ -9,11 +9,13 @@ import { checkUndamaged, SalvageRun } from "../../../sim/fuzzers/salvage/salvage
 import { SITUATIONS, type Situation } from "../../../sim/fuzzers/salvage/situations.ts";
 import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts";
 import { Survivors } from "../../../sim/fuzzers/salvage/survivors.ts";
-import { Workload } from "../../../sim/fuzzers/salvage/workload.ts";
+import { appendOf, Workload } from "../../../sim/fuzzers/salvage/workload.ts";
 import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
 import { spanOf } from "../../../src/core/entries/entry.ts";
+import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { ARCHIVE_MANIFESTS } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 
@@ -116,6 +118,50 @@ describe("the checker", () => {
     const store = Uint8Array.from(image.get(newest.file) ?? []).fill(0xee, from, from + 8);
     const damaged = new Map(image).set(newest.file, store);
     expect(() => checkUndamaged(damaged)).toThrow("is not replaced");
+  });
+
+  test("excuses a corrupt checkpoint, but no other file that a recovery replaces", () => {
+    const prng = new Prng("checker");
+    const node = new SoleNode(prng, { ...drawOptions(prng), segmentBytesMax: 4096 });
+    const append = (draft) => node.get("appended", appendOf(draft));
+    for (let left = 30; left > 0; left--)
+      append(draftOf([{ key: null, value: new Uint8Array(500) }], node.now));
+    append(controlDraft({ kind: "trim", startOffset: 20 as Offset }, node.now));
+    node.wait(millis(5000));
+    const image = node.stop("clean");
+    const start = [...image.keys()].sort().find((name) => name.endsWith(".checkpoint")) as string;
+    const corrupt = new Map(image).set(start, new Uint8Array(64));
+    expect(planFor(corrupt, null)).toMatchObject({ damagedFiles: [start] });
+    checkUndamaged(corrupt);
+    const missing = new Map([...image].filter(([name]) => name !== start));
+    expect(() => checkUndamaged(missing)).toThrow("is not replaced");
+    const { file, position } = framesIn(image).find(({ head }) => spanOf(head)) as PlacedFrame;
+    corrupt.set(file, Uint8Array.from(image.get(file) ?? []).fill(0xee, position, position + 8));
+    expect(() => checkUndamaged(corrupt)).toThrow("is not replaced");
+  });
+
+  test("excuses a removed record only if the entry that removed it may be lost", () => {
+    const prng = new Prng("checker");
+    const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
+    const node = new SoleNode(prng, options);
+    const workload = new Workload(prng, node, new Model(), 0);
+    for (let left = 3; left > 0; left--) workload.produce();
+    for (let left = 3; left > 0; left--) workload.commit();
+    const before = new Map(
+      [...node.stop("clean")].filter(([name]) => !name.endsWith(".checkpoint")),
+    );
+    const all = framesIn(before);
+    const [removed, kept] = all.filter(({ head }) => spanOf(head)) as [PlacedFrame, PlacedFrame];
+    const { file, position } = all.findLast(({ head }) => head.kind === "group") as PlacedFrame;
+    const store = Uint8Array.from(before.get(file) ?? []).fill(0xee, position, position + 8);
+    const excusedIn = (after) => {
+      const frames = all.filter((frame) => frame !== removed);
+      const wreck = { before, after, frames, isCleanStop: true, baseIndex: 0 };
+      const survivors = new Survivors({ ...wreck, backupIndex: kept.head.index });
+      return [removed, kept].map(({ head }) => survivors.hasLostRemovalOf(head.index));
+    };
+    expect(excusedIn(before)).toEqual([false, false]);
+    expect(excusedIn(new Map(before).set(file, store))).toEqual([true, false]);
   });
 
   test("excuses an unknown owner only if every file that names it is lost", () => {
