@@ -11,10 +11,11 @@ import { drawOptions, SoleNode } from "../../../sim/fuzzers/salvage/sole-node.ts
 import { Survivors } from "../../../sim/fuzzers/salvage/survivors.ts";
 import { appendOf, Workload } from "../../../sim/fuzzers/salvage/workload.ts";
 import { runSolo } from "../../../sim/fuzzers/solo-runs.ts";
+import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
-import { spanOf } from "../../../src/core/entries/entry.ts";
+import { type Draft, spanOf } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { ARCHIVE_MANIFESTS } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
@@ -123,9 +124,9 @@ describe("the checker", () => {
   test("excuses a corrupt checkpoint, but no other file that a recovery replaces", () => {
     const prng = new Prng("checker");
     const node = new SoleNode(prng, { ...drawOptions(prng), segmentBytesMax: 4096 });
-    const append = (draft) => node.get("appended", appendOf(draft));
+    const append = (draft: Draft) => node.get("appended", appendOf(draft));
     for (let left = 30; left > 0; left--)
-      append(draftOf([{ key: null, value: new Uint8Array(500) }], node.now));
+      append(draftOf([{ key: new Uint8Array(), value: new Uint8Array(500) }], node.now));
     append(controlDraft({ kind: "trim", startOffset: 20 as Offset }, node.now));
     node.wait(millis(5000));
     const image = node.stop("clean");
@@ -154,7 +155,7 @@ describe("the checker", () => {
     const [removed, kept] = all.filter(({ head }) => spanOf(head)) as [PlacedFrame, PlacedFrame];
     const { file, position } = all.findLast(({ head }) => head.kind === "group") as PlacedFrame;
     const store = Uint8Array.from(before.get(file) ?? []).fill(0xee, position, position + 8);
-    const excusedIn = (after) => {
+    const excusedIn = (after: DiskImage) => {
       const frames = all.filter((frame) => frame !== removed);
       const wreck = { before, after, frames, isCleanStop: true, baseIndex: 0 };
       const survivors = new Survivors({ ...wreck, backupIndex: kept.head.index });
