@@ -15,6 +15,7 @@ const WITH_IDS = since(10);
 export class KafkaClient {
   /** Of the topic, as of the latest metadata. */
   partitions = 0;
+  leaderId = -1;
   leaderEpoch = -1;
   brokerCount = 0;
   topicId: string = NO_UUID;
@@ -63,6 +64,7 @@ export class KafkaClient {
         throw new Error(`the metadata of ${this.#topic} is older than before`);
       }
       this.partitions = topic.partitions.length;
+      this.leaderId = first.leaderId;
       this.leaderEpoch = first.leaderEpoch;
       this.brokerCount = metadata?.brokers.length ?? 0;
       this.topicId = topic.topicId;

@@ -31,6 +31,7 @@ interface Batch {
 }
 
 interface Attempt {
+  readonly leaderId: number;
   readonly leaderEpoch: number;
   readonly brokerCount: number;
   readonly at: number;
@@ -94,8 +95,8 @@ export class KafkaProducer {
       const sent: Promise<void>[] = [];
       // With pauses, a request may be accepted although the one before it was refused.
       const pauseMs = prng.pick([0, 2, 10]);
-      const { leaderEpoch, brokerCount } = this.#client;
-      const attempt = { leaderEpoch, brokerCount, at: this.#environment.stage.now };
+      const { leaderId, leaderEpoch, brokerCount } = this.#client;
+      const attempt = { leaderId, leaderEpoch, brokerCount, at: this.#environment.stage.now };
       const skipped = last !== null && this.#waitsAtOldLeader(last, attempt) ? 1 : 0;
       last = attempt;
       for (const batches of requests.slice(skipped)) {
@@ -112,10 +113,10 @@ export class KafkaProducer {
 
   /**
    * Java's producer sends later requests to a new leader while the first has not timed out. It has one
-   * connection to each broker, so with a single broker it repeats them all, in order.
+   * connection to each broker, so it repeats them all, in order, to a single broker that led before.
    */
   #waitsAtOldLeader(last: Attempt, next: Attempt): boolean {
-    if (last.brokerCount === 1 && next.brokerCount === 1) return false;
+    if (next.brokerCount === 1 && next.leaderId === last.leaderId) return false;
     const hasRealDelay = this.#environment.stage.plan.options.resumeDelayMs === undefined;
     const isSoon = next.at - last.at < REQUEST_MICROS;
     return hasRealDelay && isSoon && next.leaderEpoch > last.leaderEpoch;
