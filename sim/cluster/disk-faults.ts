@@ -108,6 +108,22 @@ export class DiskFaults {
       this.#parts.clusterOf(computer).damage.restored(computer.place);
   }
 
+  /**
+   * A batch that is larger than a segment needs room for its copy, too, which a small disk may lack
+   * after every trim. So an operator adds space if the run has not ended in half of its time.
+   * A disk that stays full gets none, because trims must free that one.
+   */
+  healed(): void {
+    const { plan, timeline, computers } = this.#parts;
+    const hasLargeBatch = plan.operations.some(
+      (each) => each.kind === "append" && each.records * each.bytes > plan.options.segmentBytesMax,
+    );
+    if (plan.disk.capacityBytes === 0 || !hasLargeBatch) return;
+    timeline.after(Math.floor(plan.settleMs / 2) * 1000, () => {
+      for (const { disk, host } of computers) if (host?.status().disk.room !== "full") disk.free();
+    });
+  }
+
   #fill({ roomBytes, freedAfterMs }: Planned<"disk-filled">, computer: SimComputer): void {
     const { disk } = computer;
     const { plan, timeline } = this.#parts;

@@ -141,6 +141,7 @@ export class Faults {
   heal(outside: readonly PlannedOutsider[]): void {
     this.#isHealed = true;
     this.calm();
+    this.disks.healed();
     for (const { replacements } of this.#parts.clusters) replacements.end();
     for (const computer of this.#computers) {
       computer.disk.losses.disarm();

@@ -683,6 +683,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("change-refused")).toBe(1);
     expect(archives.count("n0 serves-all-records")).toBeGreaterThan(0);
   },
+  "large-batch-waits-for-added-space": ({ archives }) => {
+    expect(archives.count("disk-filling")).toBeGreaterThan(0);
+  },
   "small-disks-fill-and-are-freed": ({ archives }, { counts }) => {
     expect(archives.count("disk-full")).toBeGreaterThan(0);
     expect(archives.count("disk-room")).toBeGreaterThanOrEqual(3);
@@ -958,6 +961,15 @@ describe("the scenarios", () => {
       OUTCOMES[name]?.(dangers, report, serving, plan);
     });
   });
+});
+
+test("a large batch does not excuse a disk that stays full after every trim", async () => {
+  const plan = readPlan("scenarios/large-batch-waits-for-added-space.json");
+  const { violation } = await runPlanAsync({
+    ...plan,
+    disk: { ...plan.disk, capacityBytes: 59_000 },
+  });
+  expect(violation?.property).toBe("recovers-after-healing");
 });
 
 test.each([
