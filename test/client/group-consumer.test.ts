@@ -8,6 +8,7 @@ import {
   consumeGroup,
   type GroupBatch,
 } from "../../src/client/groups/group-consumer.ts";
+import { GroupMember } from "../../src/client/groups/group-member.ts";
 import type {
   GroupCalls,
   GroupPartition,
@@ -119,6 +120,9 @@ class Calls implements GroupCalls {
     const offsets = [...call.offsets].map(([partition, { offset }]) => {
       return { partition: partition as PartitionId, offset: offset as Offset, metadata: "" };
     });
+    const stored = committedIn(this.#server);
+    if (offsets.some(({ partition, offset }) => offset < (stored.get(partition) ?? 0)))
+      throw new CairnError("cursor-mismatch", "refused");
     const by = { generation, member };
     const code = this.#server.leader.append({ kind: "commit", group, by, offsets });
     if (code !== null) throw new CairnError(code as CairnErrorCode, "refused");
@@ -380,4 +384,29 @@ describe("a consumer", () => {
     void other.work().catch(() => undefined);
     await expect(first).rejects.toMatchObject({ code: "instance-replaced" });
   });
+});
+
+test("a worker stores its note although a delayed commit has passed the offset that it has read", async () => {
+  const server = start();
+  const calls = new Calls(server);
+  const member = new GroupMember(calls, server.time, {
+    group: "g",
+    instance: null,
+    topics: ["a"],
+    sessionTimeoutMs: 10_000,
+    rebalanceTimeoutMs: 60_000,
+    batchTimeoutMs: Infinity,
+    isWorker: true,
+  });
+  const batch = await member.take(2, undefined);
+  const { id } = batch.place;
+  const offsets = [{ partition: id as PartitionId, offset: 1 as Offset, metadata: "" }];
+  const by = { generation: 1, member: member.id.member };
+  expect(server.leader.append({ kind: "commit", group: "g", by, offsets })).toBeNull();
+  await batch.annotate("begun");
+  expect(batch.lost.aborted).toBe(false);
+  expect(committedIn(server).get(id)).toBe(1);
+  await batch.commit(2);
+  expect(committedIn(server).get(id)).toBe(2);
+  await member.leave();
 });

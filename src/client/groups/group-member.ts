@@ -91,7 +91,7 @@ const OUTDATED: ReadonlySet<string> = new Set([
   "old-generation",
   "partition-not-owned",
   "unknown-member",
-  // A transaction has overtaken the commit.
+  // A transaction, or a delayed commit of this member, has overtaken the commit.
   "cursor-mismatch",
 ]);
 const OUTDATED_PAUSE_MS = 50;
@@ -590,10 +590,11 @@ export class GroupMember<Item extends ReadRecord> {
     const open = [];
     let bytes = 0;
     for (const work of this.#uncommitted) {
-      const { done, note, waiters } = work;
+      const { done, committed, note, waiters } = work;
       if (note !== "") bytes += NOTE_BYTES + note.length;
       if (open.length === COMMIT_OFFSETS_MAX || bytes > COMMIT_BYTES_MAX) break;
-      open.push({ work, offset: done ?? 0, note, waiters: waiters.length });
+      const offset = Math.max(done ?? 0, committed ?? 0);
+      open.push({ work, offset, note, waiters: waiters.length });
     }
     return open;
   }
@@ -610,7 +611,7 @@ export class GroupMember<Item extends ReadRecord> {
   #committed(work: Work, offset: number): void {
     // A transaction may have overtaken this commit.
     work.committed = Math.max(work.committed ?? 0, offset);
-    const hasChanged = work.done !== offset || work.waiters.length > 0;
+    const hasChanged = (work.done ?? 0) > offset || work.waiters.length > 0;
     // Further progress goes to the end of the queue.
     if (this.#uncommitted.delete(work) && hasChanged) this.#uncommitted.add(work);
     this.#maybeEnd(work);
@@ -620,7 +621,25 @@ export class GroupMember<Item extends ReadRecord> {
     if (error instanceof CairnError && OUTDATED.has(error.code)) {
       // The heartbeat that is under way learns what this member still owns.
       await this.#clock.pause(OUTDATED_PAUSE_MS);
+      if (error.code === "cursor-mismatch") await this.#refreshCommitted();
     } else await this.#session.mayRetry("commit", error);
+  }
+
+  /**
+   * A commit from before the loss of a partition may arrive after the member has it again, and has
+   * read its offset. A worker waits for its note, so it would never get as far as that commit.
+   */
+  async #refreshCommitted(): Promise<void> {
+    const { signal } = this.#over;
+    try {
+      const stored = await this.#calls.committed(this.#session.id.group, signal);
+      for (const work of this.#uncommitted) {
+        const offset = stored.get(work.place.id)?.offset ?? 0;
+        if (offset > (work.committed ?? 0)) work.committed = offset;
+      }
+    } catch (error) {
+      if (!isAborted(signal)) await this.#session.mayRetry("read its offsets", error);
+    }
   }
 }
 
