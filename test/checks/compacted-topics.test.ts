@@ -1,6 +1,6 @@
 // The checks of compacted topics, with entries and answers made by hand.
 
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { CompactedTopics } from "../../sim/checks/answers/compacted-topics.ts";
 import { ReportedProgress } from "../../sim/checks/disk/reported-progress.ts";
 import type { CommittedLog } from "../../sim/checks/raft/committed-log.ts";
@@ -54,12 +54,22 @@ test("key-stays-deleted and compaction-keeps can fail", () => {
   expect(validate(4, 3)).toBe("compaction-keeps");
 });
 
-mustFail(() => new ReportedProgress(), {
-  "compaction-done": (r) => {
-    const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as Route);
-    const partitions = [[1 as PartitionId, 3 as LogIndex]] as const;
-    r.sends(null, concat(encodeCompacted(route, { kind: "compacted", partitions })))
-      .asks({ kind: "fetch" })
-      .answers({ kind: "fetched", entries: keyed([1, 7], [1, 8]).map(({ entry }) => entry) });
-  },
+describe.each([
+  ["without transactions", undefined, undefined],
+  ["without transactions, also for a reader of uncommitted records", "uncommitted", undefined],
+  ["in committed transactions", "stable", "records"],
+] as const)("a replaced record %s", (_, isolation, transaction) => {
+  mustFail(() => new ReportedProgress(), {
+    "compaction-done": (r) => {
+      const route = new RouteBytes({ clusterId: "0".repeat(32), from: "a", to: "b" } as Route);
+      const partitions = [[1 as PartitionId, 3 as LogIndex]] as const;
+      const entries = keyed([1, 7], [1, 8]).map(({ entry }) => ({
+        ...entry,
+        ...(transaction && { transaction }),
+      }));
+      r.sends(null, concat(encodeCompacted(route, { kind: "compacted", partitions })))
+        .asks({ kind: "fetch", ...(isolation && { isolation }) })
+        .answers({ kind: "fetched", entries });
+    },
+  });
 });

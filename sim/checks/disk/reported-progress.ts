@@ -100,12 +100,16 @@ export class ReportedProgress extends Checker {
     const fetch = this.#lives.get(node)?.fetches.get(answer.requestId);
     if (fetch === undefined) return;
     this.#lives.get(node)?.fetches.delete(answer.requestId);
-    for (const [, part] of byPartition(fetch.request, answer)) {
+    for (const [request, part] of byPartition(fetch.request, answer)) {
       const id = part.kind === "fetched" ? part.entries[0]?.partition?.id : undefined;
       if (part.kind !== "fetched" || id === undefined) continue;
       const through = fetch.compacted.get(id) ?? 0;
+      // Such an answer does not say which transactions are aborted.
+      const isUncommitted = request.kind === "fetch" && request.isolation === "uncommitted";
+      const mayBeAborted = (entry: Entry): boolean =>
+        isUncommitted ? entry.transaction !== undefined : isIn(part.aborted, entry);
       const replaced = findReplaced(
-        part.entries.filter((entry) => entry.index < through && !isIn(part.aborted, entry)),
+        part.entries.filter((entry) => entry.index < through && !mayBeAborted(entry)),
         part.startOffset ?? 0,
       );
       if (replaced === null) continue;
