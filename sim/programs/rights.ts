@@ -90,9 +90,9 @@ export class Rights {
 
   /** Other nodes cannot confirm their rules, and no change waits for them. */
   get #members(): NodeService[] {
-    const { led } = this.#environment.context.quorums;
+    const { latest } = this.#environment.context.quorums;
     return servicesOf(this.#environment).filter(
-      ({ computer }) => led === null || takesPart(computer, led),
+      ({ computer }) => latest === null || takesPart(computer, latest),
     );
   }
 
