@@ -963,13 +963,24 @@ describe("the scenarios", () => {
   });
 });
 
-test("a large batch does not excuse a disk that stays full after every trim", async () => {
-  const plan = readPlan("scenarios/large-batch-waits-for-added-space.json");
-  const { violation } = await runPlanAsync({
-    ...plan,
-    disk: { ...plan.disk, capacityBytes: 59_000 },
+test("a large batch brings no space to a disk that stays full", async () => {
+  const plan = JSON.parse(
+    readFileSync(FILES.get("large-batch-waits-for-added-space") ?? "", "utf8"),
+  );
+  plan.operations.push({
+    kind: "append",
+    client: 2,
+    atMs: 700,
+    bytes: 1400,
+    times: 60,
+    everyMs: 10,
   });
-  expect(violation?.property).toBe("recovers-after-healing");
+  const untrimmed = decodePlan(JSON.stringify({ ...plan, makesRoomAfterMs: 60_000 }));
+  const { violation } = await runPlanAsync(untrimmed);
+  expect(violation).toMatchObject({
+    property: "recovers-after-healing",
+    facts: ["n0 has no room on its disk", expect.any(String)],
+  });
 });
 
 test.each([
