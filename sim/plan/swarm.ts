@@ -5,7 +5,7 @@
 //   | bootstrap | scene | scene | random faults | ending | healing, audits, fuzzers
 //               : . . . . . . . |   workloads   |
 
-import { PACKS_LEVEL } from "../../src/core/base/features.ts";
+import { AGEING_LEVEL, PACKS_LEVEL } from "../../src/core/base/features.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { drawConfiguration, drawLogSizes } from "./configuration.ts";
 import { type FaultKind, type PlanChoices, ROWS_BY_KIND, validateChoices } from "./fault-kinds.ts";
@@ -275,6 +275,8 @@ class Planner {
     if (options.logSizes) sizes.logSizes = { ...sizes.logSizes, ...options.logSizes };
     // No run has a megabyte of due records.
     if (traits.has("offloading")) sizes.logSizes = { objectBytesMin: 1, ...sizes.logSizes };
+    if ((options.featureLevelMax ?? 0) < AGEING_LEVEL)
+      options.producersMax = Math.max(options.producersMax ?? 0, this.#producerCount);
     const hasPacks = (options.featureLevelMax ?? 0) >= PACKS_LEVEL && !settings.upgradeAtMs?.length;
     return planOf({
       ...settings,
@@ -287,6 +289,15 @@ class Planner {
       ...(fuzzers.length > 0 ? { fuzzers } : {}),
       settleMs,
     });
+  }
+
+  /** With the probe after healing. Without expiry, one more than the table holds would wait an hour. */
+  get #producerCount(): number {
+    const appends = this.#operations.filter(
+      (each) =>
+        each.kind === "append-stream" || (each.kind === "append" && each.producer !== false),
+    );
+    return new Set(appends.map(({ client }) => client)).size + 1;
   }
 
   /** Some changes of topics also set `compression.type`, which decides what is packed. */
