@@ -9,7 +9,7 @@ import {
   type WallMs,
 } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
-import { type Entry, isEmptied, spanOf } from "../../../src/core/entries/entry.ts";
+import { type Entry, isEmptied, storedSpanOf } from "../../../src/core/entries/entry.ts";
 import { decodeCopy } from "../../../src/core/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/core/log/format/file-names.ts";
 import type { LogOpened, ReadFrom } from "../../../src/core/log/protocol.ts";
@@ -58,8 +58,9 @@ export class TrialLog extends QuickLog {
     const archived = mayBeArchived ? this.#archivedBefore(kept[0]?.index ?? 0) : [];
     // Among archived entries, a read by time finds only those of its partition.
     const id = "partition" in from ? from.partition : DEFAULT_PARTITION;
+    const isOwn = (entry: Entry) => storedSpanOf(entry)?.id === id;
     const expected = answerOf([...archived, ...logged], from)
-      .filter((entry) => logged.includes(entry) || (spanOf(entry)?.id === id && !isEmptied(entry)))
+      .filter((entry) => logged.includes(entry) || (isOwn(entry) && !isEmptied(entry)))
       .slice(0, Math.max(1, read.entries.length));
     const isRight =
       expected.length === read.entries.length &&
