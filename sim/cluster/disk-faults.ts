@@ -135,18 +135,20 @@ export class DiskFaults {
 
   /**
    * After healing, an operator adds space where no trim helps: for large checkpoints, and for a node
-   * that does not start because other programs have taken the room of its reserve.
+   * that does not start, or stays full, because other programs have taken the room of its reserve.
    */
   #addSpaceWhenNeeded(computer: SimComputer): void {
     const { plan, timeline } = this.#parts;
     const { disk, host } = computer;
     timeline.after(POLL_INTERVAL_MICROS, () => this.#addSpaceWhenNeeded(computer));
     if (timeline.now <= plan.healAtMs * 1000) return;
-    if (host === null && hasLostReserve(computer)) {
+    const isFull = host?.status().disk.room === "full";
+    const isLate = timeline.now > (plan.healAtMs + plan.settleMs / 2) * 1000;
+    if ((host === null || (isFull && isLate)) && hasLostReserve(computer)) {
       disk.growBy(reserveBytesOf(plan.options));
       computer.wasFilledWithoutReserve = false;
     }
-    if (host?.status().disk.room !== "full") return;
+    if (!isFull) return;
     for (const [file, { length }] of disk.writtenImage()) {
       if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(plan.options, length));
     }
