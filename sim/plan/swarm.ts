@@ -291,7 +291,7 @@ class Planner {
     });
   }
 
-  /** With the probe after healing. Without expiry, one more than the table holds would wait an hour. */
+  /** Includes the probe after healing. Below level 3, a full table refuses new ones for an hour. */
   get #producerCount(): number {
     const appends = this.#operations.filter(
       (each) =>

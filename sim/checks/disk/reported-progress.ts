@@ -104,7 +104,7 @@ export class ReportedProgress extends Checker {
       const id = part.kind === "fetched" ? part.entries[0]?.partition?.id : undefined;
       if (part.kind !== "fetched" || id === undefined) continue;
       const through = fetch.compacted.get(id) ?? 0;
-      // Such an answer does not say which transactions are aborted.
+      // An uncommitted read does not say which transactions are aborted.
       const isUncommitted = request.kind === "fetch" && request.isolation === "uncommitted";
       const mayBeAborted = (entry: Entry): boolean =>
         isUncommitted ? entry.transaction !== undefined : isIn(part.aborted, entry);

@@ -626,8 +626,8 @@ export class GroupMember<Item extends ReadRecord> {
   }
 
   /**
-   * A commit from before the loss of a partition may arrive after the member has it again, and has
-   * read its offset. A worker waits for its note, so it would never get as far as that commit.
+   * A delayed commit can raise the stored offset after this member has read it. Lower commits are then
+   * refused. A worker would never catch up, because it runs no handler before its note is committed.
    */
   async #refreshCommitted(): Promise<void> {
     const { signal } = this.#over;
