@@ -8,6 +8,8 @@ export type Pause = (ms: number) => Promise<void>;
 
 export interface ClientTime {
   now(): number;
+  /** The wall clock, which also counts the time in which the program or its machine was stopped. */
+  wallNow?(): number;
   readonly pause: Pause;
   /** Calls `act` after `ms`, unless the returned function is called before. */
   alarm?(ms: number, act: () => void): () => void;
@@ -24,7 +26,7 @@ export interface ClientTime {
 const BEAT_MS = 200;
 /** After a longer time without a beat, the program has blocked the event loop. */
 const BUSY_MS = 2 * BEAT_MS;
-/** The beats stop after this many during which nothing used the clock. */
+/** The beats stop after this many during which nothing used the clock. The clock runs on. */
 const UNUSED_BEATS_MAX = 300;
 /** The longest delay of a timer in Node.js. */
 export const TIMER_MS_MAX: number = 2 ** 31 - 1;
@@ -32,7 +34,7 @@ export const TIMER_MS_MAX: number = 2 ** 31 - 1;
 export class ProgramTime implements ClientTime {
   /** Up to the last beat. */
   #elapsedMs = 0;
-  #beatAt = 0;
+  #beatAt = performance.now();
   #beats: NodeJS.Timeout | null = null;
   #unusedBeats = 0;
   readonly #pauses = new Set<() => void>();
@@ -42,10 +44,14 @@ export class ProgramTime implements ClientTime {
   now(): number {
     this.#unusedBeats = 0;
     if (this.#beats === null && !this.#isEnded) {
-      this.#beatAt = performance.now();
+      this.#count();
       this.#beats = setInterval(() => this.#beat(), BEAT_MS).unref();
     }
     return this.#elapsed;
+  }
+
+  wallNow(): number {
+    return Date.now();
   }
 
   pause(ms: number): Promise<void> {
@@ -93,12 +99,17 @@ export class ProgramTime implements ClientTime {
   }
 
   get #elapsed(): number {
-    return this.#elapsedMs + Math.min(performance.now() - this.#beatAt, BUSY_MS);
+    const sinceBeatMs = performance.now() - this.#beatAt;
+    return this.#elapsedMs + (this.#beats === null ? sinceBeatMs : Math.min(sinceBeatMs, BUSY_MS));
+  }
+
+  #count(): void {
+    this.#elapsedMs = this.#elapsed;
+    this.#beatAt = performance.now();
   }
 
   #beat(): void {
-    this.#elapsedMs = this.#elapsed;
-    this.#beatAt = performance.now();
+    this.#count();
     this.#unusedBeats++;
     if (this.#unusedBeats > UNUSED_BEATS_MAX) this.#stopBeats();
   }

@@ -84,5 +84,8 @@ class Dialer implements experimental.Resolver {
     process.nextTick(() => this.#listener(endpoints, {}, null, ""));
   }
 
-  destroy(): void {}
+  /** grpc-js calls this after 30 idle minutes and forgets the address. The next call asks again. */
+  destroy(): void {
+    this.#hasResolved = false;
+  }
 }

@@ -23,8 +23,8 @@ export class Session {
   readonly #ports: TransactionPorts;
   readonly #topics = new Map<string, TopicAppends>();
   #timeoutMs = 0;
-  /** After this time the cluster may not expect `stamp`. */
-  #validUntil = Number.NEGATIVE_INFINITY;
+  /** When the cluster last confirmed `stamp`; null while it may expect another one. */
+  #confirmedAt: number | null = null;
 
   constructor(name: string, ports: TransactionPorts) {
     const transactionId = `${name}/${crypto.randomUUID()}`;
@@ -34,7 +34,7 @@ export class Session {
 
   /** Opening a session again also aborts what it has left open. */
   async prepare(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    if (timeoutMs === this.#timeoutMs && this.#ports.time.now() < this.#validUntil) return;
+    if (timeoutMs === this.#timeoutMs && this.#isFresh) return;
     const request = { ...this.stamp, producerId: drawProducerId(), timeoutMs };
     await this.#call(RPC.OpenSession, request, signal);
     this.#timeoutMs = timeoutMs;
@@ -69,10 +69,19 @@ export class Session {
     request: NoInfer<Request>,
     signal?: AbortSignal,
   ): Promise<void> {
-    this.#validUntil = Number.NEGATIVE_INFINITY;
+    this.#confirmedAt = null;
     const rest = { signal, leader: true, isRepeatable: true };
     const call = callOf(rpc, request, rest);
     this.stamp = { ...this.stamp, ...(await this.#ports.call(call)) };
-    this.#validUntil = this.#ports.time.now() + IDLE_MS_MAX;
+    this.#confirmedAt = this.#now;
+  }
+
+  get #isFresh(): boolean {
+    return this.#confirmedAt !== null && Math.abs(this.#now - this.#confirmedAt) < IDLE_MS_MAX;
+  }
+
+  /** The cluster also forgets a session while this machine sleeps. */
+  get #now(): number {
+    return this.#ports.time.wallNow?.() ?? this.#ports.time.now();
   }
 }
