@@ -14,6 +14,7 @@ const FOLDERS = {
   sim: ["sim", "properties"],
   e2e: ["e2e", "examples"],
   connections: ["connections"],
+  rest: ["rest"],
   interop: ["interop", "deploy"],
   deep: ["deep"],
 };
@@ -51,7 +52,7 @@ function suite(name: string, include: string[], exclude: string[] = []) {
       include,
       exclude: name === "deep" ? exclude : [...exclude, ...NOT_REPEATED],
       // Files share a process, with its loaded and optimized code, unless they run other programs.
-      isolate: ["e2e", "connections", "interop"].includes(name),
+      isolate: ["e2e", "connections", "rest", "interop"].includes(name),
       server: { deps: { external: [/\/dist\//] } },
       // Simulated runs take a tenth less with these.
       execArgv: ["--max-semi-space-size=64", "--always-sparkplug"],
