@@ -79,6 +79,24 @@ describe("a backup", () => {
     expect((await restored()).records).toEqual({ ...FIRST, orders: [...FIRST.orders, "c=3"] });
   });
 
+  test("uploads only the new part of its last file with frames", async () => {
+    node.fileBytes = 2 ** 20;
+    const orders = [...FIRST.orders, ...MANY];
+    node.put("orders", ...MANY);
+    node.churn();
+    await node.backUp();
+    for (let hour = 0; hour < 6; hour++) {
+      orders.push(`h=${hour}`);
+      node.put("orders", `h=${hour}`);
+      const { backup } = await node.backUp(undefined, 200_000);
+      const frames = backup.files.filter(({ name }) => name.endsWith(".frames"));
+      expect(frames.length).toBeGreaterThan(1);
+      expect(node.store.puts.find((key) => key.includes(".frames"))).toBe(frames[0]?.object);
+      expect((await node.backUp()).files).toBe(0);
+    }
+    expect((await restored()).records).toEqual({ ...FIRST, orders });
+  });
+
   test("continues the last one, also after an interruption", async () => {
     node.put("orders", ...MANY);
     node.churn();

@@ -94,6 +94,34 @@ describe("a backup", () => {
     expect(store.puts.filter((key) => key.startsWith("backups/"))).toHaveLength(3);
   });
 
+  test("uploads little more than what is new while the last file fills, and keeps its pieces few", async () => {
+    const large = { segmentBytes: 2 ** 20 };
+    log.append(100, 1000);
+    const { bytes: firstBytes } = await take({}, large, keysOf(1));
+    let bytes = 0;
+    for (let hour = 0; hour < 64; hour++) {
+      log.append(1, 8);
+      const taken = await take({}, large, keysOf(1));
+      bytes += taken.bytes;
+      expect(taken.backup.files.length).toBeLessThanOrEqual(8);
+      expect((await take({}, large, keysOf(1))).files).toBe(0);
+      await expectWhole(0, keysOf(1));
+    }
+    expect(bytes).toBeLessThan(firstBytes);
+  });
+
+  test("replaces no object, not even an old one that it cannot rely on", async () => {
+    log.append(40);
+    const { key } = await take();
+    store.objects.delete(key);
+    store.nowMs += 100 * HOUR_MS;
+    await take();
+    expect(new Set(store.puts).size).toBe(store.puts.length);
+    expect((await take()).files).toBe(0);
+    await new BackupBucket(store, null).prune(HOUR_MS);
+    await expectWhole();
+  });
+
   test("continues that of another member, and equals one taken at the same time", async () => {
     log.append(25);
     await take({ member: 1 });
@@ -391,6 +419,19 @@ describe("deleting old backups", () => {
     const bases = kept.map((backup) => backup?.files[0]?.name);
     expect(new Set(bases).size).toBe(2);
     for (const backup of kept) await restored(backup as BucketBackup);
+  });
+
+  test("does not keep files for the progress of a backup that ended long ago", async () => {
+    log.append(400);
+    await take();
+    expect(store.objects.has(UNFINISHED_KEY)).toBe(true);
+    for (let round = 0; round < 2; round++) {
+      store.nowMs += 100 * HOUR_MS;
+      await take({ baseIndex: 399 });
+    }
+    await keep(1);
+    expect(segments().filter((key) => store.objects.has(key))).toHaveLength(1);
+    await expectWhole(399);
   });
 
   test("stops at a backup that cannot be read", async () => {

@@ -1,6 +1,7 @@
 // Scheduled backups: all members look at one bucket, and one of them takes each backup when it is
 // due. Failures and wrong clocks delay it, and never end the schedule.
 
+import { setImmediate } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { BackupPath } from "../../src/backup/bucket/path.ts";
@@ -12,10 +13,11 @@ import { MemoryStore } from "./memory-store.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
 
 let store: MemoryStore;
 let first: BackedUpLog;
-let sleepers: { readonly atMs: number; wake: () => void; stop: (why: Error) => void }[];
+let sleepers: { atMs: number; wake: () => void; stop: (why: Error) => void }[];
 let serial: number;
 
 beforeEach(() => {
@@ -39,6 +41,7 @@ function start(
     keepMs = null as number | null,
     promotion = null as Promotion | null,
     log = first,
+    atPart = () => undefined as void | Promise<void>,
   } = {},
 ): Member {
   const member: Member = { notices: [], role: name === "n1" ? "leader" : "other" };
@@ -58,7 +61,7 @@ function start(
           mayContinue: () => false,
           now,
           random: () => String(++serial).padStart(8, "0"),
-          received,
+          received: () => Promise.resolve(atPart()).then(received),
           segmentBytes: SEGMENT_BYTES,
         });
       },
@@ -83,7 +86,7 @@ function start(
 async function pass(ms: number): Promise<void> {
   const endMs = store.nowMs + ms;
   for (;;) {
-    for (let turn = 0; turn < 500; turn++) await Promise.resolve();
+    await setImmediate();
     sleepers.sort((a, b) => a.atMs - b.atMs);
     const [next] = sleepers;
     if (next === undefined || next.atMs > endMs) break;
@@ -96,6 +99,15 @@ async function pass(ms: number): Promise<void> {
 
 const backups = () => new BackupBucket(store, null).backups();
 const said = ({ notices }: Member) => notices.map(({ what }) => what);
+const countOf = (wanted: string, member: Member) =>
+  said(member).filter((what) => what === wanted).length;
+
+async function expectAllFiles(): Promise<void> {
+  for (const { key } of await backups()) {
+    const { files = [] } = (await new BackupBucket(store, null).read(key)) ?? {};
+    expect(files.filter(({ object }) => !store.objects.has(object))).toEqual([]);
+  }
+}
 
 test("one member takes each backup, and not the leader", async () => {
   const members = ["n1", "n2", "n3"].map((name) => start(name));
@@ -153,20 +165,135 @@ test("neither a backup nor a note from the future stops the schedule", async () 
   expect(said(right)).toEqual(Array(3).fill("backup-stored"));
 });
 
-test("old backups are deleted after each new one; if that fails, the new one still counts", async () => {
+test("old backups are deleted once a day; if that fails, the new one still counts", async () => {
   const member = start("n1", { keepMs: 30 * HOUR_MS });
-  for (let hour = 0; hour < 40; hour++) {
+  for (let hour = 0; hour < 120; hour++) {
     first.append(1);
     await pass(HOUR_MS);
+    expect((await backups()).length).toBeLessThanOrEqual(30 + 24 + 1);
   }
-  expect((await backups()).length).toBeLessThan(33);
-  expect(said(member)).toContain("backups-deleted");
-  store.before = (operation, key) => {
-    if (operation === "remove" && key !== "running.json") throw new Error("access denied");
+  expect(countOf("backups-deleted", member)).toBe(3);
+  store.before = (operation) => {
+    if (operation === "remove") throw new Error("access denied");
   };
-  await pass(HOUR_MS);
-  expect(said(member).slice(-2)).toEqual(["backup-stored", "backups-not-deleted"]);
+  member.notices.length = 0;
+  await pass(30 * HOUR_MS);
+  expect(countOf("backup-stored", member)).toBe(30);
+  expect(countOf("backups-not-deleted", member)).toBe(1);
 });
+
+test("three members read each kept manifest once a day, and ask little between backups", async () => {
+  for (const name of ["n1", "n2", "n3"]) start(name, { keepMs: 4 * DAY_MS });
+  await pass(5 * DAY_MS);
+  const reads: string[] = [];
+  store.before = (operation, key) => void (operation === "get" && reads.push(key));
+  await pass(2 * DAY_MS + HOUR_MS);
+  const manifests = reads.filter((key) => key.startsWith("backups/"));
+  expect(manifests.length).toBeLessThan(3 * (4 * 24 + 24));
+  expect(reads.length - manifests.length).toBeLessThan(49 * 3 * 5);
+});
+
+test("backups go on in a bucket that neither replaces nor deletes young objects", async () => {
+  store.before = (operation, key) => {
+    const isYoung = (store.objects.get(key)?.writtenMs ?? 0) > store.nowMs - 5 * DAY_MS;
+    if (isYoung && ["put", "remove"].includes(operation)) throw new Error("locked");
+  };
+  const member = start("n1", { keepMs: DAY_MS });
+  for (let day = 0; day < 9; day++) {
+    // So many files make each backup store its progress.
+    first.append(day < 2 ? 300 : 2);
+    await pass(DAY_MS - MINUTE_MS);
+  }
+  expect(said(member)).not.toContain("backup-failed");
+  expect(countOf("backup-stored", member)).toBe(9 * 24);
+  // What the lock has released is deleted, although younger backups have expired too.
+  expect((await backups()).length).toBeLessThan(7 * 24);
+  expect(store.puts.some((key) => key.startsWith("files/") && !store.objects.has(key))).toBe(true);
+  await expectAllFiles();
+});
+
+// ---- machines that rest ----
+
+/** The wall clock leaps, and timers stand still. */
+function sleepFor(ms: number): void {
+  store.nowMs += ms;
+  for (const sleeper of sleepers) sleeper.atMs += ms;
+}
+
+/** All members lose their memory. */
+function switchOffFor(ms: number): void {
+  sleepers = [];
+  store.nowMs += ms;
+}
+
+test.each([
+  ["is off at weekends", 104 * HOUR_MS, 64 * HOUR_MS, false],
+  ["sleeps at weekends", 104 * HOUR_MS, 64 * HOUR_MS, true],
+  ["runs an hour a day", HOUR_MS, 23 * HOUR_MS, false],
+  ["wakes for three minutes a day", 3 * MINUTE_MS, DAY_MS, true],
+])("a machine that %s takes backups, and deletes them in time", async (_, upMs, restMs, sleeps) => {
+  const keepMs = 7 * DAY_MS;
+  start("n1", { keepMs });
+  const taken = new Map<string, number>();
+  for (const endMs = store.nowMs + 20 * DAY_MS; store.nowMs < endMs; ) {
+    first.append(1);
+    await pass(2 * MINUTE_MS);
+    const kept = await backups();
+    expect(kept.at(-1)?.lastIndex).toBe(first.end.index);
+    expect(kept[0]?.writtenMs).toBeGreaterThan(store.nowMs - keepMs - DAY_MS - HOUR_MS);
+    await pass(upMs - 2 * MINUTE_MS);
+    const left = await backups();
+    for (const { key, writtenMs } of [...kept, ...left]) taken.set(key, writtenMs);
+    const young = [...taken].filter(([, writtenMs]) => writtenMs >= store.nowMs - keepMs);
+    expect(young.filter(([key]) => !store.objects.has(key))).toEqual([]);
+    (sleeps ? sleepFor : switchOffFor)(restMs);
+    if (!sleeps) start("n1", { keepMs });
+  }
+  await expectAllFiles();
+});
+
+test("a first backup that takes many short days is continued on each", async () => {
+  first.append(1000);
+  let days = 0;
+  for (; days < 12 && (await backups()).length === 0; days++) {
+    let parts = 0;
+    start("n1", { atPart: () => (++parts > 120 ? new Promise(() => undefined) : undefined) });
+    await pass(MINUTE_MS);
+    switchOffFor(DAY_MS);
+  }
+  expect(days).toBeGreaterThan(2);
+  expect(await backups()).toHaveLength(1);
+  await expectAllFiles();
+});
+
+test("a backup during which the machine slept is not stored if its files were deleted meanwhile", async () => {
+  let parts = 0;
+  const atPart = () => {
+    if (++parts !== 10) return;
+    store.nowMs += 4 * DAY_MS;
+    store.objects.delete(store.puts.find((key) => key.startsWith("files/")) as string);
+  };
+  const member = start("n1", { atPart });
+  await pass(5 * DAY_MS);
+  expect(said(member).slice(0, 2)).toEqual(["backup-failed", "backup-stored"]);
+  await expectAllFiles();
+});
+
+test.each([400, -400])(
+  "a machine whose clock is off by %i days deletes nothing early",
+  async (days) => {
+    const keepMs = 7 * DAY_MS;
+    for (const clockMs of [0, days * DAY_MS, 0]) {
+      start("n1", { keepMs, clockMs });
+      first.append(1);
+      await pass(DAY_MS);
+      switchOffFor(DAY_MS);
+    }
+    const taken = store.puts.filter((key) => key.startsWith("backups/"));
+    expect(taken.length).toBeGreaterThanOrEqual(48);
+    expect(await backups()).toHaveLength(taken.length);
+  },
+);
 
 test.each([true, false])(
   "another cluster's backups do not count (cluster.json: %s)",
@@ -226,7 +353,7 @@ test("a cluster that replaces production goes on at its path, and touches none o
   await runFor(3 * HOUR_MS, start("n1"));
   const before = new Map(store.objects);
   const next = startRestored("a", "stated");
-  await runFor(30 * HOUR_MS, next);
+  await runFor(54 * HOUR_MS, next);
   expect(said(next).filter((what) => what === "backups-promoted")).toHaveLength(1);
   expect(said(next)).toContain("backups-deleted");
   expect(await restored()).toBe(next.id);

@@ -11,7 +11,8 @@ import type { StoreResult } from "../../core/ports/object-store.ts";
 import type { AgentBackups } from "../agent-backups.ts";
 import type { Warning } from "./start-warnings.ts";
 
-const EVERY_MS = 600_000;
+/** Longer than the usual hour between backups, each of which makes a check due on its member. */
+const EVERY_MS = 4_000_000;
 /** Requests cost money, and the console asks for the status all the time. So it gets a burst of checks, and then one a minute. */
 const ASKED_EVERY_MS = 60_000;
 const BURST = 20;

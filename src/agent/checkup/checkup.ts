@@ -134,9 +134,9 @@ export class Checkup {
     return { version, findings: [...certain, findingOf("backup-unchecked", [config.nodeName])] };
   }
 
-  /** When the newest backup began. After a start, the check knows that before the schedule does. */
+  /** When the newest backup began. The check may know that before the schedule does. */
   #backupMs(): number {
-    return this.#parts.backups?.newestMs() || (this.#backups?.newestMs ?? 0);
+    return Math.max(this.#parts.backups?.newestMs() ?? 0, this.#backups?.newestMs ?? 0);
   }
 
   /** Call it when the node begins to serve, and then every few seconds. */

@@ -58,6 +58,11 @@ export const UPGRADE_FILE = "upgrade-this-cairn-command-to-back-up-the-upgraded-
 const digits = (index: number) => String(index).padStart(20, "0");
 const earlierFile = (index: number) => `${digits(index)}.earlier`;
 
+/** The name of the file with the frames after one entry, up to and including another. */
+export function framesFile(after: number, last: number): string {
+  return `${digits(after + 1)}-${digits(last)}.frames`;
+}
+
 /** The range of a file with frames; null for other files. */
 export function rangeOfFrames(name: string): IndexRange | null {
   const [, first, last] = /^(\d{20})-(\d{20})\.frames$/.exec(name) ?? [];
@@ -216,7 +221,7 @@ export class BackupWriter {
   }
 
   #closeFrames(last: LogIndex): void {
-    this.#name = `${digits(this.#framesIndex + 1)}-${digits(last)}.frames`;
+    this.#name = framesFile(this.#framesIndex, last);
     this.#framesIndex = last;
     this.#close();
   }

@@ -147,39 +147,87 @@ export class BackupBucket {
    *
    * The time is that of the newest backup, as far as the clocks of the store and of its machine
    * both show it. So one wrong clock costs a day at most. Call it after a backup.
+   *
+   * Pruning reads every kept manifest, so it waits until a backup has been expired for `slackMs`.
+   * The bucket alone shows when that is, so members share the work and restarts do not delay it.
    */
-  async prune(ownMs: number): Promise<number> {
+  async prune(ownMs: number, slackMs = 0): Promise<number> {
+    const listed = await this.backups();
+    const nowMs = nowOf(listed);
+    const isDue = (keepMs: number) =>
+      slackMs === 0 || expiredOf(listed, keepMs, nowMs - slackMs).length > 0;
+    if (!isDue(ownMs)) return 0;
+    const keepMs = Math.max(ownMs, await this.#demandedKeep(nowMs));
+    if (!isDue(keepMs)) return 0;
+    // The files are listed first, so that the backups include all that were complete by then.
     const files = await this.files();
     const backups = await this.backups();
-    const newest = backups.at(-1);
-    if (newest === undefined) return 0;
-    const nowMs = Math.min(newest.writtenMs, newest.timeMs + BACKUP_MS_MAX);
+    const old = expiredOf(backups, keepMs, nowMs);
+    const unnamed = new Map(
+      [...files].filter(([, { writtenMs }]) => writtenMs < nowMs - UNNAMED_MS),
+    );
+    const kept = backups.filter((backup) => !old.includes(backup));
+    const interrupted = (await listAll(this.store, UNFINISHED_KEY)).filter(
+      ({ key, writtenMs }) => key === UNFINISHED_KEY && writtenMs >= nowMs - UNNAMED_MS,
+    );
+    if (!(await this.#spare(unnamed, [...kept, ...interrupted]))) return 0;
+    let deleted = 0;
+    try {
+      for (const { key } of old) {
+        assert(key !== backups.at(-1)?.key, "the newest backup stays", key);
+        await this.store.remove(key);
+        deleted++;
+      }
+    } finally {
+      // A locked bucket refuses to delete young objects. The older files must go all the same.
+      if (await this.#spare(unnamed, old.slice(deleted))) {
+        const oldestFirst = [...unnamed.values()].sort((a, b) => a.writtenMs - b.writtenMs);
+        for (const { key } of oldestFirst) await this.store.remove(key);
+      }
+    }
+    return deleted;
+  }
+
+  /** The longest time for which a running member keeps backups. */
+  async #demandedKeep(nowMs: number): Promise<number> {
     const demands = (await listAll(this.store, KEEP_PREFIX)).filter(
       ({ writtenMs }) => writtenMs > nowMs - DEMAND_MS,
     );
-    const keepMs = Math.max(
-      ownMs,
-      ...demands.map(({ key }) => Number(key.slice(KEEP_PREFIX.length)) || 0),
-    );
-    const old = backups.filter(({ writtenMs }, at) => {
-      const next = backups[at + 1];
-      if (next === undefined || writtenMs >= nowMs - keepMs) return false;
-      return next.writtenMs < nowMs - BACKUP_MS_MAX;
-    });
-    const kept = backups.filter((backup) => !old.includes(backup));
-    const named = new Set<string>();
-    for (const key of [...kept.map((backup) => backup.key), UNFINISHED_KEY]) {
-      // An error ends the pruning: the files of a backup that cannot be read must stay.
-      const backup = await this.read(key);
-      // Another pruning may be at work, or the store fails to find what it lists.
-      if (backup === null && key !== UNFINISHED_KEY) return 0;
-      for (const { object } of backup?.files ?? []) named.add(object);
-    }
-    assert(!old.includes(newest), "the newest backup stays", newest.key);
-    for (const { key } of old) await this.store.remove(key);
-    for (const { key, writtenMs } of files.values()) {
-      if (!named.has(key) && writtenMs < nowMs - UNNAMED_MS) await this.store.remove(key);
-    }
-    return old.length;
+    return Math.max(0, ...demands.map(({ key }) => Number(key.slice(KEEP_PREFIX.length)) || 0));
   }
+
+  /**
+   * Takes the files that these manifests name out of `unnamed`. Rejects if one cannot be read. False if
+   * one is gone: another pruning may be at work, or the store fails to find what it lists.
+   */
+  async #spare(
+    unnamed: Map<string, StoredObject>,
+    manifests: readonly { readonly key: string }[],
+  ): Promise<boolean> {
+    for (const { key } of manifests) {
+      const backup = await this.read(key);
+      if (backup === null) return false;
+      for (const { object } of backup.files) unnamed.delete(object);
+    }
+    return true;
+  }
+}
+
+/** The time of the newest backup; 0 without one. */
+function nowOf(backups: readonly ListedBackup[]): number {
+  const newest = backups.at(-1);
+  return newest === undefined ? 0 : Math.min(newest.writtenMs, newest.timeMs + BACKUP_MS_MAX);
+}
+
+/** The backups that are older than `keepMs`, and were not the newest within the last day. */
+function expiredOf(
+  backups: readonly ListedBackup[],
+  keepMs: number,
+  nowMs: number,
+): ListedBackup[] {
+  return backups.filter(({ writtenMs }, at) => {
+    const next = backups[at + 1];
+    if (next === undefined || writtenMs >= nowMs - keepMs) return false;
+    return next.writtenMs < nowMs - BACKUP_MS_MAX;
+  });
 }

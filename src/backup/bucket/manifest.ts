@@ -47,7 +47,7 @@ const file = z.object({
   keyId: key.nullable(),
   /** The position after its last entry. For archived frames it is that of the base. */
   end: point,
-  /** A later backup continues after it. The last segment of a backup is usually not full. */
+  /** A later backup continues after it. The last files of a backup are usually not full (tail.ts). */
   isFull: z.boolean(),
   /** The backup has records of a topic besides the default one. COMPAT 0.1a: absent before 0.1b. */
   hasTopics: z.boolean().optional(),

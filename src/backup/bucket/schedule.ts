@@ -52,7 +52,13 @@ const RUNNING_MS = 5 * RUNNING_EVERY_MS;
 const CLOCKS_MS = 5 * 60_000;
 /** How often a node that cannot be copied checks whether it can be. */
 const ROLE_MS = 10_000;
-const POLL_MS_MAX = 600_000;
+/** The longest time between two checks of the bucket, and the same while a promotion fails. */
+const POLL_MS = 3_600_000;
+const PROMOTING_POLL_MS = 600_000;
+/** How often a wait looks at the wall clock. */
+const WAKE_MS = 60_000;
+/** Backups are deleted this much later than `keepMs` says, so that pruning runs once a day. */
+const PRUNE_SLACK_MS = 24 * 3_600_000;
 const DEMAND_EVERY_MS = 3_600_000;
 const RETRY_MS = 30_000;
 const RETRY_MS_MAX = 3_600_000;
@@ -64,7 +70,9 @@ export class ScheduledBackups {
   #bucket: BackupBucket;
   #newestMs: number | null = null;
   #notedMs = 0;
+  #pollMs = POLL_MS;
   #demandedMs = Number.NEGATIVE_INFINITY;
+  #pruneFailedMs = Number.NEGATIVE_INFINITY;
 
   constructor(schedule: BackupSchedule, parts: ScheduledParts) {
     this.#schedule = schedule;
@@ -91,7 +99,7 @@ export class ScheduledBackups {
         await time.sleep(0);
         const facts = { to: path.name, why: describeError(error), retryInMs: pauseMs };
         notice({ level: "error", what: "backup-failed", facts });
-        await time.sleep(pauseMs);
+        await this.#wait(pauseMs);
       }
     }
   }
@@ -99,15 +107,25 @@ export class ScheduledBackups {
   async #waitUntilDue(): Promise<void> {
     const { role, time } = this.#parts;
     const { everyMs } = this.#schedule;
-    for (;;) {
-      while (role() === null) await time.sleep(ROLE_MS);
+    for (let isOwnTurn = false; ; ) {
+      for (; role() === null; isOwnTurn = false) await time.sleep(ROLE_MS);
       const dueInMs = await this.#dueInMs();
+      if (dueInMs <= 0 && isOwnTurn) return;
       // Members that check the bucket at the same time begin at different times.
       const apartMs = Math.min(everyMs / 10, 10_000);
       const laterMs = (time.random() + (role() === "leader" ? 1 : 0)) * apartMs;
-      await time.sleep(Math.min(Math.max(dueInMs, 0) + laterMs, POLL_MS_MAX));
-      if (dueInMs <= 0 && role() !== null && (await this.#dueInMs()) <= 0) return;
+      await this.#wait(Math.min(dueInMs, this.#pollMs));
+      await time.sleep(laterMs);
+      isOwnTurn = dueInMs <= this.#pollMs;
     }
+  }
+
+  /** Ends when either clock says so. Timers stand still while the machine sleeps, and the wall clock may be set back. */
+  async #wait(ms: number): Promise<void> {
+    const { time } = this.#parts;
+    const endMs = time.now() + ms;
+    for (let leftMs = ms; leftMs > 0; leftMs = Math.min(leftMs - WAKE_MS, endMs - time.now()))
+      await time.sleep(Math.min(leftMs, WAKE_MS));
   }
 
   async #dueInMs(): Promise<number> {
@@ -133,7 +151,9 @@ export class ScheduledBackups {
     const wanted = promotion();
     if (wanted === null) return;
     const { heirOf, ...successor } = wanted;
-    if (await path.promoteOnce(successor, heirOf).catch(() => false))
+    const isPromoted = await path.promoteOnce(successor, heirOf).catch(() => null);
+    this.#pollMs = isPromoted === null ? PROMOTING_POLL_MS : POLL_MS;
+    if (isPromoted)
       notice({ level: "info", what: "backups-promoted", facts: { to: this.#bucket.name } });
   }
 
@@ -161,21 +181,22 @@ export class ScheduledBackups {
       notice({ level: "info", what: "backup-stored", facts });
     } finally {
       // Not deleted: backups need no permission to delete.
-      await this.#note(0).catch(() => undefined);
+      await this.#note(0);
     }
     await this.#prune();
   }
 
   async #prune(): Promise<void> {
-    const [bucket, { notice }] = [this.#bucket, this.#parts];
+    const [bucket, { notice, time }] = [this.#bucket, this.#parts];
     const { keepMs } = this.#schedule;
-    if (keepMs === null) return;
+    if (keepMs === null || Math.abs(time.now() - this.#pruneFailedMs) < PRUNE_SLACK_MS) return;
     const from = bucket.name;
     try {
-      const deleted = await bucket.prune(keepMs);
+      const deleted = await bucket.prune(keepMs, PRUNE_SLACK_MS);
       if (deleted > 0) notice({ level: "info", what: "backups-deleted", facts: { from, deleted } });
     } catch (error) {
-      // The new backup is fine, and the next one tries again.
+      // The new backup is fine. The next attempt would read all manifests again, so it waits a day.
+      this.#pruneFailedMs = time.now();
       const facts = { from, why: describeError(error) };
       notice({ level: "warn", what: "backups-not-deleted", facts });
     }
@@ -186,7 +207,8 @@ export class ScheduledBackups {
     const { nodeName } = this.#parts;
     this.#notedMs = atMs;
     const text = JSON.stringify({ node: nodeName, atMs });
-    await this.#bucket.store.put(RUNNING_KEY, Buffer.from(text));
+    // The object only saves work, and a locked bucket refuses to replace it.
+    await this.#bucket.store.put(RUNNING_KEY, Buffer.from(text)).catch(() => undefined);
   }
 }
 

@@ -1,6 +1,6 @@
 // Takes a backup into object storage. It continues the newest one there: the node sends only what
-// comes after its last full segment. The files go first and the manifest last, so that a backup is
-// complete or does not exist.
+// comes after its last full segment, of which tail.ts picks what is new. The files go first and the
+// manifest last, so that a backup is complete or does not exist.
 //
 // Committed entries are the same on all members, and the names of objects contain a checksum. So
 // backups of different members continue each other, and two at once write the same files.
@@ -12,11 +12,11 @@
 // tombstones from its log, while the bucket may still have the values. So a backup that meets an
 // entry which it has compacted goes back to the first record of a topic.
 
-import type { StoredObject } from "../../adapters/object-store/object-store.ts";
 import {
   BACKUP_STORE_BYTES,
   BackupDamage,
   BackupReader,
+  framesFile,
   framesIn,
   hasTopicRecords,
   type KnownBackup,
@@ -55,22 +55,20 @@ import {
 } from "../../core/log/format/segment-header.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
 import { State } from "../../core/state/state.ts";
-import { sha256Of } from "../sha256.ts";
 import { BACKUP_MS_MAX, type BackupBucket } from "./bucket.ts";
-import { encrypted } from "./keys.ts";
+import { FileUploads } from "./file-uploads.ts";
 import {
   type BucketBackup,
   type BucketFile,
   backupKey,
   baseOf,
   encodeObject,
-  FILES_PREFIX,
   NO_INSTANCE,
   UNFINISHED_KEY,
 } from "./manifest.ts";
 import { contentOf } from "./source.ts";
+import { type Piece, piecesOf } from "./tail.ts";
 
-const UPLOADS_MAX = 2;
 /**
  * The progress of a backup is stored after this many files, or after an eighth of all if that is
  * more.
@@ -104,7 +102,8 @@ export interface TakenBackup {
 }
 
 export async function takeBackup(options: BucketBackupOptions): Promise<TakenBackup> {
-  const run = new BackupRun(options, await options.bucket.files());
+  const { bucket, now } = options;
+  const run = new BackupRun(options, new FileUploads(bucket, await bucket.files(), now));
   await run.begin();
   // Each failed attempt must get further than the last one.
   for (let failedAt = 0; ; ) {
@@ -135,16 +134,17 @@ const ARCHIVED = { isFull: true, hasTopics: true, compacts: true };
 
 class BackupRun {
   readonly #options: BucketBackupOptions;
-  /** The objects that the bucket has. */
-  readonly #stored: Map<string, StoredObject>;
+  readonly #uploads: FileUploads;
   /** The log so far, all of it uploaded or being uploaded. */
   #files: BucketFile[] = [];
   /** How many of them are in the stored progress. */
   #noted = 0;
   /** The last entries of the full segments that the bucket had. */
   readonly #ends = new Set<number>();
-  /** The objects of the newest backup. They are not deleted while this one runs. */
-  readonly #kept = new Set<string>();
+  /** Where the pieces of the newest backup's tail end. */
+  readonly #tailEnds: number[] = [];
+  /** When the oldest attempt began whose files this backup uses. */
+  #begunMs: number;
   /** The node must have the log up to this entry. */
   #lastIndexMin = 0;
   /** The end of the last segment or file with frames that a node has sent. */
@@ -160,12 +160,11 @@ class BackupRun {
   #entriesBytes = SEGMENT_HEADER_BYTES;
   #head: BackupHead | null = null;
   #timeMs = 0;
-  readonly #uploads = new Set<Promise<unknown>>();
-  #written = { files: 0, bytes: 0 };
 
-  constructor(options: BucketBackupOptions, stored: Map<string, StoredObject>) {
+  constructor(options: BucketBackupOptions, uploads: FileUploads) {
     this.#options = options;
-    this.#stored = stored;
+    this.#uploads = uploads;
+    this.#begunMs = options.now();
   }
 
   /** Finds the backup to continue: the newest, or one that was interrupted after it. */
@@ -173,7 +172,6 @@ class BackupRun {
     const { bucket, now } = this.#options;
     const newest = (await bucket.backups()).at(-1);
     const unfinished = await bucket.readIfIntact(UNFINISHED_KEY);
-    const isRecent = now() - Date.parse(unfinished?.time ?? "") < BACKUP_MS_MAX / 2;
     const complete = newest === undefined ? null : await bucket.readIfIntact(newest.key);
     if (bucket.keys === null && complete?.files.some(({ keyId }) => keyId !== null)) {
       const what = "the last backup there is encrypted, and this one has no key";
@@ -181,12 +179,19 @@ class BackupRun {
       throw new Failure(`${bucket.name}: ${what}: ${remedy}`, "bad-input");
     }
     this.#files = this.#usable(complete);
-    const further = isRecent ? this.#usable(unfinished) : [];
-    if (lastIndexOf(further) > lastIndexOf(this.#files)) this.#files = further;
+    this.#noted = this.#files.length;
+    // A machine that is often off may need many days for one backup.
+    const interruptedMs = Date.parse(unfinished?.time ?? "");
+    const isCurrent =
+      now() - interruptedMs < BACKUP_MS_MAX / 2 || interruptedMs > (newest?.timeMs ?? 0);
+    const further = isCurrent ? this.#usable(unfinished) : [];
+    if (lastIndexOf(further) > lastIndexOf(this.#files))
+      [this.#files, this.#noted, this.#begunMs] = [further, 0, interruptedMs];
     this.#lastIndexMin = lastIndexOf(this.#files);
-    for (const { object, end, isFull } of complete?.files ?? []) {
-      this.#kept.add(object);
-      if (isFull) this.#ends.add(end.index);
+    for (const file of complete?.files ?? []) {
+      this.#uploads.keep(file);
+      if (file.isFull) this.#ends.add(file.end.index);
+      else this.#tailEnds.push(lastIndexOf([file]));
     }
     if (versionOf(this.#files) === 1) return;
     const summary = await contentOf(bucket, this.#files[0]).catch((error: unknown) => {
@@ -224,10 +229,8 @@ class BackupRun {
   #usable(backup: BucketBackup | null): BucketFile[] {
     const { keys } = this.#options.bucket;
     const files = backup?.files.filter(({ isFull }) => isFull) ?? [];
-    const isUsable = files.every(({ object, bytes, keyId }) => {
-      const hasKey = keyId === (keys?.first.id ?? null);
-      return hasKey && this.#stored.get(object)?.bytes === bytes;
-    });
+    const keyId = keys?.first.id ?? null;
+    const isUsable = files.every((file) => file.keyId === keyId && this.#uploads.has(file));
     return isUsable ? files : [];
   }
 
@@ -255,15 +258,16 @@ class BackupRun {
       }
     }
     await this.#endSegment(false);
-    await Promise.all(this.#uploads);
+    await this.#uploads.settled();
     const backup = this.#manifest();
     this.#check(backup);
+    if (now() - this.#begunMs >= BACKUP_MS_MAX / 2) await this.#checkStored();
     const key = backupKey(backup, random());
     const text = encodeObject(backup, bucket.keys?.first ?? null);
     if (!(await bucket.store.put(key, Buffer.from(text), true))) {
       throw new Failure(`${bucket.name}/${key} exists already: try again`);
     }
-    return { key, backup, ...this.#written };
+    return { key, backup, ...this.#uploads.written };
   }
 
   async #take(file: ArchivedFile, archive: ArchiveHead): Promise<void> {
@@ -289,10 +293,11 @@ class BackupRun {
   /** Stores the progress of this backup. If it is interrupted, the next one continues there. */
   async #note(): Promise<void> {
     if (this.#mayLackTombstone) return;
-    await Promise.all(this.#uploads);
+    await this.#uploads.settled();
     const { bucket } = this.#options;
     const text = encodeObject(this.#manifest(), bucket.keys?.first ?? null);
-    await bucket.store.put(UNFINISHED_KEY, Buffer.from(text));
+    // The object only saves work, and a locked bucket refuses to replace it.
+    await bucket.store.put(UNFINISHED_KEY, Buffer.from(text)).catch(() => undefined);
     this.#noted = this.#files.length;
   }
 
@@ -375,13 +380,25 @@ class BackupRun {
     const { segmentBytes = BACKUP_STORE_BYTES } = this.#options;
     const summary = this.#summary;
     const after = Math.max(lastIndexOf(this.#files), summary?.origin.index ?? 0);
-    if (summary === null || (rangeOfFrames(name)?.after ?? 0) > after) {
+    const range = rangeOfFrames(name);
+    if (summary === null || range === null || range.after > after) {
       throw new Failure(`${name}: it does not follow entry ${after}`);
     }
-    framesIn(name, bytes);
+    const entries = framesIn(name, bytes);
     // A backup that continued before a removed tombstone would have to take all frames.
     const isFull = bytes.length >= segmentBytes || lastPurged(summary) > after;
-    await this.#add(await this.#upload(name, bytes, { ...ARCHIVED, end: this.#end, isFull }));
+    const facts = { ...ARCHIVED, end: this.#end, isFull };
+    const cuts = isFull ? [] : this.#cutsBetween(after, range.last);
+    let [before, position]: [number, number] = [range.after, 0];
+    for (const piece of piecesOf(entries, cuts, range.last)) {
+      const content = bytes.subarray(position, position + piece.bytes);
+      await this.#add(await this.#upload(framesFile(before, piece.last), content, facts));
+      [before, position] = [piece.last, position + piece.bytes];
+    }
+  }
+
+  #cutsBetween(after: number, last: number): number[] {
+    return this.#tailEnds.filter((index) => index > after && index < last);
   }
 
   async #takeSegment(name: string, bytes: Uint8Array): Promise<void> {
@@ -417,15 +434,21 @@ class BackupRun {
     return this.#entries.splice(0);
   }
 
-  /** Uploads the entries after the last file as a segment, if there are any. */
-  async #endSegment(isFull: boolean): Promise<void> {
-    const size = this.#entriesBytes;
+  /** Uploads the entries after the last file, if there are any. */
+  async #endSegment(isAtLimit: boolean): Promise<void> {
     const entries = this.#takeEntries();
     const last = entries.at(-1);
     if (last === undefined) return;
+    // Otherwise the next backup would meet the compacted entry, and go back again.
+    const isFull = isAtLimit || entries.some(({ isCompacted }) => isCompacted);
+    const cuts = isFull ? [] : this.#cutsBetween(this.#end.index, last.index);
+    for (const piece of piecesOf(entries, cuts, last.index)) await this.#addSegment(piece, isFull);
+  }
+
+  async #addSegment({ entries, bytes: size }: Piece, isFull: boolean): Promise<void> {
     const before = this.#end;
     const { clusterId } = this.#headNow();
-    const bytes = new Uint8Array(size);
+    const bytes = new Uint8Array(SEGMENT_HEADER_BYTES + size);
     bytes.set(encodeSegmentHeader({ before, clusterId, instanceId: NO_INSTANCE }));
     let at = SEGMENT_HEADER_BYTES;
     for (const { frame } of entries) {
@@ -433,9 +456,8 @@ class BackupRun {
       at += paddedLength(frame.length);
     }
     const file = await this.#upload(storeFile((before.index + 1) as LogIndex), bytes, {
-      end: pointAfter(last),
-      // Otherwise the next backup would meet the compacted entry, and go back again.
-      isFull: isFull || entries.some(({ isCompacted }) => isCompacted),
+      end: pointAfter(entries.at(-1) as Entry),
+      isFull,
       hasTopics: entries.some(hasTopicRecords),
       compacts: entries.some(makesCompacted),
     });
@@ -448,30 +470,8 @@ class BackupRun {
     if (length - this.#noted >= Math.max(NOTED_FILES_MIN, length / 8)) await this.#note();
   }
 
-  /** Resolves when the upload has begun, which waits while too many others are in progress. */
   async #upload(name: string, content: Uint8Array, facts: FileFacts): Promise<BucketFile> {
-    const { bucket, now } = this.#options;
-    const key = bucket.keys?.first ?? null;
-    const bytes = key === null ? content : encrypted(key, name, content);
-    const sha256 = sha256Of(bytes);
-    const object = `${FILES_PREFIX}${name}-${sha256.slice(0, 16)}`;
-    const stored = this.#stored.get(object);
-    const isStored =
-      stored?.bytes === bytes.length &&
-      (this.#kept.has(object) || now() - stored.writtenMs < BACKUP_MS_MAX);
-    if (!isStored) {
-      while (this.#uploads.size >= UPLOADS_MAX) await Promise.race(this.#uploads);
-      const upload = bucket.store.put(object, bytes).then(() => {
-        this.#uploads.delete(upload);
-        this.#stored.set(object, { key: object, bytes: bytes.length, writtenMs: now() });
-        this.#written.files++;
-        this.#written.bytes += bytes.length;
-      });
-      // The error is reported by the next `await` of all uploads.
-      upload.catch(() => undefined);
-      this.#uploads.add(upload);
-    }
-    return { name, object, bytes: bytes.length, sha256, keyId: key?.id ?? null, ...facts };
+    return { ...(await this.#uploads.add(name, content)), ...facts };
   }
 
   #check({ end, files, startOffset, nodeName }: BucketBackup): void {
@@ -483,6 +483,15 @@ class BackupRun {
     if (begins <= startOffset) return;
     const what = `${nodeName} has lost the records at offsets ${startOffset} to ${begins - 1}`;
     throw new Failure(`${what}; back up another member instead`);
+  }
+
+  /** Another member may have deleted files while this machine slept or was off. */
+  async #checkStored(): Promise<void> {
+    const { bucket } = this.#options;
+    const stored = await bucket.files();
+    const lost = this.#files.find(({ object }) => !stored.has(object));
+    if (lost === undefined) return;
+    throw new Failure(`${bucket.name}/${lost.object} was deleted during the backup: try again`);
   }
 
   #headNow(): BackupHead {

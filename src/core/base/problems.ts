@@ -141,7 +141,7 @@ export const AGENT_PROBLEMS = {
   ),
   "backup-overdue": fault(
     "a backup that was due has failed or is late",
-    "look for backup-failed and backup-delayed in the members' logs",
+    "if the machine was off or asleep, a backup begins within two minutes; otherwise look for backup-failed and backup-delayed in the members' logs",
   ),
   "backup-path-unreadable": fault(
     "it cannot read the path of its backups",
