@@ -8,7 +8,7 @@ import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
-import { APPLIED, COMPRESSION, FAMILIES, FIXED } from "../../src/agent/kafka-start/variables.ts";
+import { APPLIED, FAMILIES, FIXED, UNAPPLIED } from "../../src/agent/kafka-start/variables.ts";
 import { ACCESS } from "../../src/api/service/access.ts";
 import { HTTP_STATUS } from "../../src/api/service/fault-status.ts";
 import { PROBLEMS } from "../../src/core/base/problems.ts";
@@ -74,7 +74,10 @@ function kafkaVariables(): Row[] {
       "voters, roles, and with ZooKeeper ids and replication factors",
       `${stops} if they show several brokers`,
     ],
-    [code(COMPRESSION.key), `is logged and not applied: ${COMPRESSION.remedy}`],
+    ...[...new Set(Object.values(UNAPPLIED))].map((instead): Row => {
+      const keys = Object.keys(UNAPPLIED).filter((key) => UNAPPLIED[key] === instead);
+      return [keys.map(code).join(", "), `logged and not applied: ${instead}`];
+    }),
     ["scripts, such as `HOSTNAME_COMMAND`", stops],
     ...FAMILIES.map(({ about, refusal }): Row => [about, refusal === null ? isLogged : stops]),
     ["misspellings of the names above", stops],

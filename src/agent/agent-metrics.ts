@@ -16,6 +16,12 @@ import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
 
+interface Probes {
+  readonly isReady: () => boolean;
+  /** /livez fails until this is true. */
+  readonly hasStarted: () => boolean;
+}
+
 export class AgentMetrics {
   /** The observers of client calls. */
   readonly watchers: readonly CallWatcher[];
@@ -55,7 +61,7 @@ export class AgentMetrics {
   }
 
   /** Serves the metrics if an address is set. Throws a CommandError if it cannot listen. */
-  async listen(sources: NodeSources, isReady: () => boolean, telemetry: Telemetry): Promise<void> {
+  async listen(sources: NodeSources, probes: Probes, telemetry: Telemetry): Promise<void> {
     const [address, metrics] = [this.#address, this.#metrics];
     if (address === null || metrics === null) return;
     const node = new NodeMetrics(metrics.registry, sources);
@@ -65,9 +71,9 @@ export class AgentMetrics {
         node.collect();
         return metrics.text();
       },
-      isReady,
+      isReady: probes.isReady,
       conditions: () => sources.host.status().conditions,
-      isAlive: () => isAlive(sources.host.status()),
+      isAlive: () => probes.hasStarted() && isAlive(sources.host.status()),
     });
     try {
       await this.#server.listen();

@@ -38,6 +38,7 @@ import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { explainFailure } from "./failure-advice.ts";
 import { sizeHeap } from "./heap-size.ts";
 import { IdleMemory, ownMemory } from "./idle-memory.ts";
+import { announceWhenReady } from "./kafka-start/first-readiness.ts";
 import { setMark } from "./kafka-start/mark.ts";
 import { NodeAssembly, openStoreOf } from "./node-assembly.ts";
 import { AgentSecurity } from "./security/agent-security.ts";
@@ -152,6 +153,8 @@ class Agent {
   /** Resolves when the node has started, or will not start. */
   #starting: Promise<boolean> = Promise.resolve(false);
   #isEnding = false;
+  /** The image's health check asks /livez, and clients of kafka-start wait for that check. */
+  #mustAnnounce: boolean;
   #stop: (why: string) => void = () => undefined;
 
   constructor(
@@ -161,6 +164,7 @@ class Agent {
     { log, version, watch, nextConfig }: ProcessParts,
   ) {
     this.#config = config;
+    this.#mustAnnounce = config.followsSettings === true;
     this.#version = version;
     this.#security = security;
     this.#log = log;
@@ -237,7 +241,8 @@ class Agent {
     }
     this.#logger.info({ address: `${listenHost}:${listenPort}` }, "listening");
     await this.#node.servers.listen();
-    await this.#metrics.listen(this.#sources(), () => this.#node.isReady, this.#telemetry);
+    const probes = { isReady: () => this.#node.isReady, hasStarted: () => !this.#mustAnnounce };
+    await this.#metrics.listen(this.#sources(), probes, this.#telemetry);
     this.#starting = this.#start(joins);
     const serving = this.#starting.then(() => this.#serve());
     serving.catch(() => undefined); // Awaited below; until then nobody listens.
@@ -318,6 +323,10 @@ class Agent {
       const { ownBackups: requests, host } = this.#node;
       const status = () => host.status();
       await this.#backups?.schedule({ version: this.#version, requests, status });
+    }
+    if (isServing && this.#mustAnnounce) {
+      await announceWhenReady(this.#node, this.#config, this.#logger, () => this.#isEnding);
+      this.#mustAnnounce = false;
     }
     const { gossip, pod } = this.#config;
     if (pod !== null && isServing) this.#statefulSet = this.#followReplicas(pod);

@@ -15,6 +15,7 @@ import { OsClock } from "../adapters/os-clock.ts";
 import { REAL_PACKING } from "../adapters/packing.ts";
 import { PeerLinks } from "../adapters/peers/peer-links.ts";
 import { PortMux } from "../adapters/sockets/port-mux.ts";
+import { Caller } from "../api/service/caller.ts";
 import { LogService } from "../api/service/log-service.ts";
 import type { Examine, GossipControls } from "../api/service/requests/admin.ts";
 import type { BackupRequests } from "../api/service/requests/backups.ts";
@@ -24,6 +25,7 @@ import { millis } from "../core/base/ids.ts";
 import type { Notice } from "../core/base/notice.ts";
 import { Prng } from "../core/base/prng.ts";
 import type { Condition } from "../core/base/problems.ts";
+import type { TopicInfo } from "../core/entries/topics.ts";
 import { createNode } from "../core/node/create-node.ts";
 import type { NodeHost, Recorder } from "../core/node/ports.ts";
 import type { NodeOptions, Stopped } from "../core/node/protocol.ts";
@@ -201,6 +203,12 @@ export class NodeAssembly {
   /** See src/api/service/readiness.ts. */
   get isReady(): boolean {
     return this.#service.isReady;
+  }
+
+  /** All topics, without an access check. Null if the node cannot answer now. */
+  async readTopics(): Promise<readonly TopicInfo[] | null> {
+    const topics = await this.#service.topics.read(new Caller(null), null);
+    return "code" in topics ? null : topics;
   }
 
   /** Client requests in progress. */

@@ -100,6 +100,11 @@ describe("variables", () => {
     ["LOG_MESSAGE_TIMESTAMP_DIFFERENCE_MAX_MS=5", "topic-timestamp-behind-ms=5"],
     ["CREATE_TOPICS=a:2:1,b:1:1:compact,delete,c", "topics=a:2,b:1:cleanup=compact,delete,c:1"],
     ["CREATE_TOPICS=a:2:1 LOG_CLEANUP_POLICY=compact", "topics=a:2:cleanup=compact"],
+    ["MAX_MESSAGE_BYTES=5000000", "topic-message-bytes=5000000 (KAFKA_MAX_MESSAGE_BYTES)"],
+    ["LISTENERS=PLAINTEXT://0.0.0.0:5", "kafka-listeners=PLAINTEXT://:5 "],
+    ["SECURITY_PROTOCOL=PLAINTEXT", "in Cairn: KAFKA_SECURITY_PROTOCOL"],
+    ["GROUP_MAX_SESSION_TIMEOUT_MS=3600000", "not applied: a session may last from 1 s to 30 min"],
+    ["NUM_PARTITIONS=2", "advertised-listeners=PLAINTEXT://localhost:9092 "],
     ["ADVERTISED_HOST_NAME=h ADVERTISED_PORT=5", "advertised-listeners=PLAINTEXT://h:5 "],
     ["ADVERTISED_LISTENERS=PLAINTEXT://h:5", "listeners=PLAINTEXT://:5,DEFAULT_PORT://:9092 "],
     ["PORT=tcp://10.0.0.1:9092 SERVICE_HOST=10.0.0.1", "kafka-listeners=PLAINTEXT://:9092 "],
@@ -130,6 +135,7 @@ describe("variables", () => {
     "AUTHORIZER_CLASS_NAME=x",
     "ALLOW_EVERYONE_IF_NO_ACL_FOUND=false",
     "CLIENT_USERS=ann",
+    "SECURITY_PROTOCOL=SASL_SSL",
     "SSL_KEYSTORE_FILENAME=k",
     "OPTS=-Djava.security.auth.login.config=/x",
     // Two spellings.
@@ -149,6 +155,24 @@ describe("variables", () => {
     expect(withVariables(variables)).toMatch(new RegExp(`^stop: .*${name}\\b`));
   });
 
+  test.each(["!ALLOW_PLAINTEXT_LISTENER=yes", "ENABLE_KRAFT=yes", "!NODE_ID=1", "CFG_NODE_ID=0"])(
+    "%s is of an image that advertises its host name",
+    (variables) => {
+      expect(withVariables(variables)).toContain("kafka-listeners=PLAINTEXT://:9092 ");
+      expect(withVariables(variables)).not.toContain("advertised");
+    },
+  );
+
+  test.each([
+    ["$'\n'", "a:1:1\nb:2:1:compact,delete\n"],
+    [" ", "a:1:1 b:2:1:compact,delete"],
+    [";|", "a:1:1|;b:2:1:compact,delete;"],
+    ["", "a: 1: 1, b:2:1:compact, delete"],
+  ])("the separator %j splits %j", (separator, list) => {
+    const env = { KAFKA_CREATE_TOPICS: list, KAFKA_CREATE_TOPICS_SEPARATOR: separator };
+    expect(outcomeOf({ env })).toContain("topics=a:1,b:2:cleanup=compact,delete (");
+  });
+
   test("the command of an old image stops the start", () => {
     expect(outcomeOf({ command: ["redpanda", "start"] })).toMatch(/^stop: command: .*redpanda/);
   });
@@ -161,6 +185,7 @@ describe("volumes", () => {
     [["/bitnami", "/scripts"], {}, "/bitnami"],
     [["/data", "/scripts"], {}, "/data"],
     [["/kafka", "/disk"], { KAFKA_LOG_DIRS: "/disk/logs" }, "/disk"],
+    [["/kafka", "/disk"], { KAFKA_LOGS_DIRS: "/disk/logs" }, "/disk"],
   ])("of %j with %j, the records go to %s", (volumes, env, at) => {
     expect(outcomeOf({ volumes, env })).toContain(`data-dir=${at}/cairn (the volume at ${at})`);
   });

@@ -6,11 +6,11 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { mainFile, Running, repository, useFolder, useProgram } from "./program.ts";
+import { jsonLines, mainFile, Running, repository, useFolder, useProgram } from "./program.ts";
 
 useProgram();
 const folder = useFolder();
-const [port, controller, rpc] = await findFreePorts(3);
+const [port, controller, rpc, metrics] = await findFreePorts(4);
 const tools = path.join(repository, "dist/bundle/kafka-tools/main.js");
 symlinkSync(mainFile, path.join(folder, "cairn"));
 for (const name of ["kafka-topics.sh", "kafka-broker-api-versions"])
@@ -72,6 +72,65 @@ test("a raised retention saves the records that expired while the node was down"
   second.child.kill("SIGTERM");
   expect(await second.ended).toMatchObject({ code: 0 });
 });
+
+test("it is healthy, and says Kafka's words, only once it serves its topics", async () => {
+  const node = enter("kafka-start", {
+    CAIRN_DATA_DIR: path.join(folder, "healthy"),
+    CAIRN_METRICS_ADDR: `127.0.0.1:${metrics}`,
+    CAIRN_LOG_LEVEL: "error",
+    KAFKA_CREATE_TOPICS: "orders:3:1",
+  });
+  const probe = (name: string) =>
+    fetch(`http://127.0.0.1:${metrics}/${name}`).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  while (!(await probe("livez"))) await sleep(2);
+  expect(await probe("readyz")).toBe(true);
+  await node.says(/\[KafkaServer id=1\] started.*RECOVERY to RUNNING.*Kafka Server started/);
+  const list = async () =>
+    (await enter(`kafka-topics.sh --bootstrap-server :${port} --list`).ended).stdout;
+  expect(await list()).toBe("orders\n");
+  expect(await topics("--delete --topic .*")).toMatchObject({ code: 0 });
+  expect(await list()).toBe("\n");
+  node.child.kill("SIGTERM");
+  await node.ended;
+});
+
+test("each start names the topics that a variable does not reach", async () => {
+  const start = async (env: object, work: () => Promise<unknown> = async () => undefined) => {
+    const node = enter("kafka-start", { CAIRN_DATA_DIR: path.join(folder, "policy"), ...env });
+    await node.says(/Kafka Server started/);
+    await work();
+    node.child.kill("SIGTERM");
+    const events = jsonLines((await node.ended).stdout);
+    return events.flatMap(({ msg, topics, why }) =>
+      msg === "topics-unchanged" ? `${topics}: ${/`cairn (.*)`/.exec(`${why}`)?.[1]}` : [],
+    );
+  };
+  const first = await start({ KAFKA_CREATE_TOPICS: "prices:1:1:compact" }, async () => {
+    await topics("--create --topic members");
+    await topics("--create --topic clicks --config cleanup.policy=delete");
+  });
+  expect(first).toEqual([]);
+
+  const compact = { KAFKA_LOG_CLEANUP_POLICY: "compact", KAFKA_CREATE_TOPICS: "prices:2:1" };
+  const advice = [
+    "members: topics configure NAME --cleanup compact",
+    "prices: topics configure NAME --partitions 2",
+  ];
+  const follow = async () => {
+    for (const line of advice) {
+      const [name = "", command = ""] = line.split(": ");
+      expect(await enter(command.replace("NAME", name)).ended).toMatchObject({ code: 0 });
+    }
+  };
+  expect(await start(compact, follow)).toEqual(advice);
+  expect(await start(compact)).toEqual([]);
+  expect(await start({ KAFKA_CREATE_TOPICS: "prices:2:1:compact" })).toEqual([
+    "members: topics configure NAME --cleanup delete",
+  ]);
+}, 120_000);
 
 test("it starts its log after a recovery, but not once an agent has run it", async () => {
   const serve = async (line: string) => {

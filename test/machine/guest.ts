@@ -1,5 +1,5 @@
-// A virtual machine with a real kernel, systemd and Docker, and without a network card. QEMU emulates
-// it, so it needs no KVM.
+// A virtual machine with a real kernel, systemd and Docker, and without a way out to any network. QEMU
+// emulates it, so it needs no KVM.
 
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,10 @@ import { run } from "../deploy/tools.ts";
 const KERNEL_ARGUMENTS =
   "root=/dev/vda rw console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps";
 const MACHINE =
-  "-accel tcg,tb-size=1024 -cpu Westmere -m 3072 -nodefaults -nic none -display none -no-reboot -device virtio-rng-pci";
+  "-accel tcg,tb-size=1024 -cpu Westmere -m 3072 -nodefaults -display none -no-reboot -device virtio-rng-pci";
+/** The addresses that QEMU expects. */
+const NETWORK = `card=$(ls /sys/class/net | grep ^e)
+  ip link set $card up; ip address add 10.0.2.15/24 dev $card`;
 const DISK_SIZE = "320M";
 
 /**
@@ -32,10 +35,13 @@ interface Boot {
 export class Guest {
   readonly #folder = mkdtempSync(path.join(tmpdir(), "cairn-guest-"));
   readonly #clock: GuestClock;
+  readonly #ports: readonly number[];
   #boot: Boot | null = null;
 
-  constructor(clock: GuestClock) {
+  /** Each of `ports` on this machine's loopback leads to the same port of the guest. */
+  constructor(clock: GuestClock, ports: readonly number[]) {
     this.#clock = clock;
+    this.#ports = ports;
   }
 
   /** Each of `disks` appears as /dev/disk/by-id/virtio-NAME. They and the root disk last until `close`. */
@@ -58,6 +64,8 @@ export class Guest {
       "-append",
       KERNEL_ARGUMENTS,
     );
+    const forwards = this.#ports.map((port) => `,hostfwd=tcp:127.0.0.1:${port}-:${port}`).join("");
+    words.push("-nic", forwards ? `user,model=virtio-net-pci,restrict=on${forwards}` : "none");
     words.push("-serial", "file:console", "-serial", "stdio");
     for (const name of ["root", "job", ...disks]) {
       // The host itself does not crash, so it need not sync.
@@ -75,6 +83,7 @@ export class Guest {
     };
     await this.#output("boot");
     await this.run("udevadm settle");
+    if (forwards) await this.run(NETWORK);
   }
 
   /**
@@ -124,8 +133,8 @@ export class Guest {
 }
 
 /** A guest for the tests of one file. They are the steps of one story. */
-export function useGuest(clock: GuestClock = "instructions"): Guest {
-  const guest = new Guest(clock);
+export function useGuest(clock: GuestClock = "instructions", ports: readonly number[] = []): Guest {
+  const guest = new Guest(clock, ports);
   afterAll(() => guest.close());
   return guest;
 }

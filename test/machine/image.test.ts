@@ -2,16 +2,16 @@
 // were written for Kafka's images.
 
 import { readFileSync } from "node:fs";
-import path from "node:path";
-import { beforeAll, expect, inject, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { blocksOf } from "../deploy/page.ts";
 import { useFolder } from "../e2e/program.ts";
-import { buildFirstStage } from "./first-stage.ts";
+
 import { useGuest } from "./guest.ts";
+import { bootWithImage } from "./image.ts";
 
 const guest = useGuest();
 const folder = useFolder();
-const [build = "", ...use] = blocksOf("Containers").join("").trim().split("\n");
+const [, ...use] = blocksOf("Containers").join("").trim().split("\n");
 const KAFKA_PAGE = "docs/build/kafka.md";
 const kafkaPage = readFileSync(KAFKA_PAGE, "utf8");
 const THREE = "docker compose --file deploy/compose.yaml";
@@ -25,12 +25,7 @@ const roundTrip = (kcat: string, value: string) =>
 const kcatIn = (network: string): string =>
   `docker run --rm -i --network ${network} --no-healthcheck --user 0 -v /usr:/usr:ro -v /lib:/lib:ro -v /lib64:/lib64:ro -v /root:/root --entrypoint kcat cairn`;
 
-beforeAll(async () => {
-  buildFirstStage(folder, path.join(inject("jobFolder"), "stage"));
-  await guest.boot();
-  await guest.run(`cp -r /job/prefix/lib/node_modules/cairnlog/deploy .; systemctl start docker
-    ${build} --progress plain --build-context build=/job/stage`);
-});
+beforeAll(() => bootWithImage(guest, folder));
 
 test("three nodes elect a leader, and serve the commands of the page", async () => {
   expect(await guest.run(use.join("\n"))).toMatch(/^n\d .*leader/m);
@@ -112,13 +107,26 @@ test("Kafka's records in an unnamed volume, and a folder of another user, stop t
   );
 });
 
-test("a new container of any user serves an old volume, with the variable for Testcontainers", async () => {
-  const [, name, value] = /withEnvironment\(\{ (\w+): `(.*?)`/.exec(kafkaPage) ?? [];
+test("a new container of any user serves an old volume, at another port", async () => {
   const start = `port=32771
-    docker run --detach --name one --user 4711 -v kept:/data -p $port:9092 -e ${name}=${value} cairn
+    docker run --detach --name one --user 4711 -v kept:/data -p $port:9092 -e KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:$port cairn
     while [ "$(docker inspect -f '{{.State.Health.Status}}' one)" = starting ]; do sleep 2; done`;
   await guest.run(start);
   await roundTrip("kcat -b localhost:32771", "first");
   await guest.run(`docker rm --force one; ${start}`);
   expect(await roundTrip("kcat -b localhost:32771", "second")).toContain("first\nsecond");
+});
+
+test("a start script that edits Confluent's files runs as any user", async () => {
+  const script = [
+    "sed -i /KAFKA_ZOOKEEPER_CONNECT/d /etc/confluent/docker/configure",
+    'sed -i "s/cub zk-ready/echo ignore/" /etc/confluent/docker/ensure',
+    'echo "kafka-storage format -t $(kafka-storage random-uuid)" >> /etc/confluent/docker/ensure',
+    "/etc/confluent/docker/run",
+  ].join(" && ");
+  const output =
+    await guest.run(`docker run --detach --name edits --user 4711 cairn bash -c '${script}'
+    while [ "$(docker inspect -f '{{.State.Health.Status}}' edits)" = starting ]; do sleep 2; done
+    docker logs edits; docker rm --force edits`);
+  expect(output).toContain("Kafka Server started");
 });

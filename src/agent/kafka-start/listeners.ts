@@ -3,7 +3,7 @@
 
 import { bracketed } from "../config/member-names.ts";
 import type { Translation } from "./translation.ts";
-import { itemsOf, SETUPS_PAGE } from "./variables.ts";
+import { advertisesHostName, controllersIn, itemsOf, SETUPS_PAGE } from "./variables.ts";
 
 interface Listener {
   readonly name: string;
@@ -21,8 +21,14 @@ const [BOUND, ADVERTISED] = ["LISTENERS", "ADVERTISED_LISTENERS"];
 const PROTOCOLS = "LISTENER_SECURITY_PROTOCOL_MAP";
 /** The name of a listener that no variable names. */
 const ADDED = "DEFAULT_PORT";
+/** Java binds localhost to IPv4, whereas the resolver may prefer IPv6. Its 0.0.0.0 includes IPv6. */
+const AS_IN_JAVA = new Map([
+  ["localhost", "127.0.0.1"],
+  ["0.0.0.0", ""],
+]);
 
-export function translateListeners(translation: Translation, controllers: readonly string[]): void {
+export function translateListeners(translation: Translation, environment: NodeJS.ProcessEnv): void {
+  const controllers = controllersIn(environment);
   const stopCount = translation.stops.length;
   translation.read("CONTROLLER_LISTENER_NAMES");
   const listed = { bound: parse(translation, BOUND), advertised: parse(translation, ADVERTISED) };
@@ -31,7 +37,7 @@ export function translateListeners(translation: Translation, controllers: readon
     translation.stop(BOUND, "has only the controller's listener; add one for clients");
   for (const { name, port } of listed.bound.filter((listener) => !isForClients(listener)))
     translation.notes.push(`port ${port} stays closed: Cairn needs no listener ${name}`);
-  const { bound, advertised } = completed(translation, {
+  const { bound, advertised } = completed(translation, environment, {
     bound: listed.bound.filter(isForClients),
     advertised: listed.advertised.filter(isForClients),
   });
@@ -39,10 +45,7 @@ export function translateListeners(translation: Translation, controllers: readon
   if (translation.stops.length > stopCount) return;
 
   const origin = translation.originOf(BOUND, ADVERTISED, "PORT");
-  // Java binds localhost to IPv4, whereas the resolver may prefer IPv6.
-  const local = bound.map((each) =>
-    each.host === "localhost" ? { ...each, host: "127.0.0.1" } : each,
-  );
+  const local = bound.map((each) => ({ ...each, host: AS_IN_JAVA.get(each.host) ?? each.host }));
   translation.set("kafka-listeners", format(local), origin);
   const named = bound.filter(({ name, host }) => host === "localhost" && !has(advertised, name));
   const reached = [...advertised, ...named];
@@ -65,7 +68,11 @@ function parse(translation: Translation, key: string): Listener[] {
 }
 
 /** Adds what the old images assume if a list is missing. */
-function completed(translation: Translation, { bound, advertised }: Listeners): Listeners {
+function completed(
+  translation: Translation,
+  environment: NodeJS.ProcessEnv,
+  { bound, advertised }: Listeners,
+): Listeners {
   const port = translation.read("PORT") ?? "9092";
   const [oldHost, oldPort] = ["ADVERTISED_HOST_NAME", "ADVERTISED_PORT"].map((key) =>
     translation.read(key),
@@ -84,8 +91,7 @@ function completed(translation: Translation, { bound, advertised }: Listeners): 
   if (only !== undefined) return { bound, advertised };
   const [first = { name: "PLAINTEXT", host: "", port }] = bound;
   // Without listeners Apache's image advertises localhost, and the others advertise the host name.
-  const isApache =
-    bound.length === 0 && !translation.names.some((name) => /^KAFKA_CFG_|ZOOKEEPER/.test(name));
+  const isApache = bound.length === 0 && !advertisesHostName(environment);
   const host = oldHost === undefined ? (isApache ? "localhost" : null) : bracketed(oldHost);
   const isAdvertised = host !== null || oldPort !== undefined;
   return {

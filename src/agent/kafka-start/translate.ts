@@ -7,14 +7,13 @@ import { translateListeners } from "./listeners.ts";
 import { KAFKAS_DEFAULT, Translation } from "./translation.ts";
 import {
   type Applied,
-  COMPRESSION,
-  controllersIn,
   FAMILIES,
   FIXED,
   itemsOf,
   keyMeantBy,
   SECURITY_DROPPED,
   SETUPS_PAGE,
+  UNAPPLIED,
   VALUES,
   variablesIn,
 } from "./variables.ts";
@@ -53,14 +52,16 @@ export function translate(environment: NodeJS.ProcessEnv): KafkaSetup {
       stops.push(`${name}: ${SECURITY_DROPPED}`);
   }
   translateIdentity(translation);
-  translateListeners(translation, controllersIn(environment));
+  translateListeners(translation, environment);
   for (const row of VALUES) translateValue(translation, row);
   for (const [setting, value] of DEFAULTS)
     if (!settings.has(setting)) translation.set(setting, value, KAFKAS_DEFAULT);
   translateTopics(translation);
-  noteCompression(translation);
+  noteUnapplied(translation);
   translation.set("allow-everyone", true, KAFKAS_DEFAULT);
-  const logDirs = itemsOf(translation.read("LOG_DIRS") ?? translation.read("LOG_DIR"));
+  const logDirs = itemsOf(
+    ["LOG_DIRS", "LOGS_DIRS", "LOG_DIR"].map((key) => translation.read(key)).find(Boolean),
+  );
   judgeUnread(translation);
   applyOwnVariables(translation, environment);
   return { settings, stops, notes, logDirs };
@@ -140,25 +141,33 @@ function deletes(setting: SettingName, text: string, unit = 1): boolean {
 /** The items are NAME:PARTITIONS:REPLICAS[:CLEANUP]. */
 function translateTopics(translation: Translation): void {
   const list = translation.read("CREATE_TOPICS") ?? "";
-  const separator = translation.read("CREATE_TOPICS_SEPARATOR");
+  const separators = translation.read("CREATE_TOPICS_SEPARATOR") ?? ",";
   const standard = translation.settings.get("topic-cleanup")?.value.replaceAll(" ", "");
-  // A comma may also stand within a cleanup policy.
-  const items = list.split(separator ?? /,(?!(?:compact|delete)\s*(?:,|$))/);
-  const topics = items.flatMap((item) => {
-    const [name, partitions = "1", , cleanup = standard] = item.trim().split(":");
+  const topics = splitTopics(list, separators).flatMap((item) => {
+    const [name, partitions = "1", , cleanup = standard] = item.split(":");
     return name ? `${name}:${partitions}${cleanup ? `:cleanup=${cleanup}` : ""}` : [];
   });
   if (topics.length > 0)
     translation.set("topics", topics.join(), translation.originOf("CREATE_TOPICS"));
 }
 
-/** The cluster has no default for `compression.type`. Without it, records only take more space. */
-function noteCompression(translation: Translation): void {
-  const type = translation.read(COMPRESSION.key);
-  if (type === undefined || type === "producer") return;
-  translation.notes.push(
-    `${translation.originOf(COMPRESSION.key)} is not applied: ${COMPRESSION.remedy}`,
+/** wurstmeister's image splits as the shell does, at each of these characters. No name has white space. */
+function splitTopics(list: string, separators: string): string[] {
+  const spaced = [...list.replace(/ *: */g, ":")].map((letter) =>
+    separators.includes(letter) ? " " : letter,
   );
+  // A comma may also stand within a cleanup policy.
+  const joined = spaced.join("").replace(/:(compact|delete),? +(compact|delete)(?!\S)/g, ":$1,$2");
+  return joined.split(/\s+/);
+}
+
+function noteUnapplied(translation: Translation): void {
+  for (const [key, instead] of Object.entries(UNAPPLIED)) {
+    const value = translation.read(key);
+    // Cairn does what this compression type says.
+    if (value === undefined || value === "producer") continue;
+    translation.notes.push(`${translation.originOf(key)} is not applied: ${instead}`);
+  }
 }
 
 function judgeUnread(translation: Translation): void {

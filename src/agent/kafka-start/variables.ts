@@ -3,6 +3,7 @@
 // `KAFKA_` or Bitnami's `KAFKA_CFG_`.
 
 import { editDistance } from "../../core/base/edit-distance.ts";
+import { SESSION_MS_MAX, SESSION_MS_MIN } from "../../core/entries/groups.ts";
 import { isKubernetesVariable } from "../config/kubernetes-variables.ts";
 import type { SettingName } from "../config/settings.ts";
 
@@ -31,6 +32,7 @@ export const VALUES: readonly Applied[] = [
   { key: "LOG_RETENTION_BYTES", setting: "topic-retention-bytes", unit: 1 },
   { key: "LOG_CLEANUP_POLICY", setting: "topic-cleanup" },
   { key: "MESSAGE_MAX_BYTES", setting: "topic-message-bytes", unit: 1 },
+  { key: "MAX_MESSAGE_BYTES", setting: "topic-message-bytes", unit: 1 },
   { key: "LOG_MESSAGE_TIMESTAMP_TYPE", setting: "topic-timestamp-type" },
   { key: "LOG_MESSAGE_TIMESTAMP_AFTER_MAX_MS", setting: "topic-timestamp-ahead-ms", unit: 1 },
   { key: "LOG_MESSAGE_TIMESTAMP_BEFORE_MAX_MS", setting: "topic-timestamp-behind-ms", unit: 1 },
@@ -56,6 +58,7 @@ const COMBINED: readonly Applied[] = [
   { key: "CREATE_TOPICS", setting: "topics" },
   { key: "LOG_DIRS", setting: "data-dir" },
   { key: "LOG_DIR", setting: "data-dir" },
+  { key: "LOGS_DIRS", setting: "data-dir" },
 ];
 
 export const APPLIED: readonly Applied[] = [...COMBINED, ...VALUES];
@@ -66,14 +69,18 @@ export const FIXED: Readonly<Record<string, string>> = {
   LOG_CLEANER_ENABLE: "true",
   ALLOW_EVERYONE_IF_NO_ACL_FOUND: "true",
   SECURITY_INTER_BROKER_PROTOCOL: "PLAINTEXT",
+  SECURITY_PROTOCOL: "PLAINTEXT",
   SSL_CLIENT_AUTH: "none",
 };
 
-/** Only a topic has this setting. */
-export const COMPRESSION = {
-  key: "COMPRESSION_TYPE",
-  remedy: "set `compression.type` on each topic, where it applies to cold records",
-} as const;
+const SESSIONS = `a session may last from ${SESSION_MS_MIN / 1000} s to ${SESSION_MS_MAX / MINUTE_MS} minutes`;
+
+/** These have a meaning that Cairn lacks, but no record depends on it. Each says what holds instead. */
+export const UNAPPLIED: Readonly<Record<string, string>> = {
+  COMPRESSION_TYPE: "set `compression.type` on each topic, where it applies to cold records",
+  GROUP_MIN_SESSION_TIMEOUT_MS: SESSIONS,
+  GROUP_MAX_SESSION_TIMEOUT_MS: SESSIONS,
+};
 
 export const SETUPS_PAGE = "docs/build/kafka.md#set-ups-that-need-more";
 export const SECURITY_DROPPED: string = `kafka-start has no security, so the broker would be open to all; delete it to accept that, or see ${SETUPS_PAGE}`;
@@ -90,7 +97,7 @@ interface Family {
 export const FAMILIES: readonly Family[] = [
   {
     about: "ZooKeeper, the JVM, JMX, logging, and the intervals of Kafka's own tasks",
-    keys: /^(ZOOKEEPER_|JMX_|LOG4J_|JVM_|METADATA_|CONFLUENT_(METRICS|SUPPORT|LICENSE|BALANCER)_)|_CHECK_INTERVAL_MS$|_CLEANUP_INTERVAL_MS$/,
+    keys: /^(ZOOKEEPER_|JMX_|LOG4J_|JVM_|METADATA_|CONFLUENT_(METRICS|SUPPORT|LICENSE|BALANCER)_)|_CHECK_INTERVALS?_MS$|_CLEANUP_INTERVAL_MS$/,
     refusal: null,
   },
   {
@@ -123,15 +130,25 @@ export function variablesIn(environment: NodeJS.ProcessEnv): Variable[] {
   });
 }
 
-/** The names that only a broker reads. Clients share other names, such as KAFKA_PORT. */
+/** Clients have variables with these names too. */
+const SHARED = ["KAFKA_PORT", "KAFKA_MAX_MESSAGE_BYTES"];
+
+/** The names that only a broker reads. */
 export function brokerVariablesIn(environment: NodeJS.ProcessEnv): string[] {
   const isOfBroker = (name: string): boolean => {
     if (name.startsWith("KAFKA_CFG_") || name === "KAFKA_AUTHORIZER_CLASS_NAME") return true;
-    return name !== "KAFKA_PORT" && APPLIED.some(({ key }) => name === `KAFKA_${key}`);
+    return !SHARED.includes(name) && APPLIED.some(({ key }) => name === `KAFKA_${key}`);
   };
   return variablesIn(environment)
     .map(({ name }) => name)
     .filter(isOfBroker);
+}
+
+/** Whether a variable shows that the old image was Bitnami's or Debezium's, or used ZooKeeper. */
+export function advertisesHostName(environment: NodeJS.ProcessEnv): boolean {
+  const telling =
+    /^(KAFKA_CFG_|KAFKA_ENABLE_KRAFT$|KAFKA_KRAFT_CLUSTER_ID$|ALLOW_PLAINTEXT_LISTENER$|BITNAMI_)|ZOOKEEPER/;
+  return variablesIn(environment).some(({ name }) => telling.test(name) || BARE.test(name));
 }
 
 /** The listeners that Kafka keeps for its controller. They serve no client. */

@@ -93,7 +93,9 @@ export interface Reached {
 export async function reachCluster(list: string | undefined, timeoutMs: number): Promise<Reached> {
   if (list === undefined) throw new UsageError("--bootstrap-server must be specified");
   const addresses = list.split(",").map((item) => {
-    const address = splitHostPort(item.trim().replace(/^\w+:\/\//, ""), 0);
+    const text = item.trim().replace(/^\w+:\/\//, "");
+    // Java takes an empty host for this machine.
+    const address = splitHostPort(text.replace(/^:/, "localhost:"), 0);
     if (address !== null && address.port > 0) return address;
     throw new UsageError(`--bootstrap-server: expected host:port, got ${item}`);
   });

@@ -9,6 +9,7 @@ import {
   DeleteTopics,
   DescribeConfigs,
 } from "../../api/kafka/protocol/topic-apis.ts";
+import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { type Connection, type Reached, reachCluster } from "./connection.ts";
 import { type Flags, parseFlags, UsageError } from "./flags.ts";
 
@@ -75,6 +76,8 @@ export async function runTopics(
   try {
     const topics = (cluster.topics as Topic[])
       .filter(({ name, isInternal }) => matches(name) && !(isInternal && flags["exclude-internal"]))
+      // A new Kafka broker has no topics, and this one cannot be deleted.
+      .filter(({ name }) => name !== DEFAULT_TOPIC || pattern === DEFAULT_TOPIC)
       .sort((a, b) => (a.name < b.name ? -1 : 1));
     if (pattern !== undefined && topics.length === 0 && !flags.list && !flags["if-exists"])
       throw new Error(`Topic '${pattern}' does not exist as expected`);

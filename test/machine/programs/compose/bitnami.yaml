@@ -16,7 +16,7 @@ services:
       - KAFKA_CFG_NUM_PARTITIONS=3
     volumes: ["/srv/bitnami:/bitnami/kafka"]
     healthcheck:
-      test: [CMD-SHELL, "kafka-topics.sh --list --bootstrap-server 127.0.0.1:9092 | grep -q ."]
+      test: [CMD-SHELL, "kafka-topics.sh --list --bootstrap-server 127.0.0.1:9092 || exit 1"]
       interval: 10s
       retries: 15
 
