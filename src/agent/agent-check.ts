@@ -6,7 +6,6 @@ import path from "node:path";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
 import { isBucketAddress } from "../adapters/object-store/object-store.ts";
 import { isEmptyDirectory } from "../backup/offline/new-directory.ts";
-import { quoted } from "../core/base/encoding/shell-word.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { explainProblem, PROBLEMS } from "../core/base/problems.ts";
 import { MANIFEST_FILE } from "../core/log/format/file-names.ts";
@@ -14,7 +13,7 @@ import { decodeManifest, MANIFEST_VERSION } from "../core/log/format/manifest.ts
 import { describeRefusal } from "../core/node/node-status.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
-import { whyUnreadable, whyUnusable } from "../terminal/text-file.ts";
+import { howToOwn, whyUnreadable, whyUnusable } from "../terminal/text-file.ts";
 import { FILE_STEPS, readOwnFiles, type StartSteps } from "./checkup/own-files.ts";
 import { allWarnings } from "./checkup/start-warnings.ts";
 import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config.ts";
@@ -107,13 +106,12 @@ function checkFilesIn(directory: string): void {
     : []) {
     const file = path.join(directory, entry.name);
     try {
-      if (entry.isFile() && !entry.name.startsWith("."))
+      if (entry.isSocket() || (entry.isFile() && !entry.name.startsWith(".")))
         accessSync(file, constants.R_OK | constants.W_OK);
     } catch (error) {
       // A running agent may have deleted it.
       if (!existsSync(file)) continue;
-      const remedy = `\`sudo chown -R ${process.getuid?.()} ${quoted(directory)}\` gives all files to this user`;
-      throw new Error(`${file}: ${whyUnreadable(file, error)}: ${remedy}`);
+      throw new Error(`${file}: ${whyUnreadable(file, error)}: ${howToOwn(directory)}`);
     }
   }
 }

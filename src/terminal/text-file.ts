@@ -55,14 +55,24 @@ export function whyUnusable(directory: string, error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   const user = process.getuid?.() ?? 0;
   if (code !== "EACCES" && code !== "EPERM") return message;
-  if (["/.dockerenv", "/run/.containerenv"].some(existsSync) && !existsSync("/bin/sh"))
-    return `${code}: user ${user} may not write there: on the container's host, give the mounted directory to that user with \`chown -R ${user} DIR\``;
-  if (existsSync(directory)) {
-    const chown = `\`sudo chown -R ${user} ${quoted(directory)}\` gives it to this user`;
-    return `${whyUnreadable(directory, error)}: run this as its owner; or, if only this agent uses that directory, ${chown}`;
-  }
+  if (existsSync(directory))
+    return `${whyUnreadable(directory, error)}: run this as its owner; or, if only this agent uses that directory, ${howToOwn(directory)}`;
+  if (isInImage()) return `${code}: user ${user} may not write there: ${howToOwn(directory)}`;
   const how = `\`sudo install -d -o ${user} ${quoted(directory)}\` does, or choose another`;
   return `${code}: user ${user}, as which this process runs, may not create it: ${how}`;
+}
+
+/** Names the command that gives a directory and its files to the user of this process. */
+export function howToOwn(directory: string): string {
+  const user = process.getuid?.() ?? 0;
+  return isInImage()
+    ? `on the container's host, \`sudo chown -R ${user} DIR\` gives the mounted directory to this user`
+    : `\`sudo chown -R ${user} ${quoted(directory)}\` gives all its files to this user`;
+}
+
+/** In Cairn's image, paths and the host name are not those of the operator's machine. */
+export function isInImage(): boolean {
+  return existsSync("/usr/bin/cairn-entry");
 }
 
 /** The system's error code, with what the operator can do. */

@@ -182,7 +182,11 @@ describe("a certificate that ends", () => {
     if (what === null) return;
     expect(said[0]).toMatchObject({
       level: what === "certificate-expired" ? "error" : "warn",
-      facts: { name: "short", daysLeft: life - day - 1 },
+      facts: {
+        name: "short",
+        daysLeft: life - day - 1,
+        remedy: expect.stringContaining("--renew"),
+      },
     });
   });
 });

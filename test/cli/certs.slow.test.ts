@@ -378,7 +378,9 @@ describe("wrong files", () => {
 
   test("an expired certificate is refused with its date", () => {
     const later = Date.now() + 366 * 86_400_000;
-    expect(reported({}, later)).toMatch(/^server-tls-cert-file: .*n1\.pem: expired on /);
+    expect(reported({}, later)).toMatch(
+      /^server-tls-cert-file: .*n1\.pem: expired on .*cairn init --renew/,
+    );
   });
 
   test("a certificate for another member is refused", () => {

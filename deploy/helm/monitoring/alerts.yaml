@@ -200,7 +200,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.to }} ends within two weeks"
-          what_to_do: "Renew it with the same authority, for example cairn certs node NAME --renew, and copy it to the node, which reloads it."
+          what_to_do: "Run cairn init --renew, or without init cairn certs node NAME --renew. Copy the result to the node, which reloads it."
       - alert: CairnBackupOld
         expr: time() - max by (cairn_cluster, to) (cairn_backup_begin_seconds{job="cairn"}) > 2 * 24 * 3600
         for: 1h

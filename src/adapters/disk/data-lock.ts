@@ -18,6 +18,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 
+import { howToOwn, whyUnreadable } from "../../terminal/text-file.ts";
 import { makeDirectory } from "./durable-files.ts";
 import { isLeased, Lease, removeLease } from "./lease-file.ts";
 
@@ -55,6 +56,18 @@ export class DataDirectoryInUse extends Error {
   }
 }
 
+/** The lock belongs to another user, so this one cannot find out whether its holder still runs. */
+class ForeignLock extends Error {
+  override readonly name = "ForeignLock";
+
+  constructor(directory: string) {
+    const file = join(directory, LOCK_FILE);
+    super(
+      `${file}: ${whyUnreadable(file, { code: "EACCES" })}: make sure that no node of that user still runs; then ${howToOwn(directory)}`,
+    );
+  }
+}
+
 export interface DataLock {
   /** Why the lock may miss a process in another container or on another machine; null if it cannot. */
   readonly weakness: string | null;
@@ -62,9 +75,9 @@ export interface DataLock {
 }
 
 /**
- * Creates the directory if it is missing, and locks it. Rejects with DataDirectoryInUse, or with
- * the system's error if the directory cannot be created or opened. The lock does not keep the
- * process alive.
+ * Creates the directory if it is missing, and locks it. Rejects with DataDirectoryInUse or
+ * ForeignLock, or with the system's error if the directory cannot be created or opened. The lock
+ * does not keep the process alive.
  */
 export async function lockDataDirectory(directory: string): Promise<DataLock> {
   if (process.platform === "win32") {
@@ -112,7 +125,7 @@ async function takeAll(directory: string, fd: number, held: Release[]): Promise<
   try {
     held.push(await taken(directory, path, () => removeStale(lockFile)));
   } catch (error) {
-    if (error instanceof DataDirectoryInUse) throw error;
+    if (error instanceof DataDirectoryInUse || error instanceof ForeignLock) throw error;
     return takeLease(directory, held, `${LOCK_FILE} cannot be created (${codeOf(error)})`);
   }
   if (isLinux && SHARED_FILE_SYSTEMS.includes((await statfs(directory)).type >>> 0))
@@ -161,6 +174,7 @@ async function taken(
     }
     const holder = await ask(path);
     if (holder.kind === "alive") throw new DataDirectoryInUse(directory, holder.pid);
+    if (holder.kind === "foreign") throw new ForeignLock(directory);
     if (attempt === ATTEMPTS_MAX) throw new DataDirectoryInUse(directory, null);
     if (holder.kind === "dead") await removeDead();
     await pause(attempt === 1 ? 0 : RETRY_MS);
@@ -186,7 +200,9 @@ type Holder =
   /** The lock was released between two attempts, or its holder is ending: try again. */
   | { readonly kind: "going" }
   /** No process listens: only the file is left. */
-  | { readonly kind: "dead" };
+  | { readonly kind: "dead" }
+  /** This user may not connect. */
+  | { readonly kind: "foreign" };
 
 /** Finds out which process listens at `path`. A stopped process is alive and does not answer. */
 function ask(path: string): Promise<Holder> {
@@ -211,6 +227,7 @@ function ask(path: string): Promise<Holder> {
       clearTimeout(timer);
       const pid = /^([1-9]\d{0,9})\n$/.exec(text)?.[1];
       if (failure === "ECONNREFUSED" || failure === "ENOENT") resolve({ kind: "dead" });
+      else if (failure === "EACCES") resolve({ kind: "foreign" });
       else if (pid !== undefined) resolve({ kind: "alive", pid: Number(pid) });
       else if (isSilent || text !== "") resolve({ kind: "alive", pid: null });
       else resolve({ kind: "going" });

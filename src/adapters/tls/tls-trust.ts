@@ -36,7 +36,9 @@ export function whyUntrusted(socket: TLSSocket, ca: Buffer | string): string | n
 /** Adds a remedy to a verdict that a wrong clock may have caused. */
 export function explainVerdict(verdict: string): string {
   if (verdict !== "CERT_NOT_YET_VALID" && verdict !== "CERT_HAS_EXPIRED") return verdict;
-  return `${verdict}: check the certificate's dates, and this machine's clock`;
+  const check = `${verdict}: check the certificate's dates, and this machine's clock`;
+  if (verdict === "CERT_NOT_YET_VALID") return check;
+  return `${check}; \`cairn init --renew\` renews those of the nodes and of root, \`cairn certs client NAME --renew\` another client's`;
 }
 
 function describeAuthorities(ca: Buffer | string): string {

@@ -10,7 +10,7 @@ import { bracketed, isLoopback, isUnspecified, splitAddress } from "../config/me
 import { hostMemory, memoryShortfall } from "../config/memory-shares.ts";
 import { hasEnoughDescriptors } from "../descriptor-share.ts";
 import { expiryOf } from "../security/certificate-expiry.ts";
-import { hostsMissingIn } from "../security/certificate-hosts.ts";
+import { advertisedHosts, hostsMissingIn } from "../security/certificate-hosts.ts";
 import type { OwnFiles } from "./own-files.ts";
 
 const HOUR_MS = 3_600_000;
@@ -33,7 +33,7 @@ export function* settingWarnings(config: AgentConfig, { serverTls }: OwnFiles): 
   if (shortfall !== null) yield { what: "limits-exceed-memory", facts: {}, detail: shortfall };
   if (config.allowEveryone) yield { what: "everyone-allowed", facts: {} };
   else if (config.serverTls === null) yield { what: "no-transport-security", facts: {} };
-  for (const host of serverTls ? hostsMissingIn(serverTls.cert, config) : [])
+  for (const host of serverTls ? hostsMissingIn(serverTls.cert, advertisedHosts(config)) : [])
     yield { what: "address-not-in-certificate", facts: {}, detail: host };
   if (config.ignoredVariables !== undefined)
     yield {

@@ -17,7 +17,7 @@ import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readText } from "../../terminal/text-file.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
 import { expiryOf } from "./certificate-expiry.ts";
-import { hostsMissingIn } from "./certificate-hosts.ts";
+import { advertisedHosts, hostsMissingIn } from "./certificate-hosts.ts";
 import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";
 import { checkPeerCertificate, readTlsFiles, samePems, type TlsPems } from "./tls-files.ts";
 
@@ -180,8 +180,10 @@ export function readPems(config: AgentConfig, kind: Kind): TlsPems | null {
 
 /** Clients could no longer connect if a reload dropped a host that this agent advertises. */
 function checkHostsStay(config: AgentConfig, files: TlsFiles, old: TlsPems, next: TlsPems): void {
-  const missing = hostsMissingIn(old.cert, config);
-  const dropped = hostsMissingIn(next.cert, config).filter((host) => !missing.includes(host));
+  const missing = hostsMissingIn(old.cert, advertisedHosts(config));
+  const dropped = hostsMissingIn(next.cert, advertisedHosts(config)).filter(
+    (host) => !missing.includes(host),
+  );
   if (dropped.length === 0) return;
   const what = `does not name ${dropped.join(", ")}, which this agent advertises`;
   const remedy = "renew it with that host, or restart the agent to use it anyway";

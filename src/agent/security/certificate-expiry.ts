@@ -1,12 +1,14 @@
-// Decides which certificates have expired or expire soon.
+// Decides which certificates have expired or expire soon, and says how to renew them.
 
 import type { X509Certificate } from "node:crypto";
 
 import { commonNameIn } from "../../adapters/tls/pem-certificates.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
+import { RENEW_NODE } from "../../core/base/problems.ts";
 
 /** "Soon" is this long before the end, but at most a third of the certificate's lifetime. */
 const SOON_DAYS = 30;
+export const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 
 export interface Expiry {
   /** The common name, or the whole subject if there is none. */
@@ -34,4 +36,16 @@ export function expiryOf(
     daysLeft: Math.floor((ends - now) / DAY_MS),
     state,
   };
+}
+
+/** `cairn init --renew` renews the certificates of the nodes and of root, and no others. */
+export function howToRenew({ ca, keyUsage, subject }: X509Certificate): string {
+  if (ca)
+    return "replace the authority, beginning with `cairn certs init --dir new` (docs/operate/security.md#rotation)";
+  if (keyUsage?.includes(SERVER_AUTH) ?? true) return RENEW_NODE;
+  const name = commonNameIn(subject) ?? "NAME";
+  const command = `\`cairn certs client ${name} --renew\``;
+  return name === "root"
+    ? `run \`cairn init --renew\` in the cluster's folder and unpack the new bundles, or without init ${command}`
+    : `run ${command} where the authority's key is`;
 }

@@ -7,7 +7,7 @@ import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { describeError } from "../../terminal/exit.ts";
-import { expiryOf } from "./certificate-expiry.ts";
+import { expiryOf, howToRenew } from "./certificate-expiry.ts";
 
 /** Something that is read from files. */
 export interface ReloadSource {
@@ -97,7 +97,7 @@ export class ExpiryWarnings {
         this.#telemetry.notice({
           level: state === "expired" ? "error" : "warn",
           what: `certificate-${state}`,
-          facts: { file, name, notAfter, daysLeft },
+          facts: { file, name, notAfter, daysLeft, remedy: howToRenew(certificate) },
         });
       }
     }

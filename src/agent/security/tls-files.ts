@@ -13,6 +13,7 @@ import { peerIdentity } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readBytes } from "../../terminal/text-file.ts";
 import type { TlsFiles } from "../config/config.ts";
+import { howToRenew } from "./certificate-expiry.ts";
 
 /** The parsed contents of three PEM files that belong together, written again as PEM. */
 export interface TlsPems {
@@ -47,7 +48,7 @@ export function readTlsFiles(files: TlsFiles, nameOf: NameOfPart, now = Date.now
   if (own === undefined) return refuse("key", `does not belong to ${files.cert}`);
   if (Date.parse(own.validTo) <= now) {
     const clock = `this machine's clock says ${new Date(now).toISOString()}`;
-    refuse("cert", `expired on ${own.validTo}; ${clock}`);
+    refuse("cert", `expired on ${own.validTo}; ${clock}; if that is right, ${howToRenew(own)}`);
   }
   const pems = {
     cert: Buffer.from(writeCertificates([own, ...shown.filter((each) => each !== own)])),

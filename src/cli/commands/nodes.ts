@@ -55,7 +55,7 @@ export function addInit(root: Command): void {
     .summary("write the secrets and settings of a cluster")
     .description(
       "Write certificates, keys, cairn.yaml and a profile into this folder, and a bundle for each " +
-        "machine. A node is NAME=HOST. Repeat it to add nodes or to pack changes: no secret is replaced.",
+        "machine. A node is NAME=HOST. Repeat it to add or move nodes, or to pack changes: no secret is replaced.",
     )
     .option("--backup-to <ADDRESS>", "s3://bucket/path, for hourly backups that stay 30 days")
     .option("--s3-endpoint <URL>", "its server [Amazon's]")

@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { type Document, isMap, parseDocument } from "yaml";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { loadAgentConfig } from "../../agent/config/config.ts";
+import { type AgentConfig, loadAgentConfig } from "../../agent/config/config.ts";
 import { GivenSettings } from "../../agent/config/given-settings.ts";
 import { bracketed, refusalOfName, splitAddress } from "../../agent/config/member-names.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
@@ -99,21 +99,22 @@ export class Configuration {
     this.#document.set(key, value);
   }
 
-  /** Returns the nodes that are new. */
+  /** Returns the nodes that are new. A known one gets the typed hosts, and keeps its port by default. */
   addNodes(typed: readonly string[]): Node[] {
     const added: Node[] = [];
-    for (const node of typed.map(nodeOf)) {
-      const known = this.nodes.find(({ name }) => name === node.name);
-      if (known !== undefined && known.address !== node.address) {
-        const how = "a new address needs a new node: see docs/operate/members.md";
-        throw new CommandError(`${node.name} is at ${known.address} already; ${how}`, EXIT.usage);
-      }
-      if (known !== undefined) continue;
-      this.nodes.push(node);
-      added.push(node);
+    const peers = (): string => this.nodes.map(({ name, address }) => `${name}=${address}`).join();
+    const before = peers();
+    const names = new Set<string>();
+    for (const text of typed) {
+      const known = this.nodes.find(({ name }) => text.startsWith(`${name}=`));
+      const node = nodeOf(text, known && splitAddress(known.address)?.port);
+      if (names.has(node.name)) throw new CommandError(`${node.name} is named twice`, EXIT.usage);
+      names.add(node.name);
+      if (known === undefined) added.push(node);
+      else this.nodes[this.nodes.indexOf(known)] = node;
     }
-    if (added.length > 0)
-      this.set("peers", this.nodes.map(({ name, address }) => `${name}=${address}`).join());
+    this.nodes.push(...added);
+    if (peers() !== before) this.set("peers", peers());
     return added;
   }
 
@@ -138,13 +139,14 @@ export class Configuration {
     if (isFirst) this.set("backup-keep", "30d");
   }
 
+  agentConfigOf(name: string): AgentConfig {
+    const flags = { "data-dir": "/var/lib/cairn", ...this.#document.toJS(), "node-name": name };
+    return loadAgentConfig(flags, {});
+  }
+
   /** Throws what an agent would say about these settings. */
   check(): void {
-    for (const { name } of this.nodes)
-      loadAgentConfig(
-        { "data-dir": "/var/lib/cairn", ...this.#document.toJS(), "node-name": name },
-        {},
-      );
+    for (const { name } of this.nodes) this.agentConfigOf(name);
     const outside = [...this.files].find(([, file]) => path.normalize(file).startsWith(".."));
     if (outside !== undefined)
       throw new CommandError(
@@ -173,14 +175,14 @@ export class Configuration {
 }
 
 /** Reads NAME=HOST, perhaps with a port, and with further hosts for the certificate after commas. */
-function nodeOf(text: string): Node {
+function nodeOf(text: string, defaultPort = PORT): Node {
   const [, name = "", first = "", more = ""] = /^([^=]+)=([^,]+)(?:,(.+))?$/.exec(text) ?? [];
   if (name === "")
     throw new CommandError(`expected NAME=HOST, such as n1=10.0.0.1, got "${text}"`, EXIT.usage);
   const wrong = refusalOfName(name);
   if (wrong !== null) throw new CommandError(`${text}: ${wrong}`, EXIT.usage);
   checkCertificateName("node name", name);
-  const { host, port } = splitAddress(first) ?? { host: first, port: PORT };
+  const { host, port } = splitAddress(first) ?? { host: first, port: defaultPort };
   const hosts = hostsOf({ dir: CERTS_DIR, host: [host, more] }, name);
   return { name, address: `${bracketed(`${hosts[0]}`)}:${port}`, hosts };
 }

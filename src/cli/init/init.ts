@@ -1,19 +1,23 @@
 // `cairn init`: writes a cluster's secrets, configuration and profile into the current folder, and one
-// bundle for each machine. It only adds what is missing, so it is also how nodes are added, changed
+// bundle for each machine. It replaces no secret, so it is also how nodes are added or moved, changed
 // settings are packed, and certificates are renewed. The configuration is written after the secrets.
 
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
+import { hostname } from "node:os";
 import path from "node:path";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
+import { isLoopback } from "../../agent/config/member-names.ts";
 import {
   AUTHORITY_BASE,
   certificateFiles,
   clientBase,
 } from "../../agent/security/certificate-files.ts";
-import { PROFILE_PATH } from "../../client/profile.ts";
+import { advertisedHosts, hostsMissingIn } from "../../agent/security/certificate-hosts.ts";
+import { PROFILE_PATH, type Profile } from "../../client/profile.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
+import { isInImage, readBytes } from "../../terminal/text-file.ts";
 import { programName } from "../hints.ts";
 import { readProfile, writeProfile } from "../profile.ts";
 import {
@@ -49,14 +53,15 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
   const added = config.addNodes(typed);
   config.apply(flags);
   config.check();
-  const written = await writeCertificates(config.nodes, flags.renew === true);
+  const written = await writeCertificates(config, flags.renew === true);
   if (flags.backupTo !== undefined) written.push(...(await writeBackupSecrets(config)));
   if (flags.compose === true && !existsSync(COMPOSE_FILE)) {
     await replaceFiles({ file: COMPOSE_FILE, content: composeText(process.env), mode: 0o644 });
     written.push(COMPOSE_FILE);
   }
   if (await config.write()) written.push(CONFIG_FILE);
-  if (await addToProfile(config.nodes)) written.push(PROFILE_PATH);
+  const profile = existsSync(PROFILE_PATH) ? readProfile(PROFILE_PATH) : null;
+  if (await updateProfile(profile, config.nodes)) written.push(PROFILE_PATH);
   const isCompose = existsSync(COMPOSE_FILE);
   const bundles: string[] = [];
   for (const { name } of config.nodes) bundles.push(await writeBundle(name, config, isCompose));
@@ -66,6 +71,7 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
     );
   await printResult(flags, { written, bundles }, [
     `wrote ${[...written, ...bundles].join(", ")}`,
+    ...describeMoves(profile, config.nodes),
     ...describeNextSteps(config, added, isCompose),
   ]);
 }
@@ -96,7 +102,7 @@ function checkFolder(config: Configuration, typed: readonly string[], flags: Ini
 }
 
 /** Returns the files that it wrote. It needs the authority's key only then. */
-async function writeCertificates(nodes: readonly Node[], renew: boolean): Promise<string[]> {
+async function writeCertificates(config: Configuration, renew: boolean): Promise<string[]> {
   const filesOf = (base: string) => certificateFiles(CERTS_DIR, base);
   const isDue = (base: string): boolean => renew || !existsSync(filesOf(base).key);
   const written: string[] = [];
@@ -104,18 +110,38 @@ async function writeCertificates(nodes: readonly Node[], renew: boolean): Promis
     await createAuthority(CERTS_DIR, "Cairn CA");
     written.push(filesOf(AUTHORITY_BASE).cert);
   }
-  const [due, isRootDue] = [nodes.filter(({ name }) => isDue(name)), isDue(clientBase(ROOT))];
+  const lacks = ({ name, hosts }: Node): boolean => {
+    const { cert } = filesOf(name);
+    return !existsSync(cert) || hostsMissingIn(readBytes(cert, "init"), hosts).length > 0;
+  };
+  const due = config.nodes
+    .map((node) => ({ ...node, hosts: hostsFor(node, config) }))
+    .filter((node) => isDue(node.name) || lacks(node));
+  const isRootDue = isDue(clientBase(ROOT));
   if (due.length === 0 && !isRootDue) return written;
   const authority = await openAuthority(CERTS_DIR);
   for (const { name, hosts } of due) {
+    // The old hosts stay, because a running agent takes no certificate that lacks its own.
     const all = new Set([...hostsIn(filesOf(name).cert), ...hosts, "localhost", "127.0.0.1"]);
     written.push(
-      (await createNodeCertificate(authority, CERTS_DIR, name, [...all], { renew })).cert,
+      (await createNodeCertificate(authority, CERTS_DIR, name, [...all], { renew: true })).cert,
     );
   }
   if (isRootDue)
     written.push((await createClientCertificate(authority, CERTS_DIR, ROOT, { renew })).cert);
   return written;
+}
+
+/** The typed hosts, and those that the node advertises. On loopback, that is the machine's name. */
+function hostsFor({ name, hosts }: Node, config: Configuration): string[] {
+  const advertised = advertisedHosts(config.agentConfigOf(name));
+  if (!isInImage() || !advertised.includes(hostname())) return [...hosts, ...advertised];
+  // This container's name is not the machine's.
+  if ([...hosts, ...hostsIn(certificateFiles(CERTS_DIR, name).cert)].every(isLoopback))
+    printNote(
+      `warning: ${name} sends Kafka clients to the machine's name; for its certificate, repeat this with ${name}=${hosts[0]},NAME`,
+    );
+  return [...hosts, ...advertised.filter((host) => host !== hostname())];
 }
 
 /** Adds the key of the backups and the bucket's credentials, unless the configuration has its own. */
@@ -147,19 +173,26 @@ async function writeBackupSecrets(config: Configuration): Promise<string[]> {
   return written;
 }
 
-/** False if the profile has all nodes already. */
-async function addToProfile(nodes: readonly Node[]): Promise<boolean> {
+/** False if the profile has the addresses of all nodes already. */
+async function updateProfile(before: Profile | null, nodes: readonly Node[]): Promise<boolean> {
   const addresses = Object.fromEntries(nodes.map(({ name, address }) => [name, address]));
-  const before = existsSync(PROFILE_PATH) ? readProfile(PROFILE_PATH) : null;
-  if (nodes.every(({ name }) => before?.addresses[name] !== undefined)) return false;
+  if (nodes.every(({ name, address }) => before?.addresses[name] === address)) return false;
   const ca = certificateFiles(CERTS_DIR, AUTHORITY_BASE).cert;
   const subjects = { [ROOT]: certificateFiles(CERTS_DIR, clientBase(ROOT)) };
   const profile = { ca, subjects, as: ROOT, ...before };
   await writeProfile(PROFILE_PATH, {
     ...profile,
-    addresses: { ...addresses, ...before?.addresses },
+    addresses: { ...before?.addresses, ...addresses },
   });
   return true;
+}
+
+function describeMoves(before: Profile | null, nodes: readonly Node[]): string[] {
+  return nodes.flatMap(({ name, address }) => {
+    const old = before?.addresses[name] ?? address;
+    if (old === address) return [];
+    return `${name} moves from ${old} to ${address}: restart each agent after you unpack its bundle, and tell your clients.`;
+  });
 }
 
 function describeNextSteps(

@@ -6,7 +6,12 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import path from "node:path";
 import { commonNameIn, readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import { type Expiry, expiryOf } from "../../agent/security/certificate-expiry.ts";
+import {
+  type Expiry,
+  expiryOf,
+  howToRenew,
+  SERVER_AUTH,
+} from "../../agent/security/certificate-expiry.ts";
 import {
   AUTHORITY_BASE,
   type CertificateFiles,
@@ -128,6 +133,10 @@ export function hostsOf(flags: CertsFlags, base: string): readonly string[] {
     const what = "expected a name or an IP address without a port";
     throw new CommandError(`--host: ${what}, got "${wrong}"`, EXIT.usage);
   }
+  // The library that writes certificates would cut such an address short.
+  const dotted = hosts.find((host) => isIP(host) === 6 && host.includes("."));
+  if (dotted !== undefined)
+    throw new CommandError(`--host: write "${dotted}" as IPv4, or without dots`, EXIT.usage);
   return hosts;
 }
 
@@ -166,6 +175,8 @@ interface Shown extends Expiry {
   readonly authority: string;
   /** What the certificate may be used for. */
   readonly use: string;
+  /** Absent while it is valid for long enough. */
+  readonly remedy?: string;
 }
 
 /** Lists certificates. Throws a CommandError if one has expired or expires soon, for scripts. */
@@ -180,7 +191,9 @@ export async function runCertsShow(files: readonly string[], flags: CertsFlags):
   await printResult(flags, shown, shown.map(describe));
   const bad = shown.filter(({ state }) => state !== "valid");
   if (bad.length > 0) {
-    throw new CommandError(bad.map(({ file, name, state }) => `${file}: ${name}: ${state}`));
+    throw new CommandError(
+      bad.map(({ file, name, state, remedy }) => `${file}: ${name}: ${state}; ${remedy}`),
+    );
   }
 }
 
@@ -207,7 +220,8 @@ function showFile(file: string, within: number | null): Shown[] {
     const authority = certificate.ca
       ? authorityOf(expiry.name, certificate)
       : signerOf(issuer, certificate);
-    return { file, ...expiry, issuer, authority, use: useOf(certificate) };
+    const shown = { file, ...expiry, issuer, authority, use: useOf(certificate) };
+    return expiry.state === "valid" ? shown : { ...shown, remedy: howToRenew(certificate) };
   });
 }
 
@@ -220,7 +234,6 @@ function certificatesIn(file: string): readonly X509Certificate[] {
   }
 }
 
-const SERVER_AUTH = "1.3.6.1.5.5.7.3.1";
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
 
 function useOf(certificate: X509Certificate): string {

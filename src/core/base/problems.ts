@@ -16,6 +16,9 @@ const warning = (meaning: string, remedy: string): Problem => ({
   remedy,
 });
 
+export const RENEW_NODE =
+  "run `cairn init --renew` in the cluster's folder and unpack the new bundles, or without init `cairn certs node NAME --renew`";
+
 /** A running member cannot do all its work. Members tell each other, and choose their leader by it. */
 const CONDITIONS = {
   "disk-hung": fault("its disk does not complete operations", "check the volume"),
@@ -128,11 +131,11 @@ export const AGENT_PROBLEMS = {
   ),
   "address-not-in-certificate": fault(
     "it sends clients to a host that its certificate lacks",
-    "correct the advertised address, or renew the certificate with its present hosts and this one",
+    "correct the advertised address, or add the host with `cairn init NAME=ADDRESS,HOST`; without init, renew the certificate with its present hosts and this one",
   ),
   "certificate-ends": fault(
-    "its certificate or authority ends soon",
-    "find it with `cairn certs show`, and renew it (docs/operate/security.md#rotation)",
+    "its certificate or authority ends soon, or has ended",
+    `${RENEW_NODE}; \`cairn certs show\` tells whether it is the authority (docs/operate/security.md#rotation)`,
   ),
   "clock-wrong": fault("its clock is wrong", "synchronize the clocks with NTP"),
   "clock-behind-log": warning(
@@ -360,7 +363,7 @@ const CLIENT_PROBLEMS = {
   ),
   "client-certificate-ends": warning(
     "the certificate of this command ends soon",
-    "renew it with `cairn certs client NAME --renew`",
+    "run `cairn init --renew` for root's in the cluster's folder, or else `cairn certs client NAME --renew`",
   ),
   "backup-unchecked": warning(
     "its check of the newest backup has not finished",

@@ -1,6 +1,15 @@
 // The data lock between real processes, one of which is killed.
 
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer, Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -33,6 +42,19 @@ describe("the data lock", () => {
     children.push(child);
     return child;
   };
+
+  test.runIf(process.getuid?.() === 0)("the lock of another user is named as such", async () => {
+    const holder = startHolder();
+    await holder.line();
+    await holder.kill();
+    chmodSync(root, 0o755);
+    for (const folder of ["a", "a/b", "a/b/data"]) chownSync(join(root, folder), 65534, 65534);
+    process.seteuid?.(65534);
+    const refusal = await lockDataDirectory(directory)
+      .catch(String)
+      .finally(() => process.seteuid?.(0));
+    expect(refusal).toMatch(/\.lock: EACCES: it belongs to user 0 .*chown -R/);
+  });
 
   test("a second process is refused with the directory and the pid of the first", async () => {
     const first = startHolder();

@@ -1,6 +1,8 @@
 // `cairn init` is repeated for each change, and never replaces a secret.
 
+import { X509Certificate } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { cairn, shell, useFolder, useProgram } from "../program.ts";
@@ -20,6 +22,8 @@ test("wrong input writes nothing", async () => {
   const lines = [
     "--renew",
     "n1=a/b",
+    "n1=::ffff:10.1.2.3",
+    "n1=10.0.0.1 n1=10.0.0.2",
     "n1=10.0.0.1 --retention 7",
     "n1=10.0.0.1 n2=10.0.0.1",
     "n1=10.0.0.1 --backup-to /mnt",
@@ -78,4 +82,33 @@ test("a cluster is created, grown and renewed, and keeps its secrets and its edi
   expect((await cairn(["dev", "--fresh"], { cwd })).stderr).toContain("belongs to another cluster");
   renameSync(at("away.key"), at("backup.key"));
   expect(read(...SECRETS)).toEqual(secrets);
+}, 120_000);
+
+test("the certificate and the profile follow a changed address", async () => {
+  const folder = at("moved");
+  mkdirSync(folder);
+  const edit = (from: string, to: string) =>
+    writeFileSync(at("moved/cairn.yaml"), read("moved/cairn.yaml").join().replace(from, to));
+  const names = () => new X509Certificate(read("moved/certs/n1.pem").join()).subjectAltName;
+  await init("n1=127.0.0.1:8500", folder);
+  expect(names()).toContain(`DNS:${hostname()}`);
+
+  edit("127.0.0.1", "10.0.0.2");
+  expect((await init("", folder)).stdout).toContain("moves from 127.0.0.1:8500 to 10.0.0.2:8500");
+  expect(names()).toContain("10.0.0.2");
+  await init("n1=[fd00::3],typed.example.org", folder);
+  expect(read("moved/cairn.yaml").join()).toContain("n1=[fd00::3]:8500");
+  expect(read("moved/.cairn/profile.yaml").join()).toContain("[fd00::3]:8500");
+  edit(
+    "metrics-addr",
+    "kafka-advertised-listeners: SASL_SSL://edited.example.org:9092\nmetrics-addr",
+  );
+  await init("", folder);
+  expect(names()).toMatch(/10\.0\.0\.2.*FD00.*typed.*edited/);
+
+  // Without a change it needs no authority.
+  renameSync(at("moved/certs/ca-key.pem"), at("moved/away.pem"));
+  expect((await init("", folder)).stdout).toMatch(/^wrote n1.tar\nThe next/);
+  expect(await init("n1=10.0.0.4", folder)).toMatchObject({ code: 1 });
+  expect(read("moved/cairn.yaml").join()).not.toContain("10.0.0.4");
 }, 120_000);
