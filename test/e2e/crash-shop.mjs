@@ -4,6 +4,9 @@
 //   careful  charges each order once
 //   brittle  exits when it gets an order again
 //   remote   also reports each charge to $STORE, only logs a failure, and sends a receipt with acks=1
+//   referred asks $STORE for its address at the first order, and reports each charge there
+//   greets   also asks, but reports to $STORE
+//   both     reports each charge to $STORE and to that address
 //   old      sends a request that is too old
 // A charge is a file in $CAIRN_RUN_DIR/charges.
 
@@ -18,7 +21,14 @@ const kafka = new kafkajs.Kafka({ brokers: KAFKA_BOOTSTRAP_SERVERS.split(","), l
 
 const producer = kafka.producer();
 
+let address;
+
 async function charge({ message: { value } }) {
+  if (["referred", "greets", "both"].includes(mode)) {
+    address ??= await (await fetch(`${STORE}/address`)).text();
+    if (mode !== "greets") await (await fetch(address)).text();
+    if (mode !== "referred") await (await fetch(STORE)).text();
+  }
   if (mode === "remote") {
     if (!(await fetch(STORE).catch(console.error))) return;
     await producer.connect();

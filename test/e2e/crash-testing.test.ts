@@ -112,6 +112,28 @@ test.concurrent("an outage of a backend shows a failure that is only logged", as
 });
 
 test.concurrent.each([
+  [
+    "referred",
+    {
+      code: 64,
+      error: {
+        message: expect.stringMatching(
+          /bypasses --backend STORE.*port \d+ itself.*own address.*directConnection/s,
+        ),
+      },
+    },
+  ],
+  ["both", { code: 0, warnings: [expect.stringContaining("bypasses --backend STORE in part")] }],
+  ["greets", { code: 0, warnings: [] }],
+])("a program that learns the address of its backend: %s", async (mode, expected) => {
+  const { url, close } = await startListStore();
+  await fetch(`${url}/address`, { method: "POST", body: url });
+  const flags = ["--backend", `STORE=${url}`, "--fault", "crash@mark:charged#1", "--tries", "1"];
+  const report = await reportOf({ service: `${SHOP} ${mode}` }, ...flags).finally(close);
+  expect(report, report.error?.message).toMatchObject(expected);
+});
+
+test.concurrent.each([
   [["--servce", "a", "--check", "b"], "Did you mean --service?"],
   [["--service", "python", "shop.py", "--check", "b"], "Put a command in quotes"],
   [["--check", "b"], "--service is required"],

@@ -40,7 +40,7 @@ export function checkBackendsAreCalled({ backends }: Instance, { visits }: Super
     throw new InvalidTest("bad-backend", [
       `the program has done its work without a call through --backend ${name}`,
       hasConnected
-        ? "It has connected there, but calls count only from its first record on."
+        ? "It has connected there, but calls count only from its first record on. For MongoDB, add directConnection=true to the URL."
         : `It must take the address from $${name}, and --service must not set that variable.`,
     ]);
   }

@@ -57,6 +57,12 @@ export class ProcessGroups {
     }
   }
 
+  /** The processes of the groups. Without /proc, none. */
+  pids(): number[] {
+    this.discover();
+    return listProcesses().flatMap(({ pid, group }) => (this.#ids.has(group) ? pid : []));
+  }
+
   /** Forgets the groups that have ended, before the system can reuse their ids. */
   prune(): void {
     this.#send(0);

@@ -2,6 +2,7 @@
 // cluster and can be killed, and it learns the program's habits.
 
 import type { ClientView } from "../proxy/client-view.ts";
+import { checkBypasses, lookForDirectConnections } from "./bypass.ts";
 import { describePoint, type Point } from "./faults.ts";
 import type { Habits } from "./habits.ts";
 import type { Judgement } from "./judge.ts";
@@ -62,6 +63,7 @@ export async function timeWork(stage: Stage, instance: Instance): Promise<WorkEn
   const { options, story } = stage;
   const begunAt = performance.now();
   for (let failedAt = begunAt; ; ) {
+    lookForDirectConnections(instance);
     const hasPassed = (await stage.check()) === null;
     const now = performance.now();
     if (hasPassed) return { doneAt: (failedAt + now) / 2, isWorkTimed: failedAt > begunAt };
@@ -103,8 +105,11 @@ export async function learnHabits(
     transactions: hasTransactions ? (view.hasLongTransactions ? "long" : "short") : "none",
     records: counts.get(visits.start.site) ?? 0,
   });
+  lookForDirectConnections(first);
+  const bypasses = checkBypasses(first, supervisor, habits.records);
   for (const instance of live) await supervisor.end(instance);
   const warnings = [
+    ...bypasses,
     ...warningsAboutGroups(view, counts),
     ...warningsAboutTopics(stage, view, counts),
   ];

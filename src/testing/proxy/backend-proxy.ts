@@ -50,6 +50,13 @@ export class BackendProxy {
   hasConnected = false;
   /** Why the last connection to the server has failed, such as "ECONNREFUSED". */
   failure: string | null = null;
+  /** Whether the server was reached on this machine's loopback. */
+  isOnLoopback = false;
+  /** Whether the client was seen to connect to the server itself. */
+  hasDirectConnection = false;
+  #answers = 0;
+  /** The answers that have named the server's own address. */
+  #referrals = 0;
   readonly #gate: CallGate;
   readonly #server: Server = createServer({ noDelay: true, allowHalfOpen: true });
   readonly #sockets = new Set<Socket>();
@@ -59,6 +66,10 @@ export class BackendProxy {
     this.backend = backend;
     this.#gate = gate;
     this.#server.on("connection", (client) => this.#accept(client));
+  }
+
+  get hasOnlyReferrals(): boolean {
+    return this.#answers > 0 && this.#referrals === this.#answers;
   }
 
   /** Returns the variable's value for the client. */
@@ -92,6 +103,7 @@ export class BackendProxy {
     const server = connect({ host, port, noDelay: true, allowHalfOpen: true });
     server.on("connect", () => {
       this.hasConnected = true;
+      this.isOnLoopback = /^(127\.|::1$)/.test(server.remoteAddress ?? "");
     });
     server.on("error", ({ code, message }: NodeJS.ErrnoException) => {
       this.failure = code ?? message;
@@ -103,6 +115,15 @@ export class BackendProxy {
     // A greeting of the server is no answer.
     let turn: CallPoint = "after-call";
     let call: string | null = null;
+    let mayRefer = false;
+    const ownAddress = new RegExp(`[\\w\\]]:${port}(?!\\d)`);
+    const noteAnswer = (chunk: Buffer, isFirst: boolean): void => {
+      if (isFirst) this.#answers++;
+      mayRefer ||= isFirst;
+      if (!mayRefer || !ownAddress.test(chunk.toString("latin1"))) return;
+      mayRefer = false;
+      this.#referrals++;
+    };
     const pump = async (from: Socket, to: Socket, at: CallPoint): Promise<void> => {
       this.#sockets.add(from);
       from.on("close", () => this.#sockets.delete(from));
@@ -110,6 +131,7 @@ export class BackendProxy {
         const isFirst = turn !== at;
         turn = at;
         if (isFirst && at === "before-call") call = nameOfCall(chunk);
+        if (at === "after-call") noteAnswer(chunk, isFirst);
         if (isFirst && !(await this.#gate(at, call))) return cut();
         await new Promise((written) => to.write(chunk, written));
       }
