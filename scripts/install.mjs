@@ -35,6 +35,11 @@ function readJson(file) {
 }
 
 async function installAll() {
+  // `pnpm install` gets here through `prepare`, and `npm ci` would delete its files while it works.
+  if (existsSync(path.join(root, "node_modules/.pnpm"))) {
+    say("a clone needs npm, not pnpm. Delete node_modules, and run `npm ci`.");
+    return false;
+  }
   say("installing the dependencies with `npm ci` ...");
   rmSync(COMPLETE, { force: true });
   if (await installLocked(root)) return true;

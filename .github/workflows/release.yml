@@ -1,10 +1,8 @@
 # Publishes the npm packages, the image and the Helm chart of a tag such as v1.2.3, once it
 # has passed the tests.
 #
-# The repository needs:
-#   variable IMAGE_REGISTRY    host and folder of the image, such as registry.example.com/cairn
-#   secrets REGISTRY_USER and REGISTRY_PASSWORD
-#   npm's trusted publishing for this workflow in both packages, so that no npm token is stored
+# The image and the chart go to GitHub's registry, unless the variable IMAGE_REGISTRY names another.
+# npm needs a first publication by hand. CONTRIBUTING.md has the steps.
 name: Release
 
 on:
@@ -18,9 +16,20 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  version:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Compare the tag with the package's version
+        run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
+
   # The package carries mmap-io for each of these, so that it needs no install script.
   addons:
-    needs: test
+    needs: version
     strategy:
       matrix:
         node: [20, 22, 24, 26]
@@ -56,8 +65,6 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-      - name: Compare the tag with the package's version
-        run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
       - uses: actions/download-artifact@v5
         with:
           pattern: addon-*
@@ -67,16 +74,26 @@ jobs:
       # npm refuses a package whose repository differs from the one in its provenance.
       - name: Name the repository
         run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-      - run: npm publish --provenance --access public --tag ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
-      - run: node scripts/client-package.mjs client-package
-      - run: npm publish ./client-package --provenance --access public --tag ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
+      # npm never replaces a version, so a repeated job skips what it has published before.
+      - name: Publish
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          if [[ $version == *-* ]]; then tag=next; else tag=latest; fi
+          publish() {
+            if [ "$(npm view "$1@$version" version 2>/dev/null)" = "$version" ]; then return; fi
+            npm publish "$2" --provenance --access public --tag "$tag"
+          }
+          publish cairnlog .
+          node scripts/client-package.mjs client-package
+          publish cairnlog-client ./client-package
 
   image:
-    needs: package
+    needs: version
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    env:
-      REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+    permissions:
+      contents: read
+      packages: write
     steps:
       - uses: actions/checkout@v5
         with:
@@ -85,11 +102,21 @@ jobs:
       - uses: docker/setup-buildx-action@v3
       - name: Log in
         env:
-          USER: ${{ secrets.REGISTRY_USER }}
-          PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          IMAGE_REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          TOKEN: ${{ github.token }}
         run: |
-          docker login "${REGISTRY%%/*}" --username "$USER" --password-stdin <<<"$PASSWORD"
-          helm registry login "${REGISTRY%%/*}" --username "$USER" --password-stdin <<<"$PASSWORD"
+          # An image's name has no capitals. GitHub's token goes to no other registry.
+          registry=${IMAGE_REGISTRY:-ghcr.io/${GITHUB_REPOSITORY_OWNER,,}}
+          host=${registry%%/*}
+          if [ "$host" = ghcr.io ] && [ -z "$REGISTRY_PASSWORD" ]; then
+            REGISTRY_USER=$GITHUB_ACTOR REGISTRY_PASSWORD=$TOKEN
+          fi
+          : "${REGISTRY_USER:?set this secret for $host}" "${REGISTRY_PASSWORD:?set this secret for $host}"
+          docker login "$host" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+          helm registry login "$host" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+          echo "REGISTRY=$registry" >> "$GITHUB_ENV"
       - name: Build and push the image
         run: |
           docker buildx build . --file deploy/Dockerfile --platform linux/amd64,linux/arm64 \

@@ -1,6 +1,6 @@
 // GitHub's workflows, read by actionlint, and the steps of a release that need no registry.
 
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
@@ -57,4 +57,42 @@ test.skipIf(programs === null)("a release names its repository and its image", (
   }
   expect(shell("cat package.json")).toContain("git+https://git.example.com/a/b.git");
   expect(shell("helm template a cairn-1.2.3.tgz")).toContain("images.example.com/a/cairn:1.2.3");
+});
+
+/** Runs a step of the release with stand-ins for the programs that need a registry, and returns their calls. */
+function callsOf(job: string, name: string, env: Record<string, string>): string {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
+  const step = jobs[job].steps.find((each: { name?: string }) => each.name === name);
+  const standIns = `docker() { echo "docker $* $(cat)"; }; helm() { :; }; node() { :; }
+    npm() { if [ $1 != view ]; then echo "npm $*"; elif [ $2 = "$PUBLISHED" ]; then echo "\${2#*@}"; fi; }`;
+  writeFileSync(path.join(cwd, "env"), "");
+  const variables = { PATH: process.env["PATH"], GITHUB_ENV: "env", ...env };
+  return run("bash", ["-ec", `${standIns}\n${step.run}\ncat env`], { cwd, env: variables });
+}
+
+test("the image needs neither npm nor a secret, and GitHub's token goes to no other registry", () => {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
+  expect([jobs.image.needs, jobs.version.needs]).toEqual(["version", "test"]);
+  expect(jobs.image.permissions.packages).toBe("write");
+  const github = { GITHUB_REPOSITORY_OWNER: "Shop", GITHUB_ACTOR: "ann", TOKEN: "token" };
+  expect(callsOf("image", "Log in", github)).toMatch(
+    /^docker login ghcr.io --username ann .* token\nREGISTRY=ghcr.io\/shop\n$/,
+  );
+  const other = { ...github, IMAGE_REGISTRY: "images.example.com/a" };
+  expect(() => callsOf("image", "Log in", other)).toThrow(
+    "REGISTRY_USER: set this secret for images",
+  );
+  const secrets = { REGISTRY_USER: "bob", REGISTRY_PASSWORD: "secret" };
+  expect(callsOf("image", "Log in", { ...other, ...secrets })).toMatch(
+    /images.example.com --username bob .* secret\n/,
+  );
+});
+
+test("a repeated release publishes only the package that is missing", () => {
+  expect(callsOf("package", "Publish", { GITHUB_REF_NAME: "v1.2.3-rc.1" })).toMatch(
+    /^npm publish \. .* next\nnpm publish \.\/client-package .* next\n$/,
+  );
+  expect(
+    callsOf("package", "Publish", { GITHUB_REF_NAME: "v1.2.3", PUBLISHED: "cairnlog@1.2.3" }),
+  ).toMatch(/^npm publish \.\/client-package .* latest\n$/);
 });
