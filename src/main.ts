@@ -10,6 +10,7 @@ import { describeError, Failure } from "./core/base/failure.ts";
 import { EXIT, exitCodeOfFailure, OutputClosed } from "./terminal/exit.ts";
 import { exitOnSignalsAsFirstProcess, surviveClosedTerminal } from "./terminal/signals.ts";
 import { paint } from "./terminal/terminal.ts";
+import { denialOf } from "./terminal/text-file.ts";
 
 /** How long to wait at exit for a reader of standard error. */
 const EXIT_WAIT_MS = 2000;
@@ -41,6 +42,13 @@ function exitCodeOf(error: unknown): number {
   if (error instanceof Failure) {
     for (const line of error.lines) process.stderr.write(`${name} ${line}\n`);
     return exitCodeOfFailure(error);
+  }
+  const denial = denialOf(error);
+  if (denial !== null) {
+    process.stderr.write(
+      `${name} ${denial.why}: run this as its owner, or change the owner with chown\n`,
+    );
+    return EXIT.failed;
   }
   process.stderr.write(`${name} ${describeError(error)}\n`);
   if (error instanceof Error && error.stack !== undefined) {

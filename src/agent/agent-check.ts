@@ -108,6 +108,7 @@ function checkFilesIn(directory: string): void {
     try {
       if (entry.isSocket() || (entry.isFile() && !entry.name.startsWith(".")))
         accessSync(file, constants.R_OK | constants.W_OK);
+      else if (entry.isFile()) accessSync(file, constants.R_OK);
     } catch (error) {
       // A running agent may have deleted it.
       if (!existsSync(file)) continue;

@@ -23,7 +23,7 @@ import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { onStopSignal } from "../terminal/signals.ts";
 import { printNote } from "../terminal/terminal.ts";
-import { whyUnusable } from "../terminal/text-file.ts";
+import { denialOf, howToOwn, whyUnusable } from "../terminal/text-file.ts";
 import { AgentBackups } from "./agent-backups.ts";
 import { checkFirstStart } from "./agent-check.ts";
 import type { AgentDiscovery } from "./agent-discovery.ts";
@@ -111,6 +111,9 @@ export async function runAgent(
     log.logger.info("stopped");
   } catch (error) {
     log.logger.error({ why: describeError(error) }, "stopped");
+    const denial = denialOf(error);
+    if (denial?.file.startsWith(`${dataDir}/`))
+      throw new CommandError(`data-dir: ${denial.why}: ${howToOwn(dataDir)}`);
     throw error;
   } finally {
     await watch.stopped();

@@ -62,6 +62,13 @@ export function whyUnusable(directory: string, error: unknown): string {
   return `${code}: user ${user}, as which this process runs, may not create it: ${how}`;
 }
 
+/** The file to which the system has denied access, and why. Null for any other error. */
+export function denialOf(error: unknown): { readonly file: string; readonly why: string } | null {
+  const { code, path: file } = (error ?? {}) as NodeJS.ErrnoException;
+  if (code !== "EACCES" || file === undefined || !existsSync(file)) return null;
+  return { file, why: `${file}: ${whyUnreadable(file, error)}` };
+}
+
 /** Names the command that gives a directory and its files to the user of this process. */
 export function howToOwn(directory: string): string {
   const user = process.getuid?.() ?? 0;
