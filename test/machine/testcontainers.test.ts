@@ -48,6 +48,8 @@ async function roundTrip(broker: string, value: string): Promise<string> {
     brokers: [broker],
     logLevel: logLevel.NOTHING,
     connectionTimeout: 30_000,
+    // Version 12.2 of the module for Node.js waits for no broker, and an emulated one starts slowly.
+    retry: { retries: 200, maxRetryTime: 3000 },
   });
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
   const consumer = kafka.consumer({ groupId: "billing", maxWaitTimeInMs: 500 });

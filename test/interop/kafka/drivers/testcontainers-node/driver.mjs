@@ -3,14 +3,15 @@
 
 import { text } from "node:stream/consumers";
 
-const WAYS = {
-  zookeeper: ({ KafkaContainer }) => new KafkaContainer("cairn:1.0.0"),
-  kraft: ({ KafkaContainer }) => new KafkaContainer("cairn:8.0.0"),
-};
-// Version 11 waits for all ports, also for ZooKeeper's. Version 12 waits for the health check.
 const [way, version] = process.argv[2].split("-");
-const library = await import(version === "11" ? "kafka-11" : "@testcontainers/kafka");
-const container = await WAYS[way](library).withStartupTimeout(900_000).start();
-console.log(`broker ${container.getHost()}:${container.getMappedPort(9093)}`);
+const { KafkaContainer } = await import(version === "11" ? "kafka-11" : "@testcontainers/kafka");
+const TIMEOUT_MS = 900_000;
+
+// The tag decides between KRaft and ZooKeeper.
+const container = new KafkaContainer(way === "kraft" ? "cairn:8.0.0" : "cairn:1.0.0");
+// Version 11 waits for all ports, also for ZooKeeper's. That wait has a timeout of its own.
+container.waitStrategy?.withStartupTimeout(TIMEOUT_MS);
+const started = await container.withStartupTimeout(TIMEOUT_MS).start();
+console.log(`broker ${started.getHost()}:${started.getMappedPort(9093)}`);
 await text(process.stdin);
-await container.stop();
+await started.stop();
