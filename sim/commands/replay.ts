@@ -99,5 +99,10 @@ function describe(name: string, recording: Recording, replayed: Replayed): strin
   }
   const { turn, recorded, replayed: again } = difference;
   const sizes = `${recorded.length} bytes then, ${again.length} bytes now`;
-  return `FAIL ${node}: the output of turn ${turn} differs (${sizes})${cut}`;
+  const { zlib } = process.versions;
+  const zlibs =
+    (recording.zlib ?? zlib) === zlib
+      ? ""
+      : `; packs may differ, because it was recorded with zlib ${recording.zlib} and this Node.js has ${zlib}`;
+  return `FAIL ${node}: the output of turn ${turn} differs (${sizes})${cut}${zlibs}`;
 }

@@ -152,7 +152,8 @@ export async function runTrim(before: string, flags: TrimFlags): Promise<void> {
   await printResult(flags, { startOffset }, `${log} begins at offset ${grouped(startOffset)} now`);
 }
 
-export async function runFinishUpgrade(flags: OutputFlags): Promise<void> {
+export async function runFinishUpgrade(flags: OutputFlags & ConfirmFlags): Promise<void> {
+  await warnAndAsk(["no member can be downgraded afterwards"], flags);
   const featureLevel = await withClient(findTarget(flags), {}, (client) => client.finishUpgrade());
   await printResult(
     flags,

@@ -198,5 +198,11 @@ test("a consumer with another protocol than its group is logged once, with the r
   client.close();
   stop.abort();
   await worker;
-  expect(logged).toMatchObject([{ group: "g", remedy: expect.stringContaining("stop all") }]);
+  expect(logged).toMatchObject([
+    {
+      group: "g",
+      why: expect.stringContaining("set group.protocol=consumer"),
+      remedy: expect.stringContaining("stop all"),
+    },
+  ]);
 });

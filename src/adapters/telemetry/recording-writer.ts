@@ -29,7 +29,7 @@ export class RecordingWriter implements Recorder {
     const number = String(before + 1).padStart(6, "0");
     this.file = join(directory, `run-${number}${RECORDING_SUFFIX}`);
     this.#fd = openSync(this.file, "wx", 0o600);
-    writeSync(this.#fd, encodeStart(options, seed));
+    writeSync(this.#fd, encodeStart(options, seed, process.versions.zlib));
   }
 
   turnBegins(now: Instant, events: readonly NodeEvent[]): void {

@@ -32,14 +32,16 @@ export interface RecordedTurn {
 export interface Recording {
   readonly options: NodeOptions;
   readonly seed: string;
+  /** The version of zlib that wrote the node's packs. Another may give other bytes. */
+  readonly zlib?: string | undefined;
   readonly turns: readonly RecordedTurn[];
   /** Bytes after the last whole block: the write that a crash cut off. */
   readonly cutBytes: number;
 }
 
 /** The file header and the first block. */
-export function encodeStart(options: NodeOptions, seed: string): Uint8Array {
-  const block = encodeBlock({ options, seed });
+export function encodeStart(options: NodeOptions, seed: string, zlib: string): Uint8Array {
+  const block = encodeBlock({ options, seed, zlib });
   const bytes = new Uint8Array(FILE_HEAD_BYTES + block.length);
   bytes.set(MAGIC, 0);
   viewOf(bytes).setUint32(8, RECORDING_VERSION);
@@ -94,8 +96,8 @@ export function decodeRecording(bytes: Uint8Array): Recording | string {
   }
   const [start, ...turns] = payloads;
   if (start === undefined) return "the recording ends before its first block";
-  const { options, seed } = start as { options: NodeOptions; seed: string };
-  return { options, seed, turns: turns.map(turnOf), cutBytes: bytes.length - at };
+  const { options, seed, zlib } = start as Pick<Recording, "options" | "seed" | "zlib">;
+  return { options, seed, zlib, turns: turns.map(turnOf), cutBytes: bytes.length - at };
 }
 
 function blockAt(bytes: Uint8Array, at: number): Uint8Array | null {

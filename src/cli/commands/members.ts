@@ -101,9 +101,9 @@ export function addUpgrade(root: Command): void {
     .description("Make an upgrade final, once all members run the new version.")
     .notes("Example:\n  cairn upgrade finish");
   const what = "Raise the feature level. No member can be downgraded afterwards.";
-  adderTo(upgrade)("finish", what, "finish").action(async (flags) =>
-    (await import("../admin.ts")).runFinishUpgrade(flags),
-  );
+  adderTo(upgrade)("finish", what, "finish")
+    .option("--yes", "do not ask")
+    .action(async (flags) => (await import("../admin.ts")).runFinishUpgrade(flags));
 }
 
 function addRestartChecks(admin: Command): void {

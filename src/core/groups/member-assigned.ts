@@ -143,7 +143,7 @@ export class MemberAssignedGroup implements LedGroup {
     else if (request.kind === "classic-sync") this.#sync(now, id, request);
     else if (request.kind === "classic-heartbeat") this.#beat(now, id, request);
     else {
-      const what = `the members of ${this.#name} assign its partitions`;
+      const what = `the members of ${this.#name} use the classic protocol: set group.protocol=classic in a Kafka consumer, or use another group`;
       this.#refuse(id, { code: "protocol-mismatch", what });
     }
   }
@@ -203,7 +203,7 @@ export class MemberAssignedGroup implements LedGroup {
     }
     const common = commonProtocols([...others.map((each) => each.protocols), protocols]);
     if (common.length === 0) {
-      const what = `no protocol is known to all members of ${this.#name}`;
+      const what = `no protocol is known to all members of ${this.#name}: give them a common partition.assignment.strategy`;
       return { code: "protocol-mismatch", what };
     }
     const isKnown = member === "" || this.#members.has(member) || this.#givenIds.has(member);

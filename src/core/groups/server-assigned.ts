@@ -151,7 +151,7 @@ export class ServerAssignedGroup implements LedGroup {
     else if (request.kind === "consumer-heartbeat") this.#consumerBeat(now, id, request);
     else if (request.kind === "leave") this.#leave(now, id, request);
     else {
-      const what = `the server assigns the partitions of ${this.#name}`;
+      const what = `the server assigns the partitions of ${this.#name}: set group.protocol=consumer in this consumer, or use another group`;
       this.#refuse(id, { code: "protocol-mismatch", what });
     }
   }
