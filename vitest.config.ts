@@ -22,6 +22,9 @@ const FOLDERS = {
 /** The suite "slow" has the unit tests that together would double the time of `npm test`. */
 const SLOW_FILES = "test/**/*.slow.test.ts";
 
+/** It rests for hours, so it is a suite of its own. */
+const REAL_TIME_FILE = "test/rest/real-time.test.ts";
+
 /** The suites whose tests may take longer than usual. */
 const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connections: 900_000 };
 
@@ -77,7 +80,10 @@ export default defineConfig({
         [...filesIn([...Object.values(FOLDERS).flat(), "machine"]), SLOW_FILES],
       ),
       suite("slow", [SLOW_FILES]),
-      ...Object.entries(FOLDERS).map(([name, folders]) => suite(name, filesIn(folders))),
+      ...Object.entries(FOLDERS).map(([name, folders]) =>
+        suite(name, filesIn(folders), [REAL_TIME_FILE]),
+      ),
+      suite("real-time", [REAL_TIME_FILE]),
       machineSuite(),
     ],
   },

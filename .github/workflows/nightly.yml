@@ -1,6 +1,6 @@
 # What takes too long for each change: new seeds, the canaries, the deep tests with upgrades from
-# the released commits, connections that break at every step, and the tests with outside programs,
-# which include fresh clones on each Node.js and npm.
+# the released commits, connections that break at every step, two hours of rest, and the tests with
+# outside programs, which include fresh clones on each Node.js and npm.
 name: Nightly
 
 on:
@@ -73,6 +73,20 @@ jobs:
       - run: npm ci
       - run: scripts/ci-tools fetch
       - run: npm run test:deep
+        env:
+          CAIRN_REQUIRE_ALL: "1"
+
+  # Idle clients and nodes, without a shifted clock.
+  real-time:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 160
+    container: node:24-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm run test:real-time
         env:
           CAIRN_REQUIRE_ALL: "1"
 

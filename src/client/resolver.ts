@@ -22,6 +22,7 @@ import type { Server } from "../api/proto/generated/messages.ts";
 import { RPC } from "../api/proto/rpcs.ts";
 import { Channel } from "./connection/channel.ts";
 import type { CredentialsSource } from "./connection/credentials.ts";
+import { IDLE_MS, PING_MS } from "./connection/grpc-client.ts";
 import { CairnError } from "./errors.ts";
 
 type Resolver = experimental.Resolver;
@@ -84,9 +85,15 @@ export function registerCairnResolver(grpc?: { readonly experimental: object }):
  * Channel options for a client with a `cairn:` target. The resolver uses the credentials to ask for
  * the cluster's servers; null for a cluster without TLS. A function is called before each request,
  * so that renewed certificates are used; if it throws, calls fail with its message.
+ *
+ * The options also make grpc-js notice a connection that has died in silence, and close idle ones.
  */
 export function resolverOptions(credentials: CredentialsSource | null): ChannelOptions {
-  return { [CREDENTIALS_OPTION]: credentials };
+  return {
+    [CREDENTIALS_OPTION]: credentials,
+    "grpc.keepalive_time_ms": PING_MS,
+    "grpc.client_idle_timeout_ms": IDLE_MS,
+  };
 }
 
 class CairnResolver implements Resolver {

@@ -84,7 +84,7 @@ class Dialer implements experimental.Resolver {
     process.nextTick(() => this.#listener(endpoints, {}, null, ""));
   }
 
-  /** grpc-js calls this after 30 idle minutes and forgets the address. The next call asks again. */
+  /** grpc-js calls this when the channel is idle, and forgets the address. The next call asks again. */
   destroy(): void {
     this.#hasResolved = false;
   }

@@ -8,13 +8,22 @@ import { type Credentials, hasCertificate } from "./credentials.ts";
 import { type Connections, dialerTarget } from "./dialer.ts";
 import { watchForResets } from "./missed-resets.ts";
 
+/**
+ * A connection without calls is closed after this time. Nothing watches it, so a gateway that has
+ * restarted may have dropped it, and a call that must not be repeated would have an unknown outcome.
+ */
+export const IDLE_MS = 120_000;
+/** While there are calls, a ping is sent after this time. */
+export const PING_MS = 10_000;
+
 const CHANNEL_OPTIONS = {
   // What a server may send before the program has read it. HTTP/2 begins with 64 KiB, which a
   // connection has sent long before the answer to it arrives.
   "grpc-node.flow_control_window": 4 * 1024 * 1024,
   // Detects a dead server while a reader waits at the end of the log.
-  "grpc.keepalive_time_ms": 10_000,
+  "grpc.keepalive_time_ms": PING_MS,
   "grpc.keepalive_timeout_ms": 5_000,
+  "grpc.client_idle_timeout_ms": IDLE_MS,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1_000,
   "grpc.max_receive_message_length": 128 * 1024 * 1024,
