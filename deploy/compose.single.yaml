@@ -15,6 +15,6 @@ services:
       CAIRN_KAFKA_ADVERTISED_LISTENERS: INSIDE://kafka:19092,OUTSIDE://localhost:9092
       CAIRN_KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT
     healthcheck:
-      test: [CMD, node, -e, "fetch('http://127.0.0.1:9464/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+      test: [CMD, wget, -q, -Y, "off", -O, "-", "http://127.0.0.1:9464/readyz"]
       start_period: 5m
       start_interval: 1s

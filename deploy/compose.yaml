@@ -17,7 +17,7 @@ x-node: &node
     CAIRN_KAFKA_LISTENERS: INSIDE://:9092,OUTSIDE://:9094
     CAIRN_KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:SSL,OUTSIDE:SSL
   healthcheck:
-    test: [CMD, node, -e, "fetch('http://127.0.0.1:9464/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+    test: [CMD, wget, -q, -Y, "off", -O, "-", "http://127.0.0.1:9464/readyz"]
     interval: 5s
     start_period: 5m
   read_only: true

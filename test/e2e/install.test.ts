@@ -1,7 +1,15 @@
 // scripts/install.mjs with the real npm, in a small project whose packages are local tarballs.
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 import { beforeEach, expect, test } from "vitest";
 import { Running, repository, useFolder, useProgram } from "./program.ts";
@@ -53,6 +61,12 @@ test("the first command installs, and the next only if the lock file has changed
 
 test("NODE_ENV=production does not leave out the dev dependencies", async () => {
   expect(await use({ NODE_ENV: "production" })).toMatchObject(installed("1.0.0"));
+});
+
+test("what pnpm has installed is refused, and stays", async () => {
+  mkdirSync(inside("node_modules", ".pnpm"), { recursive: true });
+  expect(await use()).toMatchObject({ code: 1, stderr: expect.stringContaining("needs npm") });
+  expect(existsSync(inside("node_modules", ".pnpm"))).toBe(true);
 });
 
 test("one of three commands that start together installs", async () => {

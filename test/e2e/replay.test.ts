@@ -11,7 +11,13 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { replayRecording } from "../../sim/commands/replay.ts";
 import { timelineOfRecordings } from "../../sim/tools/page/recorded-run.ts";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
-import { decodeRecording, type Recording } from "../../src/api/service/recording.ts";
+import {
+  decodeRecording,
+  encodeEvents,
+  encodeStart,
+  encodeTurn,
+  type Recording,
+} from "../../src/api/service/recording.ts";
 import {
   createAuthority,
   createClientCertificate,
@@ -128,6 +134,22 @@ describe("a recorded node", () => {
       return { ...turn, output };
     });
     expect(replayRecording({ ...recording, turns }).difference?.turn).toBe(at + 1);
+  });
+
+  test("that differs names the other zlib of its recording", () => {
+    const [{ options, seed, turns, zlib }] = recordings() as [Recording];
+    expect(zlib).toBe(process.versions.zlib);
+    const { now, events, rang } = turns[0] as Recording["turns"][number];
+    const wrong = encodeTurn(now, encodeEvents(events), rang, Uint8Array.of(0));
+    const directory = mkdtempSync(path.join(folder, "zlib-"));
+    writeFileSync(
+      path.join(directory, "x.cairnrec"),
+      Buffer.concat([encodeStart(options, seed, "0.9"), wrong]),
+    );
+    const { stdout } = spawnSync(process.execPath, [SIM, "--replay", directory], {
+      encoding: "utf8",
+    });
+    expect(stdout).toMatch(/^FAIL .*recorded with zlib 0\.9/);
   });
 
   test("whose recording is cut anywhere is replayed up to the cut", () => {
