@@ -1,7 +1,7 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription } from "../client/client.ts";
-import { COMPRESSION_NAME, UNLIMITED } from "../core/entries/topics.ts";
+import { COMPRESSION_NAME, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictConfiguring, recordBytesOf } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -170,6 +170,9 @@ export function drawTopic(topic: TopicDescription): readonly string[] {
     ...(typeof retentionBytes === "number" ? [`retention ${sizeText(retentionBytes)}`] : []),
     ...(typeof recordBytesMax === "number" ? [`records up to ${sizeText(recordBytesMax)}`] : []),
     ...(compression ? [`compression ${compression}`] : []),
+    ...kafkaNamesIn(topic.settings)
+      .filter((name) => name !== COMPRESSION_NAME)
+      .map((name) => `${name}=${topic.settings[name]}`),
   ];
   const created = new Date(topic.createdMs).toISOString();
   const [hasStore, sizes] = [usesStore(topic), sizesOf(topic)];

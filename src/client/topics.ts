@@ -8,6 +8,7 @@ import {
   DEFAULT_TOPIC,
   isCompressionType,
   OFFLOAD_NAMES,
+  optionalNamesIn,
   TOPIC_SETTINGS,
   type TopicSettings,
   validateTopicSettings,
@@ -427,7 +428,7 @@ export class Topics {
       const { retentionMs, retentionBytes } = settings;
       const wanted = { ...TOPIC_SETTINGS, retentionMs, retentionBytes, ...request.settings };
       const isSame = Object.entries(wanted).every(([key, value]) => {
-        const followsCluster = value === null && OFFLOAD_NAMES.some((name) => name === key);
+        const followsCluster = value === null && optionalNamesIn({ [key]: value }).length > 0;
         return followsCluster || settings[key as keyof TopicSettings] === value;
       });
       if (!isSame || partitions.length !== (request.partitions || partitions.length)) throw error;
@@ -486,8 +487,8 @@ function topicRequest(call: string, name: string, options: TopicOptions) {
   const { signal, partitions, settings } = options;
   const given = withCompression(call, withUnlimited(settings ?? {}));
   const names: string[] = [...Object.keys(TOPIC_SETTINGS), ...OFFLOAD_NAMES, COMPRESSION_NAME];
-  const unknown = Object.keys(given).find((key) => !names.includes(key));
-  const known = names.join(", ");
+  const unknown = Object.keys(given).find((key) => !names.includes(key) && !/^kafka\./.test(key));
+  const known = `${names.join(", ")} and other kafka.* ones`;
   const wrong =
     unknown === undefined ? validateTopicSettings(given) : `${unknown}: the settings are ${known}`;
   if (wrong !== null) throw new CairnError("malformed", `${call}: settings: ${wrong}`);

@@ -7,7 +7,7 @@ import {
   type Cursor,
   type TopicDescription,
 } from "../client/client.ts";
-import { DEFAULT_TOPIC, OFFLOAD_NAMES } from "../core/entries/topics.ts";
+import { COMPRESSION_NAME, DEFAULT_TOPIC, optionalNamesIn } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 
 export type SideName = "source" | "target";
@@ -114,9 +114,10 @@ export function nullIf(code: CairnErrorCode): (error: unknown) => null {
   };
 }
 
-/** Each cluster has its own disks and its own object store, so offloading is not mirrored. */
+/** Each cluster has its own disks and its own object store, so offloading is not mirrored. Of Kafka's settings, only compression is. */
 export function mirrored(topic: TopicDescription): TopicDescription {
   const settings = { ...topic.settings };
-  for (const name of OFFLOAD_NAMES) delete settings[name];
+  for (const name of optionalNamesIn(settings))
+    if (name !== COMPRESSION_NAME) delete settings[name];
   return { ...topic, settings };
 }

@@ -3,6 +3,10 @@
 
 import type { KnownBackup } from "../../api/backup-format/files.ts";
 import type { FeedMessage, QueryMessage } from "../../api/gossip-host/gossip-feed.ts";
+import {
+  validateKafkaSettings,
+  withoutSecondNames,
+} from "../../api/kafka/broker/admin/topic-configs.ts";
 import { decodeAppendInPlace } from "../../api/proto/append-in-place.ts";
 import {
   appendBatchesRequest,
@@ -22,7 +26,7 @@ import {
   putConsumeResponse,
 } from "../../api/proto/log-v1.ts";
 import type { Codec } from "../../api/proto/message.ts";
-import type { AppendRequest, ReadResponse } from "../../api/proto/rpc-messages.ts";
+import type { AppendRequest, ReadResponse, TopicRequest } from "../../api/proto/rpc-messages.ts";
 import { GET_SERVER_PATH, RPC } from "../../api/proto/rpcs.ts";
 import type { Caller } from "../../api/service/caller.ts";
 import type { LogService } from "../../api/service/log-service.ts";
@@ -290,9 +294,14 @@ function frameRead(response: ReadResponse): FramedMessages {
 }
 
 function topicMethods({ topics }: LogService): Methods<Of<"cairn.v1.Topics">> {
+  const refusalOf = ({ settings }: TopicRequest): Faulted | null => {
+    const what = validateKafkaSettings(settings);
+    return what === null ? null : { kind: "fault", fault: { code: "malformed", what } };
+  };
   return {
-    CreateTopic: (caller, request) => topics.create(caller, request),
-    ConfigureTopic: (caller, request) => topics.configure(caller, request),
+    CreateTopic: async (caller, request) => refusalOf(request) ?? topics.create(caller, request),
+    ConfigureTopic: async (caller, request) =>
+      refusalOf(request) ?? topics.configure(caller, request),
     DeleteTopic: (caller, { name }) => topics.delete(caller, name),
     TrimPartition: (caller, request) => topics.trim(caller, request),
     ListTopics: unary(
@@ -305,7 +314,9 @@ function topicMethods({ topics }: LogService): Methods<Of<"cairn.v1.Topics">> {
         if (answer.kind === "fault") return answer;
         return inSlices(answer.topics, pause, (slice) =>
           RPC.ListTopics.response.encode({
-            topics: slice.map(shownTopic),
+            topics: slice
+              .map(shownTopic)
+              .map((topic) => ({ ...topic, settings: withoutSecondNames(topic.settings) })),
           }),
         );
       },

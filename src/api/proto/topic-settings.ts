@@ -1,7 +1,7 @@
 // Converts the settings of a topic to and from their message. A setting that is left out is null in
 // the message, and a limit that is null is 0 there.
 
-import { COMPRESSION_NAME, type TopicSettings } from "../../core/entries/topics.ts";
+import { COMPRESSION_NAME, kafkaNamesIn, type TopicSettings } from "../../core/entries/topics.ts";
 import * as messages from "./generated/messages.ts";
 
 type Settings = Partial<TopicSettings>;
@@ -16,6 +16,7 @@ const LIMITS = [
   "localRetentionBytes",
 ] as const;
 const TIMES = ["compactAfterMs", "tombstoneMs"] as const;
+const KAFKA = "kafka.";
 
 const CLEANUPS: Readonly<Record<messages.Cleanup, Settings["cleanup"]>> = {
   unspecified: undefined,
@@ -47,7 +48,13 @@ export function settingsToWire<Message extends { readonly settings: Settings }>(
     compression:
       messages.Compression.find((word) => word === settings[COMPRESSION_NAME]) ?? "unspecified",
   };
-  return { ...message, settings: { ...Object.fromEntries([...limits, ...times]), ...choices } };
+  const kafka = Object.fromEntries(
+    kafkaNamesIn(settings)
+      .filter((name) => name !== COMPRESSION_NAME)
+      .map((name) => [name.slice(KAFKA.length), settings[name] ?? ""]),
+  );
+  const all = { ...Object.fromEntries([...limits, ...times]), ...choices, kafka };
+  return { ...message, settings: all };
 }
 
 /** Returns the message with only those `settings` that were sent. */
@@ -56,6 +63,9 @@ export function settingsFromWire<
 >(message: Message): WithSettings<Message, Settings> {
   const wire = message.settings ?? messages.TopicSettings.empty;
   const all = [
+    ...Object.entries(wire.kafka)
+      .filter(([name]) => KAFKA + name !== COMPRESSION_NAME)
+      .map(([name, text]) => [KAFKA + name, text || null]),
     ...LIMITS.map((name) => [name, wire[name] === 0 ? null : (wire[name] ?? undefined)]),
     ...TIMES.map((name) => [name, wire[name] ?? undefined]),
     ["cleanup", CLEANUPS[wire.cleanup]],

@@ -58,7 +58,7 @@ export interface TopicSettings {
    * that its producer compressed stays as it is. Absent or null: "producer".
    */
   readonly "kafka.compression.type"?: CompressionType | null;
-  /** The configuration that Kafka clients gave, under their names; null: the default. */
+  /** Kafka's other settings, such as "kafka.message.timestamp.type"; null: the default. */
   readonly [name: `kafka.${string}`]: string | null | undefined;
 }
 
@@ -137,7 +137,7 @@ export function validateTopicName(name: string): string | null {
   return "a topic's name consists of letters, digits, '.', '_' and '-'";
 }
 
-function kafkaNamesIn(settings: object): `kafka.${string}`[] {
+export function kafkaNamesIn(settings: object): `kafka.${string}`[] {
   return Object.keys(settings).filter((name): name is `kafka.${string}` =>
     name.startsWith("kafka."),
   );

@@ -1353,6 +1353,11 @@ export interface TopicSettings {
   readonly localRetentionBytes: number | null;
   /** How cold records are stored. Members up to version 0.5 ignore it. */
   readonly compression: Compression;
+  /**
+   * Kafka's settings that have no field here, such as `message.timestamp.type`. An empty value restores the
+   * default. Members up to version 0.6 ignore them.
+   */
+  readonly kafka: Readonly<Record<string, string>>;
 }
 export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   retentionMs: wire.optional(wire.clampedUint(1)),
@@ -1365,6 +1370,7 @@ export const TopicSettings = wire.message<TopicSettings>("TopicSettings", {
   localRetentionMs: wire.optional(wire.clampedUint(8)),
   localRetentionBytes: wire.optional(wire.clampedUint(9)),
   compression: wire.enumerated(10, "compression", Compression),
+  kafka: wire.textMap(11),
 });
 
 /** The topic to create. */

@@ -9,6 +9,7 @@ import {
 import {
   type Cleanup,
   COMPRESSION_TYPES,
+  kafkaNamesIn,
   MESSAGE_BYTES_MAX,
   NEW_TOPIC_SETTINGS,
   TOPIC_SETTINGS,
@@ -256,6 +257,31 @@ export function settingsOf(
     if (name === "max.message.bytes") settings["recordBytesMax"] = null;
   }
   return settings as Partial<TopicSettings>;
+}
+
+/** The settings as Cairn's own API has them: without Kafka's second names for its fields. */
+export function withoutSecondNames(settings: TopicSettings): TopicSettings {
+  const own = { ...settings };
+  for (const name of kafkaNamesIn(own))
+    if (own[name] === null || TOPIC_CONFIGS.get(name.slice("kafka.".length))?.native)
+      delete own[name];
+  return own;
+}
+
+/** Why Cairn's own API refuses one of Kafka's settings among these; null if it takes all. */
+export function validateKafkaSettings(settings: Partial<TopicSettings>): string | null {
+  const values = kafkaNamesIn(settings).map((key) => ({
+    name: key.slice("kafka.".length),
+    value: settings[key] ?? null,
+  }));
+  for (const { name, value } of values) {
+    const config = TOPIC_CONFIGS.get(name);
+    if (config === undefined) return `kafka.${name}: Kafka has no such setting`;
+    if (config.native) return `kafka.${name}: set ${config.native.name} instead`;
+    if (value !== null && (value.length > VALUE_LENGTH_MAX || !config.isValid(value)))
+      return `kafka.${name}: expected ${config.expected}, got ${value}`;
+  }
+  return null;
 }
 
 /** The values among these settings that are stored but not honoured, each with the reason. */
