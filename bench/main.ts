@@ -40,8 +40,9 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
   },
   footprint: {
-    what: "the memory of one and of three nodes with 256 MB under a small team's load, with all features on, and with large messages; needs kcat",
+    what: "the memory of one and of three nodes with 256 MB under a small team's load, with all features on, with large messages, and of the runbooks' commands; needs kcat",
     load: async () => (await import("./footprint/footprint.ts")).runFootprintBench,
+    hasLong: true,
     parts: async () => Object.keys((await import("./footprint/footprint.ts")).FOOTPRINT_PARTS),
   },
   profile: {
@@ -136,7 +137,7 @@ async function main(): Promise<void> {
     )
     .option(
       "--cgroup <directory>",
-      "footprint only: limit each node in a new cgroup below this one",
+      "footprint only: limit each process in a new cgroup below this one",
     )
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")

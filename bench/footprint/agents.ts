@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { certificateFolder, createMissingCertificates } from "../../src/cli/dev/local-cluster.ts";
 import { commandOf, freeAddresses } from "../kafka/brokers.ts";
@@ -13,6 +14,24 @@ import { commandOf, freeAddresses } from "../kafka/brokers.ts";
 export const MEMORY_BYTES = 256_000_000;
 /** The events with which an agent says that it lacks memory. */
 const WARNINGS = /limits-exceed-memory|memory-low|overloaded/;
+
+type Launch = readonly [program: string, words: readonly string[]];
+
+export interface Measured {
+  readonly output: string;
+  /** The peak of the memory that no file backs, in MiB. */
+  readonly anonymous: number;
+}
+
+/** NaN if the process has ended. */
+function mebibytesOf({ pid }: ChildProcess, field: string): number {
+  try {
+    const status = readFileSync(`/proc/${pid}/status`, "utf8");
+    return Number(new RegExp(`${field}:\\s*(\\d+)`).exec(status)?.[1]) / 1024;
+  } catch {
+    return Number.NaN;
+  }
+}
 
 export class SmallAgents {
   readonly folder: string;
@@ -23,7 +42,8 @@ export class SmallAgents {
   backups = 0;
   readonly #command: string;
   /** The command line of each agent. */
-  #launches: (readonly [program: string, words: readonly string[]])[] = [];
+  #launches: Launch[] = [];
+  #measured: ChildProcess | null = null;
   readonly #children: ChildProcess[] = [];
   readonly #cgroups: string[] = [];
 
@@ -46,22 +66,49 @@ export class SmallAgents {
         ...["--data-dir", path.join(this.folder, name), "--certs-dir", certificates],
         ...flags,
       ];
-      if (cgroup === undefined)
-        return [process.execPath, [...words, `--memory-bytes=${MEMORY_BYTES}`]];
-      const own = this.#limit(path.join(cgroup, `cairn-bench-${process.pid}-${name}`));
-      const script = 'echo $$ > "$0/cgroup.procs" && exec "$@"';
-      return ["sh", ["-c", script, own, process.execPath, ...words]];
+      if (cgroup === undefined) words.push(`--memory-bytes=${MEMORY_BYTES}`);
+      return this.#launchOf(name, cgroup, words);
     });
     await this.restart();
   }
 
+  /** Starts one more agent with these arguments. */
+  async add(name: string, cgroup: string | undefined, words: readonly string[]): Promise<void> {
+    const limit = cgroup === undefined ? [`--memory-bytes=${MEMORY_BYTES}`] : [];
+    await this.#spawn(...this.#launchOf(name, cgroup, [this.#command, ...words, ...limit]));
+  }
+
+  /** Runs a command with the limit of an agent. Throws if it fails, or if the kernel kills it. */
+  async measure(cgroup: string | undefined, words: readonly string[]): Promise<Measured> {
+    const launch = this.#launchOf("command", cgroup, [this.#command, ...words]);
+    const child = spawn(...launch, { cwd: this.folder, stdio: ["ignore", "pipe", "inherit"] });
+    this.#measured = child;
+    let anonymous = 0;
+    const sample = () => {
+      anonymous = Math.max(anonymous, mebibytesOf(child, "RssAnon") || 0);
+    };
+    const timer = setInterval(sample, 10);
+    const [output, [code, signal]] = await Promise.all([text(child.stdout), once(child, "exit")]);
+    clearInterval(timer);
+    if (code === 0) return { output, anonymous };
+    throw new Error(`cairn ${words.join(" ")} has ended with ${code ?? signal}\n${output}`);
+  }
+
+  #launchOf(name: string, cgroup: string | undefined, words: readonly string[]): Launch {
+    if (cgroup === undefined) return [process.execPath, words];
+    const own = this.#limit(path.join(cgroup, `cairn-bench-${process.pid}-${name}`));
+    const script = 'echo $$ > "$0/cgroup.procs" && exec "$@"';
+    return ["sh", ["-c", script, own, process.execPath, ...words]];
+  }
+
   /** Kills the agents that run, and starts all of them. */
   async restart(): Promise<void> {
-    await this.#kill();
+    await this.stop("SIGKILL");
     await Promise.all(this.#launches.map((launch) => this.#spawn(...launch)));
   }
 
   #limit(cgroup: string): string {
+    if (this.#cgroups.includes(cgroup)) return cgroup;
     mkdirSync(cgroup);
     this.#cgroups.push(cgroup);
     const files = ["memory.max", "memory.limit_in_bytes"].map((name) => path.join(cgroup, name));
@@ -72,7 +119,10 @@ export class SmallAgents {
   }
 
   #spawn(program: string, words: readonly string[]): Promise<unknown> {
-    const child = spawn(program, words, { stdio: ["ignore", "pipe", "inherit", "ipc"] });
+    const child = spawn(program, words, {
+      cwd: this.folder,
+      stdio: ["ignore", "pipe", "inherit", "ipc"],
+    });
     this.#children.push(child);
     createInterface(child.stdout as NodeJS.ReadableStream).on("line", (line) => {
       if (WARNINGS.test(line)) this.warnings.push(line);
@@ -83,14 +133,12 @@ export class SmallAgents {
 
   /** The memory of the largest agent. Throws if one has ended. */
   mebibytes(field: "RssAnon" | "VmRSS" | "VmHWM"): number {
-    const sizes = this.#children.map(({ pid, exitCode, signalCode }) => {
-      if ((exitCode ?? signalCode) !== null)
-        throw new Error(`an agent has ended with ${exitCode ?? signalCode}`);
-      return Number(
-        new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1],
-      );
+    const sizes = this.#children.map((child) => {
+      const end = child.exitCode ?? child.signalCode;
+      if (end !== null) throw new Error(`an agent has ended with ${end}`);
+      return mebibytesOf(child, field) || 0;
     });
-    return Math.max(0, ...sizes) / 1024;
+    return Math.max(0, ...sizes);
   }
 
   /** Runs a command of `cairn` against the agents, and returns its output. */
@@ -114,13 +162,14 @@ export class SmallAgents {
     return stdout;
   }
 
-  async #kill(): Promise<void> {
-    for (const child of this.#children.splice(0))
-      if (child.kill("SIGKILL")) await once(child, "exit");
+  /** Ends the agents that run. */
+  async stop(signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
+    for (const child of this.#children.splice(0)) if (child.kill(signal)) await once(child, "exit");
   }
 
   async end(): Promise<void> {
-    await this.#kill();
+    if (this.#measured?.kill("SIGKILL")) await once(this.#measured, "exit");
+    await this.stop("SIGKILL");
     for (const cgroup of this.#cgroups.splice(0)) rmdirSync(cgroup);
   }
 }

@@ -21,7 +21,7 @@ const KEYS = 200_000;
 /** For the topic that stays local, and for the one that is offloaded. */
 const RECORDS = 15_000;
 const RECORD_BYTES = 10_000;
-const WAIT_MS_MAX = 600_000;
+const WAIT_MS_MAX = 1_800_000;
 
 export function runEverything(trial: Trial): Promise<void> {
   const { agents } = trial;
@@ -105,7 +105,7 @@ async function isMostlyOffloaded({ agents }: Trial): Promise<boolean> {
 }
 
 /** Waits for the next backup that ends. */
-function awaitBackups({ agents }: Trial): Promise<void> {
+export function awaitBackups({ agents }: Trial): Promise<void> {
   const before = agents.backups;
   return until("a backup", async () => agents.backups > before);
 }

@@ -4,6 +4,7 @@ import path from "node:path";
 import { REPOSITORY } from "../kafka/brokers.ts";
 import { type Row, row, type Size } from "../row.ts";
 import { MEMORY_BYTES } from "./agents.ts";
+import { runCommands } from "./commands.ts";
 import { runEverything } from "./everything.ts";
 import { runLargeMessages } from "./large-messages.ts";
 import { runTeamLoad } from "./team-load.ts";
@@ -19,6 +20,7 @@ export const FOOTPRINT_PARTS: Readonly<Record<string, Part>> = {
   three: { title: "largest of three", load: (trial, size) => runTeamLoad(trial, size, 3) },
   everything: { title: "everything on", load: runEverything },
   large: { title: "large messages", load: runLargeMessages },
+  commands: { title: "commands", load: runCommands },
 };
 
 export interface FootprintFlags {

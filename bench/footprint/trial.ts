@@ -51,6 +51,19 @@ export class Trial {
     return this.agents.start(count, this.#cgroup, flags);
   }
 
+  /** Starts one more agent. The words of `line` are separated by spaces. */
+  add(name: string, line: string): Promise<void> {
+    return this.agents.add(name, this.#cgroup, line.split(" "));
+  }
+
+  /** Runs a command, records its peak of anonymous memory, and returns its output. */
+  async measure(name: string, line: string): Promise<string> {
+    const { output, anonymous } = await this.agents.measure(this.#cgroup, line.split(" "));
+    process.stderr.write(`${Math.round(anonymous)} MiB for ${name}\n`);
+    this.figures.push([`anonymous in ${name}`, anonymous, "MiB"]);
+    return output;
+  }
+
   get kcat(): Kcat {
     return new Kcat(this.agents.brokers, this.agents.folder);
   }

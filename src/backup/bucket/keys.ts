@@ -99,7 +99,10 @@ export function decrypted(
   decipher.setAAD(Buffer.from(name));
   decipher.setAuthTag(object.subarray(end));
   try {
-    return Buffer.concat([decipher.update(object.subarray(MAC_BYTES, end)), decipher.final()]);
+    const content = decipher.update(object.subarray(MAC_BYTES, end));
+    // This only checks the tag: GCM holds back no bytes.
+    decipher.final();
+    return content;
   } catch {
     return null;
   }

@@ -4,9 +4,14 @@ import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
 import { rare, withCluster } from "./shared.ts";
 
+async function fitIntoMemory(): Promise<void> {
+  (await import("../storage/memory.ts")).fitIntoMemory();
+}
+
 export function addLog(root: Command): void {
   const log = root
     .command("log")
+    .hook("preAction", fitIntoMemory)
     .summary("inspect and repair the data directory of a stopped node")
     .description("Inspect and repair the data directory of a stopped node, or a copy of it.")
     .notes("Example:\n  cairn log verify /var/lib/cairn");
@@ -71,6 +76,7 @@ Example:
 export function addBackup(root: Command, version: string): void {
   const backup = root
     .command("backup")
+    .hook("preAction", fitIntoMemory)
     .summary("back up the log of a running node")
     .description(
       "Copy a running node's log, with every record acknowledged before the start, and " +
@@ -178,6 +184,7 @@ export function withServer(command: Command): Command {
 export function addRestore(root: Command): void {
   const restore = root
     .command("restore <BACKUP> <DIR>")
+    .hook("preAction", fitIntoMemory)
     .summary("create a new cluster from a backup")
     .description(
       "Create the data directory DIR from a backup: a directory, a tar file, the newest at " +
@@ -211,6 +218,7 @@ export function addRestore(root: Command): void {
 export function addRecover(root: Command): void {
   const recover = root
     .command("recover <DIR...>")
+    .hook("preAction", fitIntoMemory)
     .summary("repair a single node, or go on after a majority was lost")
     .description(
       "Create a cluster of one node from data directories. A single node keeps every " +
