@@ -17,6 +17,7 @@ import type { Fault } from "../core/base/faults.ts";
 import type { LogIndex, NodeId } from "../core/base/ids.ts";
 import type { Founding } from "../core/entries/founding.ts";
 import type { BackupFinding } from "../core/node/protocol.ts";
+import { BACKUP_RUNS } from "../core/node/requests/backups.ts";
 import type { NodeStatus } from "../core/ports/client-requests.ts";
 import type { Telemetry } from "../core/ports/telemetry.ts";
 import { describeError } from "../terminal/exit.ts";
@@ -156,6 +157,7 @@ export class AgentBackups {
           segmentBytes: this.#config.memory.backupFileBytes,
         });
       },
+      isBusy: (error) => error instanceof NodeFault && error.message.startsWith(BACKUP_RUNS.what),
       role: () => {
         const { state, role, leader } = status();
         if (state !== "serving" || leader === null) return null;

@@ -20,7 +20,7 @@ import type { FrozenBytes } from "../core/base/encoding/bytes.ts";
 import { crc32c } from "../core/base/encoding/crc32c.ts";
 import { decodeUtf8 } from "../core/base/encoding/utf8.ts";
 import { Failure } from "../core/base/failure.ts";
-import { LOG_START, type LogPoint } from "../core/entries/entry.ts";
+import { LOG_START, type LogPoint, partitionOf } from "../core/entries/entry.ts";
 import { PRODUCERS_MAX } from "../core/state/producers.ts";
 import { State } from "../core/state/state.ts";
 import {
@@ -153,7 +153,16 @@ export class BackupCheck {
    * if none are. Then the node had lost its oldest files.
    */
   get missing(): string | null {
-    const lost = describeTrims(this.trims, this.#state);
+    return this.missingIn(() => true);
+  }
+
+  /** Like `missing`, for some topics. */
+  missingIn(isWanted: (topic: string | undefined) => boolean): string | null {
+    const { topics } = this.#state;
+    const trims = this.trims.filter((control) =>
+      isWanted(topics.placeOf(partitionOf({ control }))?.topic),
+    );
+    const lost = describeTrims(trims, this.#state);
     if (lost.length === 0) return null;
     return `records ${lost.join(", ")} are missing: the node had lost its oldest files`;
   }

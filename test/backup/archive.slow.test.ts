@@ -11,6 +11,7 @@ import {
 } from "../../src/api/backup-format/files.ts";
 import { loadBackup } from "../../src/backup/bucket/load.ts";
 import { baseOf, encodeObject } from "../../src/backup/bucket/manifest.ts";
+import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import { checkLog } from "../../src/backup/offline/log-check.ts";
 import { withLogFiles } from "../../src/backup/offline/log-files.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
@@ -67,6 +68,21 @@ describe("a backup", () => {
     }
     // It has not begun anew.
     expect(node.sent[0]).toBeLessThan(orders.join().length / 2);
+  });
+
+  test("by a command with larger files than the node's is continued", async () => {
+    node.put("orders", ...MANY);
+    node.churn();
+    await takeBackup({
+      bucket: node.bucket,
+      version: "0.1.0",
+      open: (known) => node.stream(known),
+      mayContinue: () => false,
+      now: () => node.store.nowMs,
+      random: () => "11111111",
+    });
+    await node.backUp();
+    expect(node.sent[0]).toBeLessThan(MANY.join().length / 2);
   });
 
   test("has all live records, and does not grow with the history", async () => {

@@ -14,6 +14,7 @@ import { MemoryStore } from "./memory-store.ts";
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
+const BUSY = new Error("one backup at a time");
 
 let store: MemoryStore;
 let first: BackedUpLog;
@@ -65,6 +66,7 @@ function start(
           segmentBytes: SEGMENT_BYTES,
         });
       },
+      isBusy: (error) => error === BUSY,
       role: () => member.role,
       notice: (notice) => member.notices.push(notice),
       time: {
@@ -141,6 +143,15 @@ test("a place that refuses is reported and tried again, with longer pauses", asy
   store.before = () => undefined;
   await pass(2 * HOUR_MS);
   expect(await backups()).not.toHaveLength(0);
+});
+
+test("a backup by hand delays the scheduled one, and is no failure", async () => {
+  const endMs = store.nowMs + 5 * MINUTE_MS;
+  const member = start("n1", {
+    atPart: () => (store.nowMs < endMs ? Promise.reject(BUSY) : undefined),
+  });
+  await pass(6 * MINUTE_MS);
+  expect(said(member)).toEqual(["backup-stored"]);
 });
 
 test("another member goes on when one died during a backup", async () => {

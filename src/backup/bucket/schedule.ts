@@ -38,6 +38,8 @@ export interface ScheduledParts {
   readonly promotion: () => Promotion | null;
   /** `received` is to be awaited for each part of the log. */
   readonly take: (bucket: BackupBucket, received: () => Promise<void>) => Promise<TakenBackup>;
+  /** Whether `take` has rejected because the node serves another backup. */
+  readonly isBusy?: (error: unknown) => boolean;
   /** Null while this node cannot be copied. A leader lets the others go first. */
   readonly role: () => "leader" | "other" | null;
   readonly notice: (notice: Notice) => void;
@@ -94,6 +96,10 @@ export class ScheduledBackups {
         await this.#takeOne();
         failures = 0;
       } catch (error) {
+        if (this.#parts.isBusy?.(error)) {
+          await time.sleep(ROLE_MS);
+          continue;
+        }
         const pauseMs = Math.min(RETRY_MS * 2 ** failures++, RETRY_MS_MAX, this.#schedule.everyMs);
         // Rejects if the agent stops, which is then the reason of the error, too.
         await time.sleep(0);

@@ -89,7 +89,7 @@ export interface BucketBackupOptions {
   readonly random: () => string;
   /** Called with the bytes that were received; resolves when more may come. */
   readonly received?: (bytes: number, head: BackupHead) => Promise<void>;
-  /** The size of a full file. It must be that of the stream, and may differ from that of earlier backups. */
+  /** The size of a full file. It may differ from that of the stream and of earlier backups. */
   readonly segmentBytes?: number;
 }
 
@@ -386,7 +386,8 @@ class BackupRun {
     }
     const entries = framesIn(name, bytes);
     // A backup that continued before a removed tombstone would have to take all frames.
-    const isFull = bytes.length >= segmentBytes || lastPurged(summary) > after;
+    const isSealed = lastPurged(summary) > after;
+    const isFull = isSealed || bytes.length >= segmentBytes || range.last < this.#end.index;
     const facts = { ...ARCHIVED, end: this.#end, isFull };
     const cuts = isFull ? [] : this.#cutsBetween(after, range.last);
     let [before, position]: [number, number] = [range.after, 0];

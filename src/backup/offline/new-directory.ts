@@ -116,6 +116,9 @@ export async function fillDirectory<Result>(
   const isNew = !existsSync(into);
   const home = isNew ? into + UNFINISHED : into;
   const folder = path.join(home, UNFINISHED);
+  // The directory may have been created since a killed attempt.
+  if (content === "log" && !isNew && existsSync(path.join(into + UNFINISHED, UNFINISHED)))
+    await removeAbandoned(into + UNFINISHED);
   const lock = content === "log" ? await lockDataDirectory(home) : null;
   try {
     // An agent may have filled it before the lock was taken.
@@ -141,6 +144,19 @@ export async function fillDirectory<Result>(
   } finally {
     await lock?.release();
   }
+}
+
+/** Removes a folder of this user that has files, unless a process holds its lock. Returns whether it did. */
+export async function removeAbandoned(folder: string): Promise<boolean> {
+  const found = lstatSync(folder, { throwIfNoEntry: false });
+  if (found?.isDirectory() !== true || ![0, found.uid].includes(process.getuid?.() ?? -1))
+    return false;
+  // An empty folder may be a new one, whose process is about to lock it.
+  if ((await readdir(folder).catch(() => [])).length === 0) return false;
+  const lock = await lockDataDirectory(folder).catch(() => null);
+  if (lock === null) return false;
+  await remove(folder).finally(() => lock.release());
+  return true;
 }
 
 /** Like `fillDirectory`, for a directory that has a log. Call it with the lock. */

@@ -124,7 +124,10 @@ export class PointInTime {
     const first = (summary?.origin ?? at).timestamp;
     if (first > this.#untilMs && this.#older.read === undefined) {
       const what = `the earliest time that this backup can restore is ${exactUtcText(first)}`;
-      throw new Failure(`--until: ${what}; an older backup may have more`, "bad-input");
+      throw new Failure(
+        `--until: ${what}; earlier times need an older backup, if there is one`,
+        "bad-input",
+      );
     }
     this.#state = stateOf(checkpoint);
     this.#base = at;

@@ -48,8 +48,8 @@ export async function runBackup(given: BackupFlags, version: string): Promise<vo
   const rate = rateOf(flags.rate);
   const cluster = findTarget(flags);
   if (isBucketAddress(flags.to)) {
-    const { bucket, backup } = await backUpToBucket(flags.to, flags, cluster, { version, rate });
-    await printTaken(bucket, backup, flags.json === true);
+    const taken = await backUpToBucket(flags.to, flags, cluster, { version, rate });
+    await printTaken(taken.bucket, taken.backup, taken.isProduction, flags.json === true);
     return;
   }
   const interrupted = stopperOf(undefined, ["SIGINT"]);
@@ -77,7 +77,11 @@ export async function backUpToBucket(
   flags: BackupFlags,
   cluster: Target,
   { version, rate }: Omit<CopyOptions, "signal">,
-): Promise<{ readonly bucket: BackupBucket; readonly backup: TakenBackup }> {
+): Promise<{
+  readonly bucket: BackupBucket;
+  readonly backup: TakenBackup;
+  readonly isProduction: boolean;
+}> {
   return withBucket(to, "--to", flags, async (path, signal) => {
     let pace: RateLimit | null = null;
     const received = async (bytes: number, head: BackupHead) => {
@@ -94,8 +98,9 @@ export async function backUpToBucket(
         });
         const own = backup.backup.founding;
         if (flags.production === true) await path.promote({ founding: own, sinceMs: Date.now() });
-        else if ((await path.production()) !== own) printNote(NOT_PRODUCTION);
-        return { bucket, backup };
+        const isProduction = (await path.production()) === own;
+        if (!isProduction) printNote(NOT_PRODUCTION);
+        return { bucket, backup, isProduction };
       });
     } finally {
       (pace as RateLimit | null)?.stop();
@@ -104,7 +109,8 @@ export async function backUpToBucket(
 }
 
 const NOT_PRODUCTION =
-  "warning: this path marks another cluster as production; if this one replaces it, run `cairn backup --production`";
+  "warning: this path marks another cluster as production. After `--production` or a recovery in place, " +
+  "the agent moves the mark within a minute. Otherwise, if this cluster replaces the other, run `cairn backup --production`";
 
 /** Null if it is not known. The backup itself checks that its folder is this cluster's. */
 async function foundingOf(client: CairnClient): Promise<string | null> {

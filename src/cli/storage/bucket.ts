@@ -3,6 +3,7 @@
 
 import { StoreError } from "../../adapters/object-store/object-store.ts";
 import type { UploadSettings } from "../../adapters/object-store/open.ts";
+import { hostMemory, shareMemory } from "../../agent/config/memory-shares.ts";
 import type { BackupMessage } from "../../api/service/requests/backups.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
 import { keyIdsOf, splitBackupAddress } from "../../backup/bucket/manifest.ts";
@@ -83,6 +84,7 @@ export function backUpTo(
     },
     now: Date.now,
     random: randomSuffix,
+    segmentBytes: shareMemory(null, hostMemory()).backupFileBytes,
     received,
   });
 }
@@ -90,12 +92,13 @@ export function backUpTo(
 export async function printTaken(
   { name }: BackupBucket,
   { key, backup, files, bytes }: TakenBackup,
+  production: boolean,
   asJson: boolean,
 ): Promise<void> {
   const { files: all, end, nodeName, ...facts } = backup;
   const total = all.reduce((sum, file) => sum + file.bytes, 0);
   const written = { files, bytes };
-  const json = { backup: `${name}/${key}`, nodeName, ...facts, ...end };
+  const json = { backup: `${name}/${key}`, nodeName, ...facts, ...end, production };
   const output = new Output();
   if (asJson) {
     const whole = { files: all.length, bytes: total, written };
@@ -106,6 +109,7 @@ export async function printTaken(
     await output.line(
       `${filesAndBytes(files, bytes)} written now; ${describeReach(end.endOffset)}`,
     );
+    if (!production) await output.line("a restore from this path would not take this backup");
   }
   await output.flush();
 }

@@ -73,7 +73,7 @@ export function describeInPlace(
     ...(lostMembers.length === 0 ? [] : describeLost(lostMembers)),
     "- Start the node as usual, restart the applications, and run `cairn doctor`.",
     ...(isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
-    "- Take a new backup. Earlier ones cannot fill gaps in the new log.",
+    "- Earlier backups cannot fill gaps in the new log. With backup-to, the node takes one within a minute; otherwise take one.",
     `- The old files are in ${oldFolders(directory).at(-1)}. When all is well, delete them with`,
     `  ${command}`,
     "  Until then, you can recover from them again, with --into and another --backup.",

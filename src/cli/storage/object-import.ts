@@ -27,6 +27,8 @@ const APPEND_BYTES = 256 * 1024;
 const RECORD_BYTES = 32;
 const NAMED_MAX = 10;
 
+import { remindOfLosses } from "./shortfalls.ts";
+
 export interface ImportFlags extends StoreFlags {
   readonly topic?: string;
   readonly after?: string;
@@ -49,7 +51,10 @@ export async function runImport(folder: string, flags: ImportFlags & OutputFlags
   if (missing.length > 0)
     printNote(["warning: these records are missing:", ...missing.map(describeGap)].join("\n"));
   const earlier = skipped > 0 ? `; an earlier run has appended ${grouped(skipped)}` : "";
-  await printResult(flags, result, `appended ${grouped(appended)} records to ${topic}${earlier}`);
+  await printResult(flags, result, [
+    `appended ${grouped(appended)} records to ${topic}${earlier}`,
+    ...remindOfLosses(missing),
+  ]);
 }
 
 export async function importObjects(

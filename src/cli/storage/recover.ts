@@ -59,6 +59,7 @@ import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
 import type { RecoverFlags } from "./recover-flags.ts";
 import { runSalvage } from "./salvage.ts";
+import { remindOfLosses } from "./shortfalls.ts";
 
 const ANSWER_MS_MAX = 1000;
 
@@ -464,6 +465,7 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
     return printResult(flags, facts, [
       ...borrowed.lines,
       ...describeInPlace(into, suspended !== null, otherMembersIn(plan.chosen)),
+      ...remindOfLosses([...plan.mayBeLost, ...gaps]),
     ]);
   await printResult(flags, facts, [
     `${into} is a cluster of one.`,
@@ -476,5 +478,6 @@ async function print(plan: Recovered, flags: RecoverFlags): Promise<void> {
       isSuspended: suspended !== null,
       isProduction: flags.production === true,
     }),
+    ...remindOfLosses([...plan.mayBeLost, ...gaps]),
   ]);
 }

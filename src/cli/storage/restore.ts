@@ -58,6 +58,7 @@ import {
   type ObjectFlags,
   withObjectCheck,
 } from "./offloaded.ts";
+import { COMPACTED, remindOfLosses, shortfallOf } from "./shortfalls.ts";
 
 export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly configFile?: string;
@@ -256,8 +257,7 @@ function newIdentity(source: BackupSource, flags: RestoreFlags): Identity {
 export function warnOf(losses: Omit<Losses, "trims">): void {
   const warnings = describeLosses(losses);
   const compacted = losses.compacted.map(describeGap);
-  if (compacted.length > 0)
-    warnings.push(["compaction may have removed values or tombstones of that time:", ...compacted]);
+  if (compacted.length > 0) warnings.push([COMPACTED, ...compacted]);
   for (const lines of warnings) printNote(`warning: ${lines.join("\n")}`);
   for (const line of adviseTime(losses)) printNote(line);
 }
@@ -285,10 +285,9 @@ function checkAddress(address: string | undefined): void {
   throw new CommandError(`--address: expected host:port, got "${address}"`, EXIT.usage);
 }
 
-async function printRestored(
-  { into, identity, manifest, check, end, point, objects, ...losses }: Restored,
-  flags: RestoreFlags,
-): Promise<void> {
+async function printRestored(restored: Restored, flags: RestoreFlags): Promise<void> {
+  const { into, identity, manifest, check, end, point, objects, ...losses } = restored;
+  const shortfall = shortfallOf(restored, untilOf(flags.until));
   const { nodeName } = identity;
   const { entries, bytes } = check;
   const { index, endOffset, timestamp } = point;
@@ -309,7 +308,7 @@ async function printRestored(
   if (isWhole && endsBefore({ manifest, check }, untilOf(flags.until) ?? 0)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
-  await printResult(flags, { ...facts, ...losses, ...borrowed.facts }, [
+  await printResult(flags, { ...facts, ...shortfall, ...losses, ...borrowed.facts }, [
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
     ...borrowed.lines,
@@ -322,5 +321,6 @@ async function printRestored(
       storeFlags: borrowed.flags,
       isSuspended: losses.suspended !== undefined,
     }),
+    ...remindOfLosses(shortfall.mayBeLost),
   ]);
 }

@@ -30,12 +30,13 @@ import { describeOffsets, describeSpan, placeSpans } from "../../core/state/plac
 import { confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
-import { flagsOfAgent } from "./config-flags.ts";
+import { withConfigFile } from "./config-flags.ts";
 import { checkRoom, describeInPlace, lockDirectory } from "./in-place.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
 import { describeBorrowed } from "./offloaded.ts";
 import type { RecoverFlags } from "./recover-flags.ts";
 import { newCheck, withProgress, withSources } from "./restore.ts";
+import { remindOfLosses } from "./shortfalls.ts";
 
 /** The log's entry about the recovery lists at most this many losses. */
 const RECORDED_MAX = 1000;
@@ -75,12 +76,7 @@ async function withBackup(
   if (flags.backup === undefined) return use(null);
   if (flags.backup === STREAM)
     throw new CommandError("--backup is read several times, so it must be a file", EXIT.usage);
-  const { configFile } = flags;
-  const store = {
-    ...(configFile === undefined ? {} : await flagsOfAgent({ configFile })),
-    ...flags,
-  };
-  return withSources(flags.backup, store, null, async ({ source, again }) => {
+  return withSources(flags.backup, await withConfigFile(flags), null, async ({ source, again }) => {
     const reading = readBackup(withProgress("verified the backup", source), newCheck());
     const { manifest, check } = await finish(reading);
     const { instanceId } = manifest;
@@ -263,19 +259,14 @@ async function print(
   const node = { name: nameOf(self.id), address: self.address, directory, isSuspended };
   const offloaded = objects && { gaps: [], ...borrowed.facts };
   const facts = { directory: path.resolve(directory), ...record, ...offloaded };
-  await printResult(
-    flags,
-    facts,
-    flags.inPlace
-      ? [...borrowed.lines, ...describeInPlace(directory, isSuspended)]
-      : [
-          `${directory} is a cluster of one.`,
-          ...borrowed.lines,
-          ...describeNextSteps({
-            ...node,
-            storeFlags: borrowed.flags,
-            isProduction: flags.production === true,
-          }),
-        ],
-  );
+  const isProduction = flags.production === true;
+  const steps = flags.inPlace
+    ? describeInPlace(directory, isSuspended)
+    : describeNextSteps({ ...node, storeFlags: borrowed.flags, isProduction });
+  await printResult(flags, facts, [
+    ...(flags.inPlace ? [] : [`${directory} is a cluster of one.`]),
+    ...borrowed.lines,
+    ...steps,
+    ...remindOfLosses(describeLosses(plan)),
+  ]);
 }

@@ -4,35 +4,27 @@
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitBackupAddress } from "../../backup/bucket/manifest.ts";
 import { untilOf } from "../../backup/bucket/source.ts";
-import type { CairnClient, TopicDescription } from "../../client/client.ts";
+import type { CairnClient } from "../../client/client.ts";
 import { parseTime } from "../../core/base/encoding/units.ts";
 import { Failure } from "../../core/base/failure.ts";
-import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, validateTopicName } from "../../core/entries/topics.ts";
-import { batchesOf } from "../../mirror/batches.ts";
+import { DEFAULT_TOPIC, validateTopicName } from "../../core/entries/topics.ts";
 import { nullIf } from "../../mirror/side.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import { printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import { type ClusterFlags, hintOf, quoted } from "../hints.ts";
 import { backUpToBucket } from "../storage/backup.ts";
 import { backupOf, withConfigFile } from "../storage/config-flags.ts";
-import { OlderBackupExists, type Restored, warnOf } from "../storage/restore.ts";
+import { OlderBackupExists, type Restored } from "../storage/restore.ts";
+import { shortfallOf } from "../storage/shortfalls.ts";
 import { counted } from "../topics.ts";
+import { createCopy, fillCopy, type GroupPlace } from "./topic-copy.ts";
 import { Trial, type TrialFlags } from "./trial.ts";
 
 export interface RestoreTopicFlags extends TrialFlags, ClusterFlags {
   readonly from?: string;
   readonly into?: string;
 }
-
-/** Old records may break the rules that their topic had last, so these apply during the copy. */
-const KEEP_ALL = {
-  cleanup: "delete",
-  retentionMs: null,
-  retentionBytes: null,
-  recordBytesMax: MESSAGE_BYTES_MAX,
-} as const;
-const IDLE_MS = 60_000;
 
 export async function runRestoreTopic(
   name: string,
@@ -47,7 +39,7 @@ export async function runRestoreTopic(
   if (wrong !== null)
     throw new CommandError(`choose another name with --into: ${wrong}`, EXIT.usage);
   const cluster = findTarget(flags);
-  const records = await withClient(cluster, {}, async (target) => {
+  const result = await withClient(cluster, {}, async (target) => {
     // The deleted records stay on the members' disks only until their space is freed.
     if (from === flags.to && isBucketAddress(from) && splitBackupAddress(from).key === null) {
       printNote("taking a backup first, which may still have the newest records");
@@ -55,31 +47,51 @@ export async function runRestoreTopic(
         printNote(`warning: that backup has failed: ${describeError(error)}`),
       );
     }
-    if ((await target.describeTopic(into).catch(nullIf("unknown-topic"))) !== null)
-      throw new CommandError(`the topic ${into} exists; choose another name with --into`);
+    if ((await target.describeTopic(into).catch(nullIf("unknown-topic"))) !== null) {
+      const remedy = "choose another name with --into, or delete it if a killed run has left it";
+      throw new CommandError(`the topic ${into} exists; ${remedy}`);
+    }
     return Trial.run(flags, async (trial) => {
       const restored = await restoreWith(name, trial, from, until);
+      const shortfall = shortfallOf(restored, Date.parse(until), name);
       return trial.serve(restored, async (source) => {
         await source.checkTail();
         const topic = await source.describeTopic(name).catch(nullIf("unknown-topic"));
-        if (topic === null) throw await absenceOf(name, source, until);
+        if (topic === null) throw await absenceOf(name, source, shortfall.time);
         const partial = `the topic ${into} is incomplete: delete it, and repeat the command`;
-        await target.createTopic(into, {
-          partitions: topic.partitions.length,
-          settings: { ...topic.settings, ...KEEP_ALL },
-        });
+        hideSettingWarnings();
+        await createCopy(topic, target, into);
         trial.interruption = `interrupted; ${partial}`;
-        return copy(source, topic, target, into).catch((error: unknown) => {
+        const copied = await fillCopy(source, topic, target, into).catch((error: unknown) => {
           throw new CommandError([describeError(error), partial]);
         });
+        return { ...copied, ...shortfall };
       });
     });
   });
-  await printResult(flags, { topic: into, records, until }, [
-    `the topic ${into} has the ${counted(records, "record")} that ${name} had at ${until}, at new offsets`,
-    "records that were appended after that time are not in it",
-    "its groups have no offsets in it; before you start their programs, choose where each continues:",
-    `  ${hintOf("groups reset GROUP", flags)} --topic ${quoted(into)} --to begin`,
+  const { records, groups, time, lostSettings } = result;
+  const mayBeLost = [...result.mayBeLost];
+  if (lostSettings.length > 0)
+    mayBeLost.push(
+      `the cluster is too old to take ${lostSettings.join(", ")}: set them with Kafka's tools`,
+    );
+  const complete = mayBeLost.length === 0;
+  const some = `${complete ? "the " : ""}${counted(records, "record")}`;
+  const facts = {
+    topic: into,
+    records,
+    until: time,
+    requested: until,
+    complete,
+    mayBeLost,
+    groups,
+  };
+  await printResult(flags, facts, [
+    `the topic ${into} has ${some} that ${name} had at ${time}, at new offsets`,
+    ...describeGroups(groups, into, flags),
+    complete
+      ? "records that were appended after that time are not in it"
+      : `it is incomplete for ${until}: ${mayBeLost.join("; ")}`,
   ]);
 }
 
@@ -103,23 +115,17 @@ async function restoreWith(
   let older: string;
   try {
     const restored = await trial.restore(from, until);
-    const ofTopic = <Gap extends { readonly topic: string }>(gaps: readonly Gap[]): Gap[] =>
-      gaps.filter(({ topic }) => topic === name);
-    const missing = ofTopic(restored.missing);
-    if (missing.length === 0 || restored.older === undefined) {
-      const [doubtful, compacted] = [ofTopic(restored.doubtful), ofTopic(restored.compacted)];
-      warnOf({ ...restored, missing, doubtful, compacted });
-      return restored;
-    }
+    const lacksRecords = restored.missing.some(({ topic }) => topic === name);
+    if (!lacksRecords || restored.older === undefined) return restored;
     older = restored.older;
+    printNote(`no backup has all of ${name} as of ${until}`);
   } catch (error) {
     if (!(error instanceof OlderBackupExists)) throw error;
     older = error.older;
+    printNote(`${until} cannot be restored: ${error.lines[0]}`);
   }
-  const restored = await trial.restore(older, undefined);
-  const what = `no backup has all of ${name} as of ${until}, so this takes the one of ${restored.manifest.time}`;
-  printNote(`warning: ${what}; records that were appended after it are missing`);
-  return restored;
+  printNote(`warning: this takes the last backup before that time, ${older}`);
+  return trial.restore(older, undefined);
 }
 
 async function absenceOf(name: string, source: CairnClient, until: string): Promise<Failure> {
@@ -131,34 +137,30 @@ async function absenceOf(name: string, source: CairnClient, until: string): Prom
   ]);
 }
 
-/** Each record keeps its partition, its order and its time. Returns their number. */
-async function copy(
-  source: CairnClient,
-  topic: TopicDescription,
-  target: CairnClient,
+/** The client would warn about the temporary settings, and about those that the topic has always had. */
+function hideSettingWarnings(): void {
+  const listeners = process.listeners("warning");
+  process.removeAllListeners("warning").on("warning", (warning: NodeJS.ErrnoException) => {
+    if (warning.code !== "CAIRN_TOPIC_SETTING") for (const each of listeners) each(warning);
+  });
+}
+
+function describeGroups(
+  groups: readonly GroupPlace[],
   into: string,
-): Promise<number> {
-  const progress = new Progress("copied", null);
-  let count = 0;
-  try {
-    for (const partition of topic.partitions.keys()) {
-      const records = source.topic(topic.name).read({ partition });
-      for await (const batch of batchesOf(records, IDLE_MS)) {
-        if (batch.length === 0) continue;
-        const timed = batch.map((each) => ({
-          ...each,
-          createdMs: each.createdMs ?? each.timestampMs,
-        }));
-        await target.topic(into).append(timed, { partition });
-        count += batch.length;
-        progress.update(count, `${grouped(count)} records`);
-      }
-    }
-  } finally {
-    progress.stop();
+  flags: ClusterFlags,
+): string[] {
+  const reset = (group: string) =>
+    `  ${hintOf(`groups reset ${group}`, flags)} --topic ${quoted(into)}`;
+  if (groups.length === 0) {
+    const what = "no group had offsets in it; to let one read it from the beginning, run";
+    return [what, `${reset("GROUP")} --to begin`];
   }
-  // The retention of that time becomes the topic's own, because the cluster's may be the mistake.
-  const settings = { ...KEEP_ALL, recordBytesMax: null, ...topic.settings };
-  await target.configureTopic(into, { settings });
-  return count;
+  return [
+    "its groups have no offsets in it; to let each continue where it stood then, run these before you start its program:",
+    ...groups.map(
+      ({ group, partition, offset }) =>
+        `${reset(quoted(group))} --partition ${partition} --to ${offset} --create --yes`,
+    ),
+  ];
 }

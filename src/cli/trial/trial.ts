@@ -2,7 +2,7 @@
 // backup-to, applies no retention, cannot write to its object store, and only this process has a certificate for it.
 
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { freeBytesAt } from "../../adapters/disk/free-space.ts";
@@ -14,7 +14,7 @@ import { AUTHORITY_BASE, certificateFiles } from "../../agent/security/certifica
 import { readTlsFiles, type TlsPems } from "../../agent/security/tls-files.ts";
 import { mebibytes } from "../../backup/offline/log-files.ts";
 import type { CairnClient } from "../../client/client.ts";
-import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote } from "../../terminal/terminal.ts";
 import { withClient } from "../connect.ts";
 import {
@@ -25,6 +25,7 @@ import {
 import { openStore } from "../storage/offloaded.ts";
 import { type Restored, type RestoreFlags, restore } from "../storage/restore.ts";
 import { watchRoom } from "./room-watch.ts";
+import { createTrialFolder } from "./trial-folder.ts";
 
 export interface TrialFlags extends RestoreFlags {
   /** Where the temporary folder is created. */
@@ -43,23 +44,18 @@ export class Trial {
   readonly #folder: string;
   #address = "";
 
-  private constructor(flags: TrialFlags) {
-    const parent = flags.dir ?? tmpdir();
+  private constructor(flags: TrialFlags, folder: string) {
     this.#flags = flags;
-    try {
-      this.#folder = mkdtempSync(path.join(parent, "cairn-trial-"));
-    } catch (error) {
-      const what = `cannot create a folder in ${parent}: ${describeError(error)}`;
-      throw new CommandError(`${what}; choose another place with --dir`, EXIT.usage);
-    }
+    this.#folder = folder;
   }
 
-  /** The folder has the records without their encryption, so it is removed however the process ends. */
+  /** The folder has the records without their encryption, so it is removed also after a signal. */
   static async run<Result>(
     flags: TrialFlags,
     use: (trial: Trial) => Promise<Result>,
   ): Promise<Result> {
-    const trial = new Trial(flags);
+    const { folder, lock } = await createTrialFolder(flags.dir ?? tmpdir());
+    const trial = new Trial(flags, folder);
     const remove = (): void => rmSync(trial.#folder, REMOVAL);
     const interrupt = (): never => {
       printNote(`cairn: ${trial.interruption}`);
@@ -83,6 +79,7 @@ export class Trial {
     } finally {
       endWatch();
       remove();
+      await lock.release();
       process.off("exit", remove);
       for (const signal of SIGNALS) process.off(signal, interrupt);
     }

@@ -1,11 +1,13 @@
 // `cairn backup try`: proves a backup. It restores a temporary copy, and reads every record from it.
 
+import { untilOf } from "../../backup/bucket/source.ts";
 import { type CairnClient, CairnError, type TopicDescription } from "../../client/client.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { roundedSize } from "../../terminal/notation/topic-settings.ts";
 import { grouped, Progress, paint, printResult } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "../storage/config-flags.ts";
 import { warnOf } from "../storage/restore.ts";
+import { remindOfLosses, shortfallOf } from "../storage/shortfalls.ts";
 import { counted } from "../topics.ts";
 import { Trial, type TrialFlags } from "./trial.ts";
 
@@ -44,7 +46,10 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     counted(groups, "group"),
     counted(users, "user"),
   ];
+  const { time: until, ...shortfall } = shortfallOf(restored, untilOf(flags.until));
   const facts = {
+    ...(flags.until !== undefined && { until }),
+    ...shortfall,
     whole: problems.length === 0,
     time: manifest.time,
     records,
@@ -52,10 +57,12 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     users,
     topics,
   };
+  const asOf = flags.until === undefined ? "" : ` as of ${until}`;
   await printResult(flags, facts, [
     ...drawTopics(shown),
-    `the backup of ${manifest.time}, ${ageText(manifest.time)} old, has ${summary.join(", ")}`,
+    `the backup of ${manifest.time}, ${ageText(manifest.time)} old, has ${summary.join(", ")}${asOf}`,
     ...(problems.length === 0 ? ["it was restored, and every record was read"] : []),
+    ...remindOfLosses(shortfall.mayBeLost),
   ]);
   if (problems.length > 0) throw new CommandError(["the backup is not whole:", ...problems]);
 }

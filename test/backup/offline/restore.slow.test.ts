@@ -382,6 +382,13 @@ describe("a volume", () => {
     expect(readdirSync(into)).toEqual(whole);
   });
 
+  test("removes what a killed restore left before the directory existed", async () => {
+    mkdirSync(`${into}.unfinished/.unfinished`, { recursive: true });
+    writeFileSync(`${into}.unfinished/.unfinished/manifest`, "half");
+    await restore(stand(backupOf(0)), into, {});
+    expect(existsSync(`${into}.unfinished`)).toBe(false);
+  });
+
   async function refusedWith(backup: string, reason: string): Promise<void> {
     await expect(restore(backup, into, {})).rejects.toMatchObject({ reason });
   }

@@ -303,7 +303,7 @@ describe("after the last checkpoint", () => {
     expect((await client.topic("orders").append([{ value: "new" }]))[0]?.offset).toBeGreaterThan(1);
     expect((await client.topic("clicks").append([{ value: "new" }]))[0]?.offset).toBe(2);
     expect(printed).toMatch(/suspended.*If a deny rule is missing/);
-    expect(printed).toContain("Take a new backup.");
+    expect(printed).toContain("Earlier backups cannot fill gaps");
   });
 
   test("a lost body leaves the users in force", async () => {
