@@ -115,8 +115,9 @@ function clusterOf(flags: MirrorFlags, side: "from" | "to"): Target {
     });
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    // This command has its own names for the flags of a connection.
+    // This command has its own names for the flags of a connection, and no --plaintext.
     const text = error.message
+      .replace(/\n.*--plaintext$/, "")
       .replace(/--tls-ca-file.*--tls-key-file/, "--profile")
       .replace(/--(certs-dir|profile)/g, `--${side}-$1`)
       .replaceAll("--addr", `--${side}`);

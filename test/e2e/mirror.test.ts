@@ -48,6 +48,11 @@ test("a mirror that is killed repeatedly copies every record once, in order", as
   expect([again.code, again.stderr]).toEqual([0, expect.stringContaining("nothing new")]);
 }, 120_000);
 
+test("without certificates, the error names only flags that the command has", async () => {
+  const { stderr } = await cairn("mirror --from 127.0.0.1:1 --to 127.0.0.1:2".split(" "));
+  expect(stderr.match(/--[\w-]+/g)).toEqual(["--from-certs-dir", "--from-profile"]);
+});
+
 test("a cluster is not mirrored to itself", async () => {
   const own = profileOf(folders.source);
   const refused = await cairn(["mirror", "--from-profile", own, "--to-profile", own]);
