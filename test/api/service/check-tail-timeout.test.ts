@@ -9,8 +9,8 @@ import { type Instant, type Micros, millis, type WallMs } from "../../../src/cor
 import { MemoryCluster, MemoryNode } from "./memory-node.ts";
 import { SERVICE_OPTIONS } from "./service-options.ts";
 
-/** Asks for the end of the log with so much timeout; `pass` moves the clock. */
-function ask(timeout: Micros | null) {
+/** Asks for the end of the log, or for a transfer, with so much timeout; `pass` moves the clock. */
+function ask(timeout: Micros | null, isTransfer = false) {
   let now = 0;
   const clock = { now: () => now as Instant, wall: () => 0 as WallMs };
   const authorizer = { allows: () => true };
@@ -20,7 +20,8 @@ function ask(timeout: Micros | null) {
   const node = new MemoryNode(new MemoryCluster(), "n1", service);
   node.mishaps.push("lose-request");
   service.attach(node);
-  const answer = service.checkTail(new Caller("root", undefined, timeout));
+  const caller = new Caller("root", undefined, timeout);
+  const answer = isTransfer ? service.admin.transfer(caller, "n2") : service.checkTail(caller);
   const pass = (to: number) => {
     now = to;
     service.expire();
@@ -40,4 +41,12 @@ test.each([
   expect(service.inFlight).toBe(1);
   pass(within);
   expect(await answer).toMatchObject({ kind: "fault", fault: { code: "deadline-exceeded" } });
+});
+
+test("a change of the members or of the leader may take an hour", async () => {
+  const { service, answer, pass } = ask(null, true);
+  pass(millis(3_599_000));
+  expect(service.inFlight).toBe(1);
+  pass(millis(3_600_000));
+  expect(await answer).toMatchObject({ kind: "fault" });
 });

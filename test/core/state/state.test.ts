@@ -6,6 +6,7 @@ import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, NodeId, Offset, Term, WallMs } from "../../../src/core/base/ids.ts";
 import { memberId, membershipOf, NO_MEMBERS } from "../../../src/core/entries/cluster-members.ts";
 import { type Control, type EntryHead, LOG_START } from "../../../src/core/entries/entry.ts";
+import { KAFKA_PRODUCER_MIN } from "../../../src/core/entries/record-batch.ts";
 import { BATCHES_REMEMBERED, PRODUCER_IDLE_MS } from "../../../src/core/state/producers.ts";
 import { RECENT_ENTRIES } from "../../../src/core/state/recent-batches.ts";
 import { encodeStateAt, State } from "../../../src/core/state/state.ts";
@@ -133,6 +134,13 @@ describe("a producer", () => {
     ]);
     state.truncate(2 as LogIndex);
     expect(admitted(PRODUCER_IDLE_MS)).toBe("refused");
+  });
+
+  test("of Kafka gives up its row in a full table after five idle minutes", () => {
+    const state = State.empty(1);
+    append(state, { producerId: KAFKA_PRODUCER_MIN, timestamp: 1000 });
+    const admitted = (ms: number) => admit(state, { producerId: 8, timestamp: 1000 + ms }).kind;
+    expect([admitted(299_999), admitted(300_000)]).toEqual(["refused", "new"]);
   });
 
   test("in a full table is accepted only if another one was idle for long, in log time", () => {
