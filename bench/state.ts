@@ -95,7 +95,7 @@ async function measure(topics: number, size: number): Promise<Row[]> {
       state.encodeCommitted();
     }),
     time("first step of retention", 1, () =>
-      retention.advance(0 as Instant, true, timestamp, () => true),
+      retention.advance(0 as Instant, true, timestamp, (ms) => ms),
     ),
     time("trim of the oldest record", REPEATS, (id) => {
       append(

@@ -37,6 +37,7 @@ export class Leader {
       replica: this as unknown as ExpiryParts["replica"],
       clocks: { stamp: () => this.time },
       diskGuard: { refusal: () => null },
+      retention: { needsTime: () => false },
       notice: () => undefined,
       crowded: () => undefined,
     });

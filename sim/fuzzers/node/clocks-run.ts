@@ -24,6 +24,7 @@ import { LogClock } from "../../../src/core/node/duties/log-clock.ts";
 import { Retention } from "../../../src/core/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { Replica } from "../../../src/core/node/replica.ts";
+import { State } from "../../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand } from "../expectations.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
@@ -52,6 +53,8 @@ export class ClocksRun {
     startOffset: 0,
     membership: membershipOf([]),
     committedMembership: membershipOf([]),
+    hasExpiryEntries: true,
+    idleClock: State.empty(1).idleClock,
     topics: {
       isUsed: false,
       offload: { isIn: (): boolean => false },
@@ -274,7 +277,10 @@ export class ClocksRun {
   #extend(draft: Draft): void {
     const { end } = this.#state;
     const timestamp = logTimeOf(draft, end.timestamp);
-    if (timestamp !== end.timestamp) this.#logTimeSince = this.#now;
+    if (timestamp !== end.timestamp) {
+      this.#logTimeSince = this.#now;
+      this.#state.idleClock.advance(end.timestamp, timestamp);
+    }
     this.#state.end = { ...end, endOffset: end.endOffset + draft.count, timestamp } as LogPoint;
     // A leader that cannot know the time may give a record an earlier one. So may a log time that
     // has stood still since a leap.

@@ -84,7 +84,7 @@ export class RetentionRun {
     for (let round = 0; round < 4; round++) {
       log.commit();
       log.now++;
-      this.#retention.advance(log.instant, true, log.time, () => true);
+      this.#retention.advance(log.instant, true, log.time, (ms) => ms);
       demand((this.#search?.partitions.length ?? 0) <= TRIMS_MAX, "a search is bounded");
       this.#found(true);
     }
@@ -124,11 +124,8 @@ export class RetentionRun {
     [this.#wasLeading, this.#changedIndex] = [isLeading, topicsChangedIndex];
     const isDue = now >= this.#dueAt && this.#search === null && !hasProposals;
     const isElected = raft.role === "leader";
-    const hasPolled = this.#retention.advance(
-      instant,
-      isElected,
-      time,
-      (ms) => ms >= this.#trustedMs,
+    const hasPolled = this.#retention.advance(instant, isElected, time, (ms) =>
+      ms >= this.#trustedMs ? ms : null,
     );
     demandSame("whether the leader looks at the limits", hasPolled, isDue);
     demandSame("awaitsEntries", this.#retention.awaitsEntries, isElected && !isLeading);

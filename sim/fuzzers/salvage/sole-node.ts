@@ -11,7 +11,7 @@ import type { Prng } from "../../../src/core/base/prng.ts";
 import { createNode } from "../../../src/core/node/create-node.ts";
 import type { NodeHost } from "../../../src/core/node/ports.ts";
 import type { NodeOptions, Stopped } from "../../../src/core/node/protocol.ts";
-import type { Answer, ClientRequest } from "../../../src/core/ports/client-requests.ts";
+import type { Answer, ClientRequest, NodeStatus } from "../../../src/core/ports/client-requests.ts";
 import type { AccessCheckpoint, AccessViews } from "../../../src/core/state/access.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { hashOf } from "../../cluster/restored-disk.ts";
@@ -81,6 +81,7 @@ export class SoleNode {
   readonly #host: NodeHost;
   readonly #timeline = new Timeline();
   readonly #wall: SimWall;
+  readonly #clock: SimClock;
   readonly #disk: SimDisk;
   readonly #answers = new Map<RequestId, Answer>();
   #requests = 0;
@@ -97,8 +98,9 @@ export class SoleNode {
     this.#disk = new SimDisk(timeline, { ...speed, capacityBytes: 0 }, prng.fork("disk"), watch);
     this.#disk.replace(image);
     const clock = { origin: 0, driftPpm: 0, wall: this.#wall, rings: nothing, rang: nothing };
+    this.#clock = new SimClock(timeline, { ...clock, prng: prng.fork("clock") });
     this.#host = createNode(options, {
-      clock: new SimClock(timeline, { ...clock, prng: prng.fork("clock") }),
+      clock: this.#clock,
       disk: this.#disk,
       network: { dial: nothing, send: () => true, close: nothing, attach: nothing },
       clients: { answer: (answer) => this.#answers.set(answer.requestId, answer) },
@@ -115,7 +117,9 @@ export class SoleNode {
     this.#host.start();
     this.#until("the node leads", () => {
       const { role, featureLevel, commitIndex, lastIndex } = this.#host.status();
-      return role === "leader" && featureLevel === FEATURE_LEVEL_MAX && commitIndex === lastIndex;
+      return (
+        role === "leader" && featureLevel === options.featureLevelMax && commitIndex === lastIndex
+      );
     });
   }
 
@@ -130,6 +134,22 @@ export class SoleNode {
 
   wait(micros: number): void {
     this.#timeline.advanceTo(this.#timeline.now + micros);
+  }
+
+  /** Like `wait`, but the node gets no turn meanwhile, which makes days cheap. */
+  skip(micros: number): void {
+    this.#clock.pause();
+    this.wait(micros);
+    this.#clock.resume();
+  }
+
+  /** Only the wall clock moves, as when the machine sleeps. */
+  stepWall(byMs: number): void {
+    this.#wall.step(byMs);
+  }
+
+  get status(): NodeStatus {
+    return this.#host.status();
   }
 
   /** Does not wait for the answer. */

@@ -203,7 +203,7 @@ export const AGENT_PROBLEMS = {
     "set the cluster's topic-retention-ms, or the retention of each topic (for `default`, the agents' retention-ms); that deletes older records at once",
   ),
   "retention-held": warning(
-    "retention by age is paused, because the leader started over a day after the newest record, or its clock jumped",
+    "records stay longer, because retention does not yet count over a day in which the cluster was down or its clocks jumped",
     "check the clock; to free space now, use `cairn topics configure NAME --retention-bytes SIZE` or `cairn admin trim`",
   ),
   "retention-only-default": warning(

@@ -449,6 +449,7 @@ const HANDLERS: {
   frames: ({ reception }, request) => reception.step(request),
 
   scrub: ({ scrub }, { bytesMax }) => scrub.advance(bytesMax),
+  "skip-scrub": ({ scrub }, { share }) => scrub.skip(share),
   "check-sizes": ({ scrub }) => scrub.checkSizes(),
   "recheck-archive": ({ scrub }) => scrub.recheckArchive(),
   differs: ({ damage }, request) => damage.differs(request),

@@ -254,6 +254,8 @@ export type LogEvent =
    * read.
    */
   | { readonly kind: "scrub"; readonly bytesMax: number }
+  /** Let scrubbing go on after this share of the files. It then reads them all, as its first pass. */
+  | { readonly kind: "skip-scrub"; readonly share: number }
   /**
    * Check that the stores of sealed segments exist and are as long as when they were sealed: people
    * delete files, or cut them short. Damage is reported as for a read.

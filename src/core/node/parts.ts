@@ -1,7 +1,7 @@
 // Builds the parts of a node once its log is open, and lists its duties. A new duty is a file and a
 // line here.
 
-import type { MemberId, Micros } from "../base/ids.ts";
+import type { Instant, MemberId, Micros } from "../base/ids.ts";
 import { nameOf } from "../entries/cluster-members.ts";
 import { BATCH_BYTES_MAX } from "../entries/topics.ts";
 import type { LogOpened } from "../log/protocol.ts";
@@ -103,8 +103,9 @@ export function buildParts(
   const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
   const limits = new LimitWatch(context);
-  const expiry = new Expiry({ ...context, diskGuard, notice, crowded: (now) => limits.poll(now) });
   const { settingDuties, setups, retention } = buildSettings(context, links);
+  const crowded = (now: Instant): void => limits.poll(now);
+  const expiry = new Expiry({ ...context, diskGuard, retention, notice, crowded });
   const built = buildRequests(context, links, { standing, admin, diskGuard, expiry, retention });
   const { requests, forwarding, reads, backups, groups, offloading } = built;
   const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
@@ -123,7 +124,7 @@ export function buildParts(
     built.declared,
     new RecoveryWatch(replica, output, opened),
     comparison,
-    new ScrubSchedule(options, replica),
+    new ScrubSchedule(options, replica, context.prng),
     entryRepair,
     replica.staleKeys,
     ...transfer.duties,

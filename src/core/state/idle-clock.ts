@@ -39,18 +39,34 @@ export class IdleClock {
   /** An entry at `now` follows one at `last`. */
   advance(last: WallMs, now: WallMs): void {
     if (now > last && now - last <= this.stepMs) return;
-    const gaps = this.gapsUntil(last, now);
+    const gaps = this.#until(this.#gaps.latest, last, now);
     const [first, second, ...rest] = gaps;
-    // Joining moves the older gap forward, which can only make things look less idle.
+    // All members must join gaps alike, so this rule cannot change without a feature level.
     if (first !== undefined && second !== undefined && gaps.length > GAPS_MAX)
       this.#gaps.set([{ from: second.from - (first.to - first.from), to: second.to }, ...rest]);
     else this.#gaps.set(gaps);
   }
 
-  /** The gaps if an entry at `now` followed the last one. Those after either time are cut off. */
+  /**
+   * The gaps that are not idle time, if an entry at `now` followed the last one. The oldest of a full
+   * list counts as idle time. It is the sum of all earlier gaps, and covers more and more of the time
+   * between them, so that nothing would expire on a machine that runs for an hour a day.
+   */
   gapsUntil(last: WallMs, now: WallMs): readonly Gap[] {
+    const { latest } = this.#gaps;
+    return this.#until(latest.length < GAPS_MAX ? latest : latest.slice(1), last, now);
+  }
+
+  /** The same gaps, each from the entry before it. */
+  silencesUntil(last: WallMs, now: WallMs): readonly Gap[] {
+    const { stepMs } = this;
+    return this.gapsUntil(last, now).map(({ from, to }) => ({ from: from - stepMs, to }));
+  }
+
+  /** Gaps after either time are cut off. */
+  #until(known: readonly Gap[], last: WallMs, now: WallMs): readonly Gap[] {
     const end = Math.min(last, now);
-    const before = this.#gaps.latest.filter(({ from }) => from < end);
+    const before = known.filter(({ from }) => from < end);
     const gaps = before.map(({ from, to }) => ({ from, to: Math.min(to, end) }));
     const from = last + this.stepMs;
     return last > 0 && now > from ? [...gaps, { from, to: now }] : gaps;

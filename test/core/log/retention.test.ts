@@ -61,10 +61,7 @@ describe("retention", () => {
   test.each([
     ["of the future are as old as what follows them", [100, 300, 310, 101, 102], 3, 104.5, 80],
     ["of the future that nothing follows are young", [100, 300], 3, 101, null],
-    ["of the future are not too old when that has come", [100, 300, 101, 299], 30, 301, null],
-    ["from before the clocks leapt wait for as long as the limit", [100, 300, 301], 3, 303, null],
-    ["from before the clocks leapt go then", [100, 300, 301], 3, 303.5, 40],
-    ["from before a log was down for months wait a week at most", [100, 300, 301], 30, 308, 20],
+    ["of the future are not too old when that has come", [100, 300, 101, 299], 30, 301, 20],
     ["that are behind by clocks that were wrong are no older", [100, 20, 21, 101], 30, 129, null],
   ] as const)("records %s", (_, days, limit, today, offset) => {
     const limits = { bytesMax: null, ageMsMax: limit * DAY };

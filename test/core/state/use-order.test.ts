@@ -38,7 +38,7 @@ test("after any changes and truncations, the values are in the order of their en
   );
 });
 
-test("nothing looks more idle than it is, and hundreds of gaps still let it grow old", () => {
+test("idle time is exact across the last 63 gaps, and earlier ones count", () => {
   const history = new History();
   const clock = new IdleClock(history, new SettingTable(history, { "offsets-expiry-ms": 80 }));
   const entries = [{ time: 1 as WallMs, age: 0 }];
@@ -53,8 +53,13 @@ test("nothing looks more idle than it is, and hundreds of gaps still let it grow
   }
   const now = entries[599] as (typeof entries)[number];
   const gaps = clock.gapsUntil(now.time, now.time);
-  expect(gaps).toHaveLength(64);
-  for (const { time, age } of entries)
+  expect(gaps).toHaveLength(63);
+  const exactFrom = (gaps[0]?.from ?? 0) - clock.stepMs;
+  const exact = entries.filter(({ time }) => time >= exactFrom);
+  expect(exact.length).toBeGreaterThan(63);
+  for (const { time, age } of exact)
     expect(idleSince(gaps, now.time, now.age - age + 1)).toBeLessThan(time);
-  expect(idleSince(gaps, now.time, now.age)).toBe(1);
+  // The sum of the earlier gaps covers these entries. They must grow old all the same.
+  for (const { time, age } of entries.filter(({ time }) => time < exactFrom))
+    expect(idleSince(gaps, now.time, now.age - age)).toBeGreaterThanOrEqual(time);
 });

@@ -253,7 +253,9 @@ function summaryOf(
   // A backup brings back replaced values, which must go before their tombstones do.
   const marks = marksOf(directory, state)
     .filter(({ id }) => state.topics.exists(id))
-    .map((mark) => (filled.has(mark.id) ? { ...mark, cleanTo: NO_INDEX } : mark));
+    .map(({ id, cleanTo, purgedTo }) => {
+      return { id, cleanTo: filled.has(id) ? NO_INDEX : cleanTo, purgedTo };
+    });
   return { origin, leaps, marks, asOf: state.end.index };
 }
 

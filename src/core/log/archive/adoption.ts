@@ -178,7 +178,7 @@ function* readStore({ store }: Segment, position: Position, length: number): Flo
   return result.kind === "read" ? result.bytes : EMPTY_BYTES;
 }
 
-/** Retention looks for the latest leap of some length, so a new one replaces all shorter ones. */
+/** Retention looks for long leaps, so a new one replaces all shorter ones. */
 function withLeap(leaps: readonly Leap[], before: LogPoint, last: LogPoint): readonly Leap[] {
   const length = last.timestamp - before.timestamp;
   // Log time may have been set back.

@@ -34,6 +34,10 @@ export class ArchiveScrub {
     this.#archive = archive;
   }
 
+  skipTo({ after }: ArchiveFile): void {
+    this.#doneTo = after;
+  }
+
   /** Reads one more piece and returns its length; null at the end of a pass. */
   *advance(): Flow<number | null> {
     const archive = this.#archive;

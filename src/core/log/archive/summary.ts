@@ -27,9 +27,20 @@ export interface CompactionMark {
   readonly cleanTo: LogIndex;
   /** No tombstone after this entry was removed. */
   readonly purgedTo: LogIndex;
+  /** Without it, the wait begins again. Earlier builds ignore it. */
+  readonly wait?: TombstoneWait | undefined;
 }
 
-/** Log time jumped forward, so a clock may have been wrong. Retention waits after that. */
+/** How long the tombstones of a partition have waited for their removal. */
+export interface TombstoneWait {
+  /** All members have been compacted up to this entry for `waitedMs` of this node's uptime. */
+  readonly through: LogIndex;
+  readonly waitedMs: number;
+  /** The tombstones before this entry have waited long enough. */
+  readonly before: LogIndex;
+}
+
+/** Log time may have jumped forward. COMPAT 0.6: its retention waits after that, as does ours below level 3. */
 export interface Leap {
   readonly fromMs: number;
   readonly toMs: number;
@@ -102,6 +113,7 @@ export function withMarks(
       id: old.id,
       cleanTo: Math.max(old.cleanTo, raised.cleanTo) as LogIndex,
       purgedTo: Math.max(old.purgedTo, raised.purgedTo) as LogIndex,
+      ...((raised.wait ?? old.wait) && { wait: raised.wait ?? old.wait }),
     })),
   };
 }
@@ -128,6 +140,7 @@ export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
     const numbers = [
       [asOf, origin.index, origin.term, origin.endOffset, origin.timestamp],
       ...marks.map(({ id, cleanTo, purgedTo }) => [id, cleanTo, purgedTo]),
+      ...marks.map(({ wait }) => (wait ? [wait.through, wait.waitedMs, wait.before] : [])),
       ...leaps.map(({ fromMs, toMs }) => [fromMs, toMs]),
     ];
     return numbers.flat().every(isCount) ? { origin, asOf, marks, leaps } : null;

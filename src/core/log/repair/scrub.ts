@@ -46,6 +46,8 @@ export class Scrub {
   readonly #archived: ArchiveScrub;
   /** A pass reads the segments first, so it misses none that is adopted meanwhile. */
   #isInArchive = false;
+  /** This pass has skipped files, so it does not count. */
+  #isPartial = false;
   #passes = 0;
   #bytes = 0;
 
@@ -66,6 +68,23 @@ export class Scrub {
       baseIndex: work?.segment.baseIndex ?? this.#nextBase,
       position: work?.scan.end ?? 0,
     };
+  }
+
+  /** Goes on after this share of the files. */
+  skip(share: number): void {
+    const { segments, archive } = this.#parts;
+    const { released } = segments;
+    const nth = Math.floor(share * (released.length + archive.files.length));
+    const [segment, file] = [released[nth], archive.files[nth - released.length]];
+    this.#isPartial = nth > 0;
+    this.#isInArchive = file !== undefined;
+    if (segment !== undefined) this.#nextBase = segment.baseIndex;
+    if (file !== undefined) this.#archived.skipTo(file);
+  }
+
+  #endPass(): void {
+    if (!this.#isPartial) this.#passes++;
+    this.#isPartial = false;
   }
 
   /** Reads the damaged archive files again; ignored while the last call is in progress. */
@@ -174,7 +193,7 @@ export class Scrub {
         const read = yield* this.#archived.advance();
         if (read === null) {
           this.#isInArchive = false;
-          this.#passes++;
+          this.#endPass();
           break;
         }
         left -= read;
@@ -206,7 +225,7 @@ export class Scrub {
     if (this.#nextBase === 1) yield* this.#checkSizes(this.#parts.segments.released);
     if (segment === null) {
       this.#isInArchive = this.#parts.archive.files.length > 0;
-      if (this.#nextBase > 1 && !this.#isInArchive) this.#passes++;
+      if (this.#nextBase > 1 && !this.#isInArchive) this.#endPass();
       this.#nextBase = 1 as LogIndex;
       return null;
     }

@@ -2,7 +2,7 @@
 // fill a segment for days. `newestOf` (retention.ts) keeps wrong clocks from making entries old.
 
 import { type LogIndex, NO_INDEX, type WallMs } from "../../base/ids.ts";
-import { LOG_START, type LogPoint } from "../../entries/entry.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import { type Archive, unpackedBytesOf } from "../archive/archive.ts";
 import { ifReadable } from "../archive/file-reader.ts";
 import { filesFrom, timeAscendsFrom } from "../archive/reads.ts";
@@ -32,12 +32,12 @@ export function* logExpiry(
   const isYoung = (time: number) => now - time <= ageMsMax;
   const { start, end } = bounds;
   const extents = segments.extents(end);
-  const nth = newestOf(extents, now, ageMsMax).findIndex(isYoung);
+  const nth = newestOf(extents, now).findIndex(isYoung);
   const extent = extents[nth];
   if (extent === undefined) return upTo(end.index);
   // Only the last entry of a segment can set log time back, so the times before it ascend.
-  let last = extent.before;
-  let low = Math.max(last.index, start.index);
+  let last = extent.before.index;
+  let low = Math.max(last, start.index);
   for (let high = Math.min(extent.last.index, end.index); low + 1 < high; ) {
     const index = Math.floor((low + high) / 2) as LogIndex;
     // An installation may remove the segment meanwhile.
@@ -45,27 +45,18 @@ export function* logExpiry(
     // While a snapshot is installed, the log ends after its segments.
     const timestamp = index > segments.active.lastIndex ? now : yield* lookup.timestampOf(index);
     if (isYoung(timestamp)) high = index;
-    else [low, last] = [index, { ...last, index, timestamp }];
+    else [low, last] = [index, index];
   }
-  // The guard against wrong clocks judges the old part as if it were a segment.
-  const divided = extents.toSpliced(nth, 0, { ...extent, last });
-  const isHeld = isYoung(newestOf(divided, now, ageMsMax)[nth] ?? now);
-  return upTo(isHeld ? extent.before.index : last.index);
+  return upTo(last);
 }
 
 /** For the entries of the archive. */
 export function* archiveExpiry(
-  { archive, segments, bounds }: ReadContext,
+  { archive }: ReadContext,
   now: WallMs,
   ageMsMax: number,
 ): Flow<Expiry> {
   if (archive.files.length === 0 || archive.isInstalling) return NO_EXPIRY;
-  const { end, summary } = archive.manifest;
-  // After a leap of the clocks, even the oldest possible record counts as young for a while.
-  const oldest = { ...emptyAt(LOG_START), leaps: summary.leaps };
-  const extents = [oldest, emptyAt(end), ...segments.extents(bounds.end)];
-  const [newest = now] = newestOf(extents, now, ageMsMax);
-  if (now - newest <= ageMsMax) return NO_EXPIRY;
   const time = (now - ageMsMax) as WallMs;
   const index = yield* ifReadable(timeAscendsFrom(archive, NO_INDEX, time));
   if (index === null) return NO_EXPIRY;
@@ -83,7 +74,6 @@ export function withArchived(
     before: files[nth - 1]?.last ?? summary.origin,
     last: file.last,
     bytes: unpackedBytesOf([file]),
-    leaps: summary.leaps,
   }));
   return [...archived, emptyAt(end), ...segments];
 }

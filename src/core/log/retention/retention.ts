@@ -4,7 +4,6 @@
 
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
-import type { Leap } from "../archive/summary.ts";
 
 export interface RetentionLimits {
   /** A segment may be removed once the later ones have this size together; null for never. */
@@ -39,8 +38,6 @@ export interface SegmentExtent {
   readonly before: LogPoint;
   readonly last: LogPoint;
   readonly bytes: number;
-  /** Only for an archive file: the leaps of the whole archive. A gap after a file is no leap. */
-  readonly leaps?: readonly Leap[];
 }
 
 /** What may be removed now, and when more may be. */
@@ -53,42 +50,21 @@ export interface Retained {
   readonly dueAt: WallMs | null;
 }
 
-/**
- * A clock that jumps forward by more than this may be wrong. A machine that slept jumps by less.
- */
+/** A clock that jumps forward by more than this may be wrong. */
 export const LEAP_MS = 24 * 3_600_000;
-/**
- * After such a jump, older records are kept for as long as the age limit allows, but no longer than
- * this.
- */
-export const HOLD_MS_MAX = 7 * LEAP_MS;
 
 /**
  * The latest time at which the newest record of each segment may have been written, even if clocks
- * were wrong:
+ * were ahead:
  * - An entry with a time in the future was written before the entry that follows it.
- * - A running node removes records that are older than the limit. If time jumps by more than the
- *   limit from one segment to the next and the older records are still there, either the node was
- *   down or a clock was wrong, and it cannot be known which.
  * - No entry is older than those before it, even if log time was set back.
  */
-export function newestOf(
-  segments: readonly SegmentExtent[],
-  now: WallMs,
-  ageMsMax: number,
-): readonly number[] {
-  const leapMs = Math.max(LEAP_MS, ageMsMax);
+export function newestOf(segments: readonly SegmentExtent[], now: WallMs): readonly number[] {
   const newest: number[] = [];
   let next: number = now;
-  let held = 0;
-  for (const { last, leaps } of segments.toReversed()) {
-    const time = last.timestamp > now ? next : last.timestamp;
-    const steps = leaps ?? (newest.length > 0 ? [{ fromMs: time, toMs: next }] : []);
-    const leap = steps.findLast(({ fromMs, toMs }) => toMs - fromMs > leapMs && toMs <= now);
-    if (leap !== undefined && held === 0)
-      held = leap.toMs - ageMsMax + Math.min(ageMsMax, HOLD_MS_MAX);
-    newest.push(Math.max(time, held));
-    next = time;
+  for (const { last } of segments.toReversed()) {
+    if (last.timestamp <= now) next = last.timestamp;
+    newest.push(next);
   }
   let latest = 0;
   return newest.toReversed().map((time) => {
@@ -109,7 +85,7 @@ export function retained(
   let bytes = 0;
   for (const segment of segments) bytes += segment.bytes;
   let offset: Offset | null = null;
-  const newest = newestOf(segments, now, ageMsMax ?? 0);
+  const newest = newestOf(segments, now);
   const isTooOld = (time: number) => ageMsMax !== null && now - time > ageMsMax;
   const dueAfter = (time: number) => {
     return ageMsMax === null ? null : ((time + ageMsMax + 1) as WallMs);

@@ -40,6 +40,10 @@ const SEAL_ROUNDS = 5;
 const FREEING_ROUNDS = 3;
 /** A file that is mostly live is copied once it has had dead records for this many rounds. */
 const DEAD_ROUNDS = 1440;
+/** Trimmed records of `default` that a start finds may have waited in many runs, so they go sooner. */
+const FOUND_DEAD_ROUNDS = 30;
+/** The waits of tombstones are saved whenever the uptime has grown by this share. */
+const SAVE_SHARE = 1 / 4;
 /** A file is packed this many rounds after its last entry. */
 const COLD_ROUNDS = 60;
 /** A leader keeps its log for this many rounds for followers that are catching up. */
@@ -74,6 +78,8 @@ export class Archiving implements Duty {
   #passAt = 0 as Instant;
   /** When keys were last read. */
   #readAt = 0 as Instant;
+  #startedAt = 0 as Instant;
+  #saveWaitsAt = 0 as Instant;
   #hasFailed = false;
   #pausedRounds = 0;
   #pressure: Pressure = "plenty";
@@ -105,8 +111,11 @@ export class Archiving implements Duty {
     return this.#phase === "reading";
   }
 
-  start(): void {
-    this.#uncountedTo = this.#context.replica.checkpoints.index;
+  start(now: Instant): void {
+    const { checkpoints, log } = this.#context.replica;
+    this.#startedAt = now;
+    this.#uncountedTo = checkpoints.index;
+    this.#compacting.start(log.summary.marks);
   }
 
   advance(now: Instant): void {
@@ -116,9 +125,14 @@ export class Archiving implements Duty {
     if (state.startOffset <= offset || state.featureLevel < ARCHIVE_LEVEL)
       this.#trimmed.overdueAt = NEVER;
     else if (this.#trimmed.offset !== offset || this.#trimmed.overdueAt === NEVER)
-      this.#trimmed = { offset, overdueAt: after(now, (DEAD_ROUNDS * this.#round) as Micros) };
+      this.#trimmed = { offset, overdueAt: this.#trimmedOverdueAt(now) };
     if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded(now))
       this.#next = after(now, this.#restTime);
+  }
+
+  #trimmedOverdueAt(now: Instant): Instant {
+    const rounds = now - this.#startedAt < this.#round ? FOUND_DEAD_ROUNDS : DEAD_ROUNDS;
+    return after(now, (rounds * this.#round) as Micros);
   }
 
   onPressure(now: Instant, pressure: Pressure): void {
@@ -405,9 +419,10 @@ export class Archiving implements Duty {
     const progress = this.#compacting.progress.map(
       ([id, through]) => [id, Math.max(through, known.get(id) ?? 0) as LogIndex] as const,
     );
-    const marks = progress
-      .filter(([id, cleanTo]) => cleanTo > (known.get(id) ?? 0))
-      .map(([id, cleanTo]) => ({ id, cleanTo, purgedTo: NO_INDEX }));
+    const isWaitDue = now >= this.#saveWaitsAt;
+    const pause = Math.ceil((now - this.#startedAt) * SAVE_SHARE);
+    if (isWaitDue) this.#saveWaitsAt = after(now, pause as Micros);
+    const marks = this.#compacting.newMarks(now, replica.log.summary.marks, isWaitDue);
     if (marks.length > 0)
       replica.stepLog(now, { kind: "compacted", marks, generation: this.#generation });
     this.#tell(progress);

@@ -2,11 +2,7 @@
 // enough, and lets the log remove the others (archiving.ts). Each node does it for itself, so a
 // reader may get a replaced record from one node and not from another.
 //
-// A record without a value deletes its key. If such a record were removed while another node still
-// had an older record of that key, the key could come back. So members tell each other how far they
-// have compacted each partition, and only deletions before that are removed, after the time that
-// the topic sets. The time lets readers that have seen the older record see its deletion, too.
-//
+// A record without a value is a tombstone, which deletes its key. tombstone-waits.ts says when it may go.
 // A pass stops at a partition's first open transaction.
 
 import { assert } from "../../base/assert.ts";
@@ -26,16 +22,17 @@ import { controlDraft } from "../../entries/control.ts";
 import type { Entry, EntryHead } from "../../entries/entry.ts";
 import { StepReads } from "../../entries/step-reads.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
+import type { CompactionMark } from "../../log/archive/summary.ts";
 import { workOfRecords } from "../../log/pace.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
-import type { Raft } from "../../raft/raft.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { CompactionMessage } from "../peers/wire/compaction-wire.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
 import { LatestRecords } from "./latest-records.ts";
+import { TombstoneWaits, type WaitingLog } from "./tombstone-waits.ts";
 
 /** Memory for keys. What does not fit is compacted the next time. */
 const KEYS_BYTES_MAX = 128 * 1024 * 1024;
@@ -87,15 +84,6 @@ interface Found {
   readonly lastRead: LogIndex;
 }
 
-/** When deletions may be removed. */
-interface Deletions {
-  /** All members have compacted up to here since `since`. */
-  readonly through: LogIndex;
-  readonly since: Instant;
-  /** Deletions in entries before this one may be removed. */
-  readonly before: LogIndex;
-}
-
 /** A partition that is being compacted. */
 interface Chosen {
   readonly id: PartitionId;
@@ -127,9 +115,7 @@ interface Job {
 }
 
 /** What compaction needs of this node's replica. */
-export interface CompactedLog
-  extends Pick<Replica, "state" | "self" | "isBehind" | "read" | "propose"> {
-  readonly raft: Pick<Raft, "role" | "leader"> | null;
+export interface CompactedLog extends WaitingLog, Pick<Replica, "read" | "propose"> {
   readonly staleKeys?: Pick<Replica["staleKeys"], "has" | "caughtUp">;
   readonly logTimeSince?: Instant;
 }
@@ -143,9 +129,7 @@ export class Compacting {
   readonly #sizes: LogSizes;
   readonly #reads: StepReads;
   #known = new Map<PartitionId, Known>();
-  #deletions = new Map<PartitionId, Deletions>();
-  /** How far each other member has compacted. */
-  readonly #others = new Map<MemberId, Map<PartitionId, LogIndex>>();
+  readonly #tombstones: TombstoneWaits;
   #job: Job | null = null;
   /** The end of the last segment that was sealed and committed. */
   #sealedTo = NO_INDEX;
@@ -161,9 +145,15 @@ export class Compacting {
     this.#reads = new StepReads(sizes.compactReadBytes ?? READ_BYTES);
     this.#replica = replica;
     this.#outcomes = new Outcomes(replica);
+    this.#tombstones = new TombstoneWaits(replica);
     this.#notice = notice;
     this.#packing = packing;
     this.#baseInterval = baseInterval;
+  }
+
+  /** Takes up the waits that an earlier run has saved in these marks. */
+  start(marks: readonly CompactionMark[]): void {
+    this.#tombstones.start(marks);
   }
 
   /** What the log may remove; undefined if nothing is being compacted. */
@@ -203,7 +193,7 @@ export class Compacting {
   reset(): void {
     this.#job = null;
     this.#known.clear();
-    this.#deletions.clear();
+    this.#tombstones.keep(new Set());
   }
 
   /** A segment that ends with `last` is sealed and committed, so the log can clean it. */
@@ -218,7 +208,7 @@ export class Compacting {
     if (topics.length === 0) this.reset();
     const ids = new Set(topics.flatMap(({ partitions }) => partitions));
     for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
-    for (const id of this.#deletions.keys()) if (!ids.has(id)) this.#deletions.delete(id);
+    this.#tombstones.keep(ids);
     const waiting = topics.flatMap((topic) =>
       topic.partitions.flatMap((id) => this.#choose(now, topic, id, upTo) ?? []),
     );
@@ -272,7 +262,7 @@ export class Compacting {
     const { startOffset, endOffset } = this.#replica.state.topics.committedRecords(id);
     const known = this.#known.get(id) ?? firstSight(now, startOffset);
     this.#known.set(id, known);
-    const deletionsBefore = this.#deletionsBefore(now, topic, id);
+    const deletionsBefore = this.#tombstones.advance(now, topic, id, known.through);
     const { found, rest } = known;
     const due = deletionsBefore > found.deletionsBefore ? found.deletions : 0;
     // The last pass could not clean the active segment. Once that is sealed, it counts as a change.
@@ -280,8 +270,11 @@ export class Compacting {
     const added = known.through < upTo ? endOffset - Math.max(known.end, startOffset) : 0;
     const changes = Math.max(0, added) * this.#shareOfOld(now, topic, id, known) + due + left;
     const waited = (now - known.at) / this.#baseInterval;
+    // The first pass after a start may be the last before the next stop, so it must remove tombstones.
+    const isEarly = waited < WAIT_FOR_RECORDS && this.#tombstones.awaitsReports(id);
     const isEnough =
       changes > 0 &&
+      !isEarly &&
       changes >= changesPerKey(topic) * found.keys * (1 - waited / WAIT_FOR_KEYS) &&
       changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
     const mayCatchUp = known.through < upTo || known.end >= endOffset;
@@ -298,30 +291,6 @@ export class Compacting {
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
     const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX, held: null };
     return { id, topic, from, deletionsBefore, ...unread, state: "reading" };
-  }
-
-  /** Records that delete a key may be removed if their entries are before this one. */
-  #deletionsBefore(now: Instant, { settings }: Topic, id: PartitionId): LogIndex {
-    const { members } = this.#replica.state.committedMembership;
-    let through = this.#known.get(id)?.through ?? NO_INDEX;
-    for (const { id: member } of members) {
-      if (member === this.#replica.self) continue;
-      through = Math.min(through, this.#others.get(member)?.get(id) ?? 0) as LogIndex;
-    }
-    const known = this.#deletions.get(id) ?? { through, since: now, before: NO_INDEX };
-    // A node that is cut off or behind may not know of a member that was added again (old-logs.ts).
-    const { raft, isBehind } = this.#replica;
-    const knowsMembers = raft?.leader !== null && !isBehind;
-    const isDue = knowsMembers && now - known.since >= millis(settings.tombstoneMs);
-    // After a loss of data, a member may have compacted less than it had before.
-    const before = Math.min(isDue ? known.through : known.before, through) as LogIndex;
-    const next = isDue ? { through, since: now } : known;
-    this.#deletions.set(id, {
-      through: Math.min(next.through, through) as LogIndex,
-      since: next.since,
-      before,
-    });
-    return before;
   }
 
   /**
@@ -433,15 +402,25 @@ export class Compacting {
     return [...this.#known].map(([id, { through }]) => [id, through]);
   }
 
-  received(from: MemberId, { partitions }: CompactionMessage): void {
-    const { members } = this.#replica.state.committedMembership;
-    if (!members.some(({ id }) => id === from)) return;
-    const known = this.#others.get(from) ?? new Map<PartitionId, LogIndex>();
-    for (const [id, index] of partitions) known.set(id, index);
-    this.#others.set(from, known);
-    for (const id of this.#others.keys()) {
-      if (!members.some((member) => member.id === id)) this.#others.delete(id);
-    }
+  received(from: MemberId, message: CompactionMessage): void {
+    this.#tombstones.received(from, message);
+  }
+
+  /**
+   * The marks that tell the archive more than its `saved` ones. The time that tombstones have waited
+   * is only added if `isWaitDue`, because it changes in every round.
+   */
+  newMarks(now: Instant, saved: readonly CompactionMark[], isWaitDue: boolean): CompactionMark[] {
+    const marks = new Map(saved.map((mark) => [mark.id, mark]));
+    return [...this.#known].flatMap(([id, { through: cleanTo, found }]) => {
+      const mark = marks.get(id);
+      const [old, wait] = [mark?.wait, this.#tombstones.toSave(now, id)];
+      const isWaiting = found.deletions > 0 && (old?.before ?? NO_INDEX) <= found.lastRead;
+      const isSetBack = old !== undefined && wait !== null && wait.through < old.through;
+      if (wait !== null && (isSetBack || (isWaiting && isWaitDue)))
+        return { id, cleanTo, purgedTo: NO_INDEX, wait };
+      return cleanTo > (mark?.cleanTo ?? NO_INDEX) ? { id, cleanTo, purgedTo: NO_INDEX } : [];
+    });
   }
 }
 

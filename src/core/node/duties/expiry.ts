@@ -1,6 +1,7 @@
 // The leader removes idle rows from the state: those whose time is over, and the longest idle ones
 // when a newcomer finds a table full. src/core/state/idle-rows.ts says which may go. All of it follows from
-// the replicated state, so a new leader goes on where the last one stopped.
+// the replicated state, so a new leader goes on where the last one stopped. While rows or records wait
+// for time to pass, a silent leader writes entries that remove nothing, so that the log shows that time.
 
 import { assert } from "../../base/assert.ts";
 import { type Fault, PRODUCERS_FULL } from "../../base/faults.ts";
@@ -16,6 +17,7 @@ import type { ReportNotice } from "./age-guard.ts";
 import type { Clocks } from "./clocks.ts";
 import type { DiskGuard } from "./disk-guard.ts";
 import type { Duty } from "./duties.ts";
+import type { Retention } from "./retention.ts";
 
 const POLL_MS_MAX = 10_000;
 /** The most rows that go in one step. With the longest names they take 128 KiB. */
@@ -28,6 +30,7 @@ export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "raft" | "logTimeSince" | "settleEvents" | "propose">;
   readonly clocks: Pick<Clocks, "stamp">;
   readonly diskGuard: Pick<DiskGuard, "refusal">;
+  readonly retention: Pick<Retention, "needsTime">;
   readonly notice: ReportNotice;
   /** A newcomer has found a table full. */
   crowded(now: Instant): void;
@@ -90,7 +93,7 @@ export class Expiry implements Duty {
 
   /** True if rows were removed, and more may be due. */
   #poll(now: Instant): boolean {
-    const { replica } = this.#parts;
+    const { replica, retention } = this.#parts;
     replica.settleEvents();
     const { state, logTimeSince } = replica;
     const time = this.#parts.clocks.stamp(now);
@@ -100,7 +103,7 @@ export class Expiry implements Duty {
     // After a start or a leap, this duty is not the first to put a time into the log that may be wrong.
     if (silentMs <= stepMs && this.#remove(now, time, this.#dueRows(idle))) return true;
     const isSilent = silentMs > 0 && now - logTimeSince >= millis(Math.ceil(stepMs / 2));
-    if (isSilent && idle.isAgeing && state.hasExpiryEntries)
+    if (isSilent && state.hasExpiryEntries && (idle.isAgeing || retention.needsTime(now)))
       this.#propose(now, time, { kind: "expiry", producers: [], groups: [] });
     return false;
   }

@@ -27,7 +27,7 @@ import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
 const AGAIN_AFTER = millis(1000);
 
-/** The topics whose age limits the leader ignores for now. The last of them counts again after `leftMs`. */
+/** The topics whose records stay longer, because a gap in time is in doubt. That ends within `leftMs`. */
 export interface HeldRetention {
   readonly topics: readonly string[];
   readonly leftMs: number;
@@ -80,17 +80,23 @@ export class Retention implements Duty {
     return this.#wasLeader && this.#limits.ageMsMax !== null && this.#next === NEVER;
   }
 
-  /** Whether the clocks can be trusted to say that a record is older than `ageMsMax`. */
-  mayUseAge(now: Instant, ageMsMax: number): boolean {
-    if (this.#isPaused()) return false;
-    return this.#ages.areClocksCompared && this.#ages.holdOf(now, ageMsMax) === null;
+  /** The age by the clocks at which a record is older than `ageMsMax`; null while that is not known. */
+  ageLimitOf(now: Instant, ageMsMax: number): number | null {
+    return this.#isPaused() ? null : this.#ages.limitOf(now, ageMsMax);
+  }
+
+  /** Whether records or objects wait for time to pass, and a silent leader should write its time. */
+  needsTime(now: Instant): boolean {
+    const { topics, dead } = this.#replica.state.topics.offload;
+    const isAgeing = this.#sweep.hasAgeingRecords || topics.length > 0 || dead.length > 0;
+    return isAgeing && this.#ages.needsTime(now);
   }
 
   /** Names only topics that have records. A follower names none, because it does not trim. */
   held(now: Instant): HeldRetention {
     const { raft, state } = this.#replica;
     const held = { topics: [] as string[], leftMs: 0 };
-    if (raft?.role !== "leader" || this.#ages.holdOf(now, Infinity) === null) return held;
+    if (raft?.role !== "leader" || !this.#ages.hasDoubt(now)) return held;
     const note = (name: string, ageMsMax: number | null): void => {
       const hold = ageMsMax === null ? null : this.#ages.holdOf(now, ageMsMax);
       if (hold === null) return;
@@ -171,12 +177,11 @@ export class Retention implements Duty {
   }
 
   #advanceSweep(now: Instant, isLeader: boolean): void {
-    const { areClocksCompared } = this.#ages;
     let longest: Hold | null = null;
     const hasBegun = this.#sweep.advance(now, isLeader, this.#clocks.time(now), (ageMsMax) => {
       const hold = this.#ages.holdOf(now, ageMsMax);
       if (hold !== null && hold.leftMs > (longest?.leftMs ?? 0)) longest = hold;
-      return areClocksCompared && hold === null;
+      return this.#ages.limitOf(now, ageMsMax);
     });
     // If the node has an age limit of its own, the hold of that limit is reported instead.
     if (hasBegun && this.#limits.ageMsMax === null) this.#ages.reportHold(longest);
@@ -188,14 +193,13 @@ export class Retention implements Duty {
     const bytesMax = this.#sweep.limitsDefaultSize ? null : this.#limits.bytesMax;
     this.#checkedEnd = state.committed.endOffset;
     const time = this.#clocks.time(now);
-    const isUnsure = ageMsMax !== null && !this.#ages.areClocksCompared;
+    const limitMs = ageMsMax === null ? null : this.#ages.limitOf(now, ageMsMax);
     const hold = ageMsMax === null ? null : this.#ages.holdOf(now, ageMsMax);
     this.#ages.reportHold(hold);
-    const limits = { bytesMax, ageMsMax: hold !== null || isUnsure ? null : ageMsMax };
-    const { offset, dueAt } = log.retained(limits, time);
-    if (isUnsure) this.#next = after(now, AGAIN_AFTER);
-    else if (hold !== null) this.#next = nextCheck(now, Math.ceil(hold.leftMs));
-    else this.#next = dueAt === null ? NEVER : nextCheck(now, Math.max(0, dueAt - time));
+    const { offset, dueAt } = log.retained({ bytesMax, ageMsMax: limitMs }, time);
+    const dueInMs = Math.min((dueAt ?? Infinity) - time, Math.ceil(hold?.leftMs ?? Infinity));
+    if (ageMsMax !== null && limitMs === null) this.#next = after(now, AGAIN_AFTER);
+    else this.#next = dueInMs === Infinity ? NEVER : nextCheck(now, Math.max(0, dueInMs));
     if (offset === null || offset <= state.startOffset) return;
     // The records that are not committed may be waiting for the room that this trim makes.
     if (offset > state.committed.endOffset) this.#next = after(now, AGAIN_AFTER);

@@ -46,8 +46,8 @@ const PAUSE_MOST: Micros = millis(3_600_000);
 const SLICE_PAUSE = millis(1);
 const NO_LIMITS: RetentionLimits = { bytesMax: null, ageMsMax: null };
 
-/** Whether records may be removed by an age limit of so many ms. */
-export type MayUseAge = (ageMsMax: number) => boolean;
+/** The age by the clocks at which records exceed a limit of so many ms; null while it is not known. */
+export type AgeLimitOf = (ageMsMax: number) => number | null;
 
 /** When to check ages again, if nothing is due before `ms` have passed. */
 export function nextCheck(now: Instant, ms: number): Instant {
@@ -79,6 +79,8 @@ interface Searched {
 }
 
 export class TopicRetention {
+  /** Whether the last sweep has met records with an age limit. */
+  hasAgeingRecords = false;
   readonly #replica: RetainedLog;
   #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
@@ -130,7 +132,7 @@ export class TopicRetention {
   }
 
   /** `time` is that of the clocks that stamp entries. Returns whether a sweep has begun. */
-  advance(now: Instant, isElected: boolean, time: WallMs, mayUseAge: MayUseAge): boolean {
+  advance(now: Instant, isElected: boolean, time: WallMs, ageLimitOf: AgeLimitOf): boolean {
     const { topicsChangedIndex } = this.#replica.state.topics;
     const term = this.#replica.raft?.term ?? NO_TERM;
     // Until a new leader has committed an entry, it may not know the latest committed settings.
@@ -145,14 +147,16 @@ export class TopicRetention {
     if (now < this.deadline) return false;
     const begins = this.#left.length === 0;
     if (begins) {
+      this.hasAgeingRecords = false;
       this.#left = this.#replica.state.topics.limited.toReversed();
       if (this.limitsDefaultAge || this.limitsDefaultSize)
         this.#left.push(this.#topic(DEFAULT_TOPIC) as Topic);
       this.#next = this.#nextPoll(now);
     }
     this.#sliceAt = after(now, SLICE_PAUSE);
-    const partitions = this.#limits(this.#takeSlice(), mayUseAge);
+    const partitions = this.#limits(this.#takeSlice(), ageLimitOf);
     if (partitions.length === 0) return begins;
+    this.hasAgeingRecords ||= partitions.some(({ ageMsMax }) => ageMsMax !== null);
     this.#isBusy = true;
     const { committed, settings } = this.#replica.state;
     // Not `topicsChangedIndex`: a checkpoint does not contain it, so it is 0 after a start.
@@ -222,11 +226,11 @@ export class TopicRetention {
     return slice;
   }
 
-  #limits(slice: readonly Topic[], mayUseAge: MayUseAge): PartitionLimits[] {
+  #limits(slice: readonly Topic[], ageLimitOf: AgeLimitOf): PartitionLimits[] {
     const { topics } = this.#replica.state;
     return slice.flatMap(({ partitions, settings }) => {
       const { retentionMs, retentionBytes: bytesMax } = settings;
-      const ageMsMax = retentionMs === null || !mayUseAge(retentionMs) ? null : retentionMs;
+      const ageMsMax = retentionMs === null ? null : ageLimitOf(retentionMs);
       if (ageMsMax === null && bytesMax === null) return [];
       return partitions.flatMap((partition) => {
         const { startOffset, endOffset, keptFrom: since } = topics.committedRecords(partition);

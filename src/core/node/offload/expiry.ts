@@ -22,13 +22,13 @@ const FAILURES_MAX = 6;
 export class ObjectExpiry {
   readonly #steps: Steps;
   readonly #check: StoreCheck;
-  readonly #retention: Pick<Retention, "mayUseAge">;
+  readonly #retention: Pick<Retention, "ageLimitOf">;
   /** For the oldest object of a topic: it had untrimmed records when the starts had this sum. */
   readonly #checked = new WeakMap<ObjectRow, number>();
   /** For the oldest object of a topic: how often its expiry has failed although the store answered. */
   readonly #failures = new WeakMap<ObjectRow, number>();
 
-  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "mayUseAge">) {
+  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "ageLimitOf">) {
     this.#steps = steps;
     this.#check = check;
     this.#retention = retention;
@@ -85,19 +85,18 @@ export class ObjectExpiry {
     const topic = topics.withId(topicId);
     if (topic === null || topics.isChanging(topic)) return 0;
     const { retentionMs } = topics.settingsOf(topic);
-    if (retentionMs === null || !this.#retention.mayUseAge(now(), retentionMs)) return 0;
+    const limitMs = retentionMs === null ? null : this.#retention.ageLimitOf(now(), retentionMs);
+    if (limitMs === null) return 0;
     const time = clocks.time(now());
     const objects = topics.offload.topic(topicId)?.objects ?? [];
     const extents = objects.map(({ newestAt: timestamp, bytes }) => {
       return { before: LOG_START, last: { ...LOG_START, timestamp }, bytes };
     });
     // `newestOf` replaces a future time by that of the next extent, so leave out earlier segments.
-    // Otherwise keep them: the time between a record and its upload must not look like a clock jump.
-    const last = objects.at(-1);
-    const from = last !== undefined && last.newestAt > time ? last.index : 0;
+    const from = objects.at(-1)?.index ?? 0;
     const segments = replica.log.extents.filter((each) => each.last.index >= from);
-    const newest = newestOf([...extents, ...segments], time, retentionMs);
-    return newest.slice(0, objects.length).findLastIndex((at) => time - at > retentionMs) + 1;
+    const newest = newestOf([...extents, ...segments], time);
+    return newest.slice(0, objects.length).findLastIndex((at) => time - at > limitMs) + 1;
   }
 
   /** Where the partitions begin without the first `count` objects. */

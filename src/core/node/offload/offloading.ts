@@ -55,7 +55,7 @@ export type OffloadRequest = Extract<ClientRequest, { kind: "adopt-objects" | "f
 
 export interface OffloadingParts {
   readonly links: Links;
-  readonly retention: Pick<Retention, "mayUseAge">;
+  readonly retention: Pick<Retention, "ageLimitOf">;
   /** Readers of these partitions can go on. */
   loaded(now: Instant, partitions: Iterable<PartitionId>): void;
 }

@@ -33,7 +33,7 @@ interface Claim {
 export class ObjectSweep {
   readonly #steps: Steps;
   readonly #check: StoreCheck;
-  readonly #retention: Pick<Retention, "mayUseAge">;
+  readonly #retention: Pick<Retention, "ageLimitOf">;
   /** A round that failed keeps its claim, so that an outage does not push known claims out. */
   #claim: Claim | null = null;
   /** The nonces of this process that may be in the store. */
@@ -48,7 +48,7 @@ export class ObjectSweep {
   /** The first object that was left when the last pass ended. */
   #wasStuckAt: string | null = null;
 
-  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "mayUseAge">) {
+  constructor(steps: Steps, check: StoreCheck, retention: Pick<Retention, "ageLimitOf">) {
     this.#steps = steps;
     this.#check = check;
     this.#retention = retention;
@@ -165,10 +165,11 @@ export class ObjectSweep {
     const { clocks, now } = this.#steps.context;
     const keepMs = Math.max(this.#keepMs, leastMs);
     const due: string[] = [];
-    if (!this.#retention.mayUseAge(now(), keepMs)) return due;
+    const limitMs = this.#retention.ageLimitOf(now(), keepMs);
+    if (limitMs === null) return due;
     for (const group of this.#table.dead) {
       if (group.storeMs === null || storeMs - group.storeMs < keepMs) break;
-      if (Math.abs(clocks.time(now()) - group.diedAt) < keepMs) break;
+      if (Math.abs(clocks.time(now()) - group.diedAt) < limitMs) break;
       const names = group.objects.slice(0, DELETIONS_MAX - due.length).map(({ name }) => name);
       if (due.push(...names) === DELETIONS_MAX) break;
     }

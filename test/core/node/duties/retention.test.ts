@@ -18,12 +18,13 @@ import { Duties } from "../../../../src/core/node/duties/duties.ts";
 import { Retention } from "../../../../src/core/node/duties/retention.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
 import type { Verdict } from "../../../../src/core/raft/protocol.ts";
+import { State } from "../../../../src/core/state/state.ts";
 import { SETTINGS } from "../node-options.ts";
 
 const TRUE = 1_900_000_000_000;
 const MEMBERS = membershipOf([{ id: "a/1" as MemberId, address: "" }]);
 
-/** Leads alone, with records that are all too old from `dueAt` on, of an age of an hour at most. */
+/** Leads alone, with a limit of an hour, and records that all have the same age. */
 class Leader {
   role = "leader";
   at = 5000;
@@ -31,7 +32,6 @@ class Leader {
   /** Of what is committed; null for all. */
   committedOffset: number | null = null;
   startOffset = 0;
-  dueAt: number;
   readonly trims: number[] = [];
   undecided: Then<Verdict> | null = null;
   readonly said: string[] = [];
@@ -42,7 +42,6 @@ class Leader {
 
   constructor(newestAgeMs: number, aheadMs = 0) {
     const newest = TRUE + this.at - newestAgeMs;
-    this.dueAt = newest + 3_600_000;
     const leader = this;
     const replica = {
       self: "a/1",
@@ -65,15 +64,18 @@ class Leader {
           membership: leader.membership,
           committed: { endOffset: leader.committedOffset ?? endOffset, term: 1 },
           end: { timestamp: newest },
+          hasExpiryEntries: true,
+          idleClock: State.empty(1).idleClock,
         };
       },
       get log() {
         return this;
       },
       retained: ({ ageMsMax }: RetentionLimits, now: WallMs): Retained => {
-        const isDue = ageMsMax !== null && now >= this.dueAt;
+        const isDue = ageMsMax !== null && now >= newest + ageMsMax;
         if (isDue) return { offset: this.endOffset as Offset, dueAt: null };
-        const dueAt = ageMsMax === null || this.endOffset === this.startOffset ? null : this.dueAt;
+        const isEmpty = this.endOffset === this.startOffset;
+        const dueAt = ageMsMax === null || isEmpty ? null : newest + ageMsMax;
         return { offset: null, dueAt: dueAt as WallMs | null };
       },
       propose: (_: Instant, { control }: Draft, then: Then<Verdict>) => {

@@ -72,54 +72,54 @@ beforeEach(() => {
 });
 
 test("an age that the clocks cannot be trusted with is ignored", () => {
-  retention.advance(at(1), true, time, () => false);
+  retention.advance(at(1), true, time, () => null);
   expect(searches).toMatchObject([{ partitions: [{ ageMsMax: null, bytesMax: 1000 }, {}] }]);
   settings = { retentionMs: HOUR };
   const other = new TopicRetention(replica as never);
-  expect(other.advance(at(1), true, time, () => false)).toBe(true);
+  expect(other.advance(at(1), true, time, () => null)).toBe(true);
   expect(searches).toHaveLength(1);
   expect(other.deadline).toBe(at(1 + HOUR / 8000));
 });
 
 test("it trims what exceeds the limits, but no records that may still be replaced", () => {
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   found(at(2), [excess(1, 7), excess(2, 25), excess(3, 0)]);
   expect(proposed.map(({ draft }) => draft.control)).toEqual([
     { kind: "trim", startOffset: 7, partition: { id: 1, keptFrom: 44 } },
     { kind: "trim", startOffset: 20, partition: { id: 2, keptFrom: 31 } },
   ]);
   retention.rolled(at(3));
-  expect(retention.advance(at(3), true, time, () => true)).toBe(false);
+  expect(retention.advance(at(3), true, time, (ms) => ms)).toBe(false);
   for (const { then } of proposed) then({ kind: "committed" } as never, at(4));
-  expect(retention.advance(at(4), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(4), true, time, (ms) => ms)).toBe(true);
 });
 
 test("a new leader waits until it knows the latest settings, and so does a search", () => {
   replica.state.committed = { index: 30, term: 1 };
-  expect(retention.advance(at(1), true, time, () => true)).toBe(false);
+  expect(retention.advance(at(1), true, time, (ms) => ms)).toBe(false);
   expect([retention.deadline, retention.awaitsEntries]).toEqual([NEVER, true]);
   replica.state.committed = { index: 31, term: 2 };
-  expect(retention.advance(at(2), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(2), true, time, (ms) => ms)).toBe(true);
   changedIndex = 32;
   settingsIndex = 32;
   found(at(3), [excess(1, 7)]);
   expect(proposed).toEqual([]);
-  expect(retention.advance(at(3), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(3), true, time, (ms) => ms)).toBe(true);
 });
 
 test("no trim is put behind a change of the limits that is not committed yet", () => {
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   isChanging = true;
   found(at(2), [excess(1, 7)]);
   expect(proposed).toEqual([]);
   [isChanging, changedIndex, settingsIndex] = [false, 30, 30];
-  retention.advance(at(3), true, time, () => true);
+  retention.advance(at(3), true, time, (ms) => ms);
   found(at(3), [excess(1, 7)]);
   expect(proposed).toHaveLength(1);
 });
 
 test("no trim follows a search that began before the cluster's retention changed", () => {
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   replica.state.settings = { committed: withStandards({ "topic-retention-ms": 9 * HOUR }) };
   found(at(2), [excess(1, 7)]);
   expect(proposed).toEqual([]);
@@ -127,37 +127,37 @@ test("no trim follows a search that began before the cluster's retention changed
 
 test("limits from a checkpoint are applied, although no topic has changed since the start", () => {
   changedIndex = 0;
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   found(at(2), [excess(1, 7)]);
   expect(proposed).toHaveLength(1);
 });
 
 test("records that were not committed when their segment was sealed are looked at again", () => {
   settings = { retentionBytes: 1000 };
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   found(at(1), []);
   expect(retention.deadline).toBe(NEVER);
   replica.state.end = { index: 40 };
   retention.rolled(at(2));
-  retention.advance(at(2), true, time, () => true);
+  retention.advance(at(2), true, time, (ms) => ms);
   found(at(2), []);
   expect(retention.deadline).toBe(at(3));
 });
 
 test("a search that ends after the node has stopped proposes nothing", () => {
-  retention.advance(at(1), true, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
   retention.stop();
   found(at(2), [excess(1, 7)]);
   expect([searches.length, proposed]).toEqual([1, []]);
 });
 
 test("a leader that was deposed during a search goes on when it leads again", () => {
-  retention.advance(at(1), true, time, () => true);
-  retention.advance(at(2), false, time, () => true);
+  retention.advance(at(1), true, time, (ms) => ms);
+  retention.advance(at(2), false, time, (ms) => ms);
   replica.raft = { role: "follower", term: 3 };
   found(at(3), [excess(1, 7)]);
   replica.raft = { role: "leader", term: 4 };
   replica.state.committed = { index: 31, term: 4 };
-  expect(retention.advance(at(4), true, time, () => true)).toBe(true);
+  expect(retention.advance(at(4), true, time, (ms) => ms)).toBe(true);
   expect([searches.length, proposed.length]).toEqual([2, 0]);
 });
