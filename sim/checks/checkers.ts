@@ -31,6 +31,7 @@ import { BoundedDisk } from "./outcomes/bounded-disk.ts";
 import { BoundedStore } from "./outcomes/bounded-store.ts";
 import { IdleWork } from "./outcomes/idle-work.ts";
 import { Progress } from "./outcomes/progress.ts";
+import { onlyRests, RestingWork } from "./outcomes/resting-work.ts";
 import { hasSmallDisks, RoomToWork } from "./outcomes/room-to-work.ts";
 import { StableTerm } from "./outcomes/stable-term.ts";
 import { ConfirmedReads } from "./raft/confirmed-reads.ts";
@@ -73,6 +74,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new BoundedDisk(truth),
     ...(hasSmallDisks(plan) ? [new RoomToWork(truth)] : []),
     ...(plan.store ? [new BoundedStore(truth)] : []),
+    ...(onlyRests(plan) ? [new RestingWork(truth)] : []),
     new BoundedAborts(truth),
     new IdleWork(truth),
     new StableTerm(truth),

@@ -72,6 +72,7 @@ export const PROPERTIES = {
   "records-held": "After healing every member has all records that no committed entry trims.",
   "revocation-holds": "Ten seconds after a right was revoked, no member honours it.",
   "level-agreed": "A new format needs every member, and older releases refuse its directory.",
+  "rests-delay-only": "Retention, compaction and expiry also happen on a cluster that often rests.",
   "trim-applied": "A node removes the files of trimmed records.",
   "trim-covered": "A durable checkpoint replaces entries that were removed from a disk.",
   "checkpoint-committed": "A checkpoint has the state after a committed entry.",

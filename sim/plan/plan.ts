@@ -819,6 +819,8 @@ const planForm = z
     makesRoomAfterMs: count.optional(),
     /** Logs are also opened on copies of the disks (sim/checks/disk/trial-starts.ts). */
     hasTrials: z.boolean().optional(),
+    /** Steps of all clocks are times in which the cluster rests (sim/checks/outcomes/resting-work.ts). */
+    hasRests: z.boolean().optional(),
     /** After healing, the last member of a group joins only when the dead ones were removed. */
     groupsEmptyFirst: z.boolean().optional(),
     /**

@@ -26,6 +26,7 @@ export const WEIGHTS = {
   "library-steps":              [   11,   10,   0,    0,      0,        0,        0,       0,   0,        8],
   "compacted-transactions":     [    3,    3,   0,    0,      0,        0,        0,       0,   0,        3],
   "resting-group":              [    2,    2,   0,    0,      0,        0,        0,       0,   0,        2],
+  "resting-cluster":            [    9,    9,   0,    0,      0,        0,        0,       0,   0,       14],
   "restored-objects":           [    4,    5,   0,    0,      0,        0,        0,       0,   0,        4],
   "wrong-stores":               [   14,   10,   0,    0,      0,        0,        0,       0,   0,        6],
   "copied-cluster":             [    3,    3,   0,    0,      0,        0,        0,       0,   0,        0],

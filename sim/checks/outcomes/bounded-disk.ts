@@ -35,7 +35,7 @@ const SEGMENTS_OF_SLACK = 3;
 const FILES_A_SEGMENT = 3;
 /** The manual promises that a backup ends if its client reads nothing for a minute. */
 export const BACKUP_TIMEOUT_MS = 60_000;
-/** After a larger step of a clock, log time may stand still and retention by age may pause. */
+/** After a larger step of a clock, log time may stand still, and retention by age may be late. */
 const CLOCK_STEP_MS_MAX = 60_000;
 
 /** The manual promises no smaller object. */

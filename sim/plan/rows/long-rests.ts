@@ -1,8 +1,8 @@
-// Plans in which clients work, rest for long, and return.
+// Plans in which clients or whole clusters work, rest for long, and return.
 
 import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { places, type Script } from "../script.ts";
-import { crash, outage, stepClocks } from "./parts.ts";
+import { crash, crashOrStop, outage, stepClocks } from "./parts.ts";
 
 const AT_MS = 600;
 const HOUR_MS = 3_600_000;
@@ -76,6 +76,42 @@ export function restingGroup(s: Script): void {
   for (const nth of places(2))
     s.send(restMs + (nth * everyMs) / 2, { kind: "append", times: hours, everyMs });
   s.strike(backMs - 200, crash(s, s.target()));
+}
+
+/**
+ * The whole cluster is off or asleep again and again, for a night, a weekend or a week. No run is as
+ * long as its limits. In some plans, no client comes after the first run.
+ */
+export function restingCluster(s: Script): void {
+  const [runs, runMs, limitMs, retentionMs] = [10, 2700, 3000, 8000];
+  const [plain, compacted, group] = [s.topic(), s.topic(true), s.group()];
+  const restMs = s.pick(23, 26, 64, 64, 6 * 24) * HOUR_MS;
+  const [how, isIdle] = [s.pick("off", "off", "asleep", "both"), s.oneIn(2)];
+  begin(s, runs * runMs - 100);
+  s.exclude("client library");
+  s.avoid("groups", "wrong clocks");
+  s.set({ hasRests: true });
+  s.tune({ heartbeatIntervalMs: 100, electionTimeoutMinMs: 300, electionTimeoutMaxMs: 500 });
+  s.tune({ clockPatienceMs: 200 });
+  const twice = { times: 2, everyMs: 200 };
+  s.send(
+    AT_MS,
+    { kind: "change-settings", changes: { "offsets-expiry-ms": limitMs, "idle-grace-ms": 1000 } },
+    { kind: "create-topic", topic: plain, retentionMs, ...twice },
+    { kind: "create-topic", topic: compacted, compactAfterMs: 0, tombstoneMs: limitMs, ...twice },
+  );
+  s.send(AT_MS + 900, { kind: "group-member", group, topics: [plain], forMs: 600, leaves: true });
+  for (const run of places(runs)) {
+    const atMs = run * runMs;
+    for (const topic of run === 0 || !isIdle ? [plain, compacted] : []) {
+      const appends = { times: run === 0 ? 30 : 3, everyMs: 10 };
+      s.send(atMs + AT_MS + 900, { kind: "topic-append", topic, partition: 0, ...appends });
+    }
+    if (run === 0) continue;
+    if (how === "off" || (how === "both" && s.oneIn(2)))
+      s.strike(atMs - 50, ...s.nodes.map((node) => crashOrStop(s, node, 100)));
+    s.strike(atMs, ...stepClocks(s.nodes, restMs));
+  }
 }
 
 function begin(s: Script, healAtMs: number): void {

@@ -6,7 +6,7 @@ import { places, type Rows, type Script } from "../script.ts";
 import { kafkaSteps, librarySteps } from "./client-steps.ts";
 import { diskTurnover } from "./disk-turnover.ts";
 import { measuredDisks, smallDisks } from "./disks.ts";
-import { compactedTransactions, restingGroup } from "./long-rests.ts";
+import { compactedTransactions, restingCluster, restingGroup } from "./long-rests.ts";
 import { copiedCluster, offloadSteps, restoredObjects, wrongStores } from "./offload.ts";
 import { crash, stepClocks } from "./parts.ts";
 import { revokedRights } from "./rights.ts";
@@ -133,6 +133,7 @@ export const SETUPS = {
   "library-steps": librarySteps,
   "compacted-transactions": compactedTransactions,
   "resting-group": restingGroup,
+  "resting-cluster": restingCluster,
   "restored-objects": restoredObjects,
   "wrong-stores": wrongStores,
   "copied-cluster": copiedCluster,
