@@ -29,6 +29,12 @@ export class RestingWork extends Outcome {
   /** When each batch was first sent, by its checksum. */
   readonly #offeredAt = new Map<number, number>();
 
+  readonly #starts = new Map<Computer, number>();
+
+  nodeStarted(node: Computer): void {
+    this.#starts.set(node, (this.#starts.get(node) ?? 0) + 1);
+  }
+
   offered(_node: Computer, request: ClientRequest): void {
     if (request.kind === "append" && !this.#offeredAt.has(request.draft.bodyCrc))
       this.#offeredAt.set(request.draft.bodyCrc, this.stage.now / 1000);
@@ -73,11 +79,21 @@ export class RestingWork extends Outcome {
 
   #findExpired(partition: PartitionModel, limitMs: number): Finding | null {
     const due = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
-    return this.#findOnDisks(partition, due, `has expired, with a retention of ${limitMs} ms`);
+    return this.#findOnDisks(
+      partition,
+      due,
+      limitMs,
+      `has expired, with a retention of ${limitMs} ms`,
+    );
   }
 
-  /** The last record of a partition always stays. */
+  /**
+   * The last record of a partition always stays. The manual allows a running node another day for few
+   * tombstones, which no plan lasts, so this needs a restart after each rest.
+   */
   #findReplaced(partition: PartitionModel, limitMs: number): Finding | null {
+    const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
+    if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
     const end = old.at(-1)?.offset ?? 0;
     const records = this.truth.contents.of(partition).filter(({ offset }) => offset <= end);
@@ -92,10 +108,23 @@ export class RestingWork extends Outcome {
         batch.end <= end &&
         !needed.some(({ offset }) => batch.offset <= offset && offset < batch.end),
     );
-    return this.#findOnDisks(partition, due, "has only replaced records and old tombstones");
+    return this.#findOnDisks(
+      partition,
+      due,
+      limitMs,
+      "has only replaced records and old tombstones",
+    );
   }
 
-  #findOnDisks(partition: PartitionModel, due: readonly TopicBatch[], why: string): Finding | null {
+  #findOnDisks(
+    partition: PartitionModel,
+    due: readonly TopicBatch[],
+    limitMs: number,
+    why: string,
+  ): Finding | null {
+    // A member needs its time after it has joined, and tombstones wait for all members.
+    const joined = this.truth.committed.heads.findLast(({ kind }) => kind === "membership");
+    if (joined === undefined || !this.#isOverdue(joined.index, limitMs)) return null;
     return firstOf(this.truth.members, ({ name }) => {
       const { stores, archive } = this.truth.diskOf(name);
       const files = [...stores.map(({ watch }) => watch), ...archive.map(([, watch]) => watch)];

@@ -89,7 +89,7 @@ export function restingCluster(s: Script): void {
   const [how, isIdle] = [s.pick("off", "off", "asleep", "both"), s.oneIn(2)];
   begin(s, runs * runMs - 100);
   s.exclude("client library");
-  s.avoid("groups", "wrong clocks");
+  s.avoid("groups", "wrong clocks", "member changes");
   s.set({ hasRests: true });
   s.tune({ heartbeatIntervalMs: 100, electionTimeoutMinMs: 300, electionTimeoutMaxMs: 500 });
   s.tune({ clockPatienceMs: 200 });
