@@ -29,6 +29,17 @@ async function kafka() {
   return new Kafka({ brokers: addresses, ssl, sasl, logLevel: logLevel.NOTHING, ...patience });
 }
 
+/** kafkajs does not repeat its first calls if they meet an election. */
+async function begin(calls) {
+  for (; ; await sleep(100)) {
+    try {
+      return await calls();
+    } catch (error) {
+      if (!error.retriable) throw error;
+    }
+  }
+}
+
 /** A client of log.v1, as grpc-js generates it. */
 async function stockClient() {
   const grpc = await import("@grpc/grpc-js");
@@ -118,7 +129,7 @@ const WRITERS = {
     const retry = { retries: 200, maxRetryTime: 1000 };
     const options = { idempotent: true, retry, createPartitioner: Partitioners.DefaultPartitioner };
     const producer = (await kafka()).producer(options);
-    await producer.connect();
+    await begin(() => producer.connect());
     return (value) => producer.send({ topic, messages: [{ value }] });
   },
 
@@ -186,8 +197,8 @@ const READERS = {
       console.error(payload.error);
       if (!payload.restart) process.exit(1);
     });
-    await consumer.connect();
-    await consumer.subscribe({ topic, fromBeginning: true });
+    await begin(() => consumer.connect());
+    await begin(() => consumer.subscribe({ topic, fromBeginning: true }));
     await consumer.run({ eachMessage: async ({ message }) => got(message.value) });
   },
 };
