@@ -11,6 +11,7 @@
 // therefore adds a config selector, which passes the method as pick information, and the leader's
 // address as an attribute, which the balancer receives among its channel options.
 
+import { isIP } from "node:net";
 import {
   type ChannelOptions,
   connectivityState as ConnectivityState,
@@ -217,6 +218,15 @@ function endpointOf(address: string): Endpoint {
   return { addresses: [{ host: parts?.host ?? address, port: parts?.port ?? 443 }] };
 }
 
+/**
+ * The name that grpc-js sends in the handshake, and checks the certificate for. From version 25 on,
+ * Node.js refuses to send an IP address. With a final dot it does, and the check ignores that dot.
+ */
+function serverNameOf(host: string): string {
+  const isRefused = isIP(host) !== 0 && Number.parseInt(process.versions.node, 10) >= 25;
+  return isRefused ? `${host}.` : host;
+}
+
 function addressOf(endpoint: Endpoint): string {
   return experimental.endpointToString(endpoint);
 }
@@ -338,7 +348,7 @@ class CairnBalancer implements LoadBalancer {
     // Otherwise each server would need a certificate for the first address of the target.
     const [place] = endpoint.addresses;
     const host = place !== undefined && "host" in place ? place.host : "";
-    const own = { "grpc.ssl_target_name_override": host, ...options };
+    const own = { "grpc.ssl_target_name_override": serverNameOf(host), ...options };
     return new this.#grpc.LeafLoadBalancer(endpoint, helper, own, note);
   }
 

@@ -233,6 +233,15 @@ describe("a stock client of a cairn: target with certificates", () => {
     expect(decodeProduceResponse(await produce(client, "secret"))).toBe(0);
   });
 
+  test("reaches a server by its IP address, which Node.js 25 refuses as a server name", async () => {
+    servers.push(await TestServer.start("n1", cluster, { grpc: { tls } }));
+    const credentials = ChannelCredentials.createSsl(pems.ca, pems.key, pems.cert);
+    const target = `cairn:///${server("n1").address}`;
+    const client = new Client(target, credentials, resolverOptions(pems));
+    clients.push(client);
+    expect(decodeProduceResponse(await produce(client, "by address"))).toBe(0);
+  });
+
   test("checks each server for its own name", async () => {
     const named = await certificates.server("localhost");
     servers.push(await TestServer.start("n1", cluster, { grpc: { tls } }));
