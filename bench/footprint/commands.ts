@@ -35,22 +35,12 @@ export function runCommands(trial: Trial, size: Size): Promise<void> {
     const records = await fill(agents.folder, MEGABYTES[size]);
 
     await run("backup", CONFIG);
-    await run("backup list", CONFIG);
-    await run("backup verify", CONFIG);
     const tried = JSON.parse(await run("backup try", `${CONFIG} --dir . --json`));
     if (tried.records !== records + 1) throw new Error(`the trial has ${tried.records} records`);
     await run("doctor");
     await run("init --renew");
 
-    const until = new Date().toISOString();
-    await run("topics delete", "orders --yes");
-    const rest = `orders --until ${until} ${CONFIG} --dir . --json`;
-    const copied = JSON.parse(await run("backup restore-topic", rest));
-    if (copied.records !== records) throw new Error(`the copy has ${copied.records} records`);
-    await trial.measure("backup of the copied topic", `backup ${CONFIG}`);
-
     await agents.stop();
-    await run("log verify", "n1");
     await damage(path.join(agents.folder, "n1"));
     await run("recover", `n1 --in-place --backup s3://bench/backups ${CONFIG} --yes`);
     await start("n1");
@@ -58,9 +48,19 @@ export function runCommands(trial: Trial, size: Size): Promise<void> {
     await awaitBackups(trial);
     await trial.measure("recover --delete-old", "recover n1 --delete-old --yes");
 
+    const listed = await run("backup list", `${CONFIG} --json`);
+    const { address: whole } = JSON.parse(listed.trim().split("\n").at(-1) ?? "");
+    const until = new Date().toISOString();
+    await run("topics delete", "orders --yes");
+    const rest = `orders --until ${until} ${CONFIG} --dir . --json`;
+    const copied = JSON.parse(await run("backup restore-topic", rest));
+    if (copied.records !== records) throw new Error(`the copy has ${copied.records} records`);
+
     await agents.stop();
     await rm(path.join(agents.folder, "n1"), { recursive: true });
-    await run("restore", `s3://bench/backups n1 --production --node-name n1 ${CONFIG}`);
+    await run("restore", `${whole} n1 --production --node-name n1 ${CONFIG}`);
+    await run("log verify", "n1");
+    await run("backup verify", `${whole} ${CONFIG}`);
     await start("n1");
     await run("access resume");
 

@@ -45,7 +45,7 @@ export interface MemoryShares {
   readonly compactionBytes: number;
   /** The largest object of offloaded records that this node writes. An upload holds about two copies. */
   readonly objectBytes: number;
-  /** The size of a file of a scheduled backup. It is a power of two, so that similar members write the same files. */
+  /** The size of a file of a backup. It is a power of two, so that similar members write the same files. */
   readonly backupFileBytes: number;
   /** The entries that may wait for a slow disk. */
   readonly backlogBytes: number;

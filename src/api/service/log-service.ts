@@ -77,7 +77,7 @@ export interface LogServiceOptions extends NodeBounds {
   readonly fetchBytesMax: number;
   /** The memory of all responses that clients have not read. */
   readonly responseBytesMax: number;
-  /** The size of a file of `ownBackups`, which this process holds in memory; absent: the usual one. */
+  /** The size of a file of a backup. This process, or a command in a container like its own, holds some in memory. Absent: the usual size. */
   readonly backupFileBytes?: number;
   /** The most that a Read may ask for. */
   readonly readBytesMax: number;
@@ -207,7 +207,7 @@ export class LogService implements Clients {
     this.transactions = new TransactionRequests(node, this.#access, this.groups);
     this.admin = new AdminRequests(node, this.#access, indexKind);
     this.offload = new OffloadRequests(node, this.#access, store ?? null);
-    this.backups = new BackupRequests(node, this.#access, requestTimeout);
+    this.backups = new BackupRequests(node, this.#access, requestTimeout, options.backupFileBytes);
     this.ownBackups = new BackupRequests(
       node,
       { refusal: () => null },

@@ -3,8 +3,14 @@
 import { hostMemory, isSmall } from "../../agent/config/memory-shares.ts";
 import { sizeHeap } from "../../agent/heap-size.ts";
 
+/**
+ * A command plans with this share of its memory. It frees buffers of many sizes at a high rate, and
+ * the C library then holds up to three times as much as is in use.
+ */
+const PLANNED_SHARE = 0.5;
+
 /** Collects garbage early if the process has little memory. A command may pause for any time. */
 export function fitIntoMemory(): void {
   const { bytes } = hostMemory();
-  if (isSmall(bytes)) sizeHeap(bytes, Number.POSITIVE_INFINITY);
+  if (isSmall(bytes)) sizeHeap(PLANNED_SHARE * bytes, Number.POSITIVE_INFINITY);
 }

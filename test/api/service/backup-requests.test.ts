@@ -27,23 +27,28 @@ let service: LogService;
 let node: MemoryNode;
 let isAdmin = true;
 
-beforeEach(async () => {
+beforeEach(() => startService());
+
+async function startService(more: { readonly backupFileBytes?: number } = {}): Promise<void> {
   isAdmin = true;
   cluster = new MemoryCluster();
-  service = new LogService(SERVICE_OPTIONS, {
-    authorizer: {
-      allows: (subject, _, action) => subject === "root" && (isAdmin || action !== "admin"),
+  service = new LogService(
+    { ...SERVICE_OPTIONS, ...more },
+    {
+      authorizer: {
+        allows: (subject, _, action) => subject === "root" && (isAdmin || action !== "admin"),
+      },
+      clock: { now: () => 0 as Instant, wall: () => 5 as WallMs },
+      packing: REAL_PACKING,
+      telemetry: { notice: () => {} },
     },
-    clock: { now: () => 0 as Instant, wall: () => 5 as WallMs },
-    packing: REAL_PACKING,
-    telemetry: { notice: () => {} },
-  });
+  );
   node = new MemoryNode(cluster, "n1", service);
   cluster.members.push({ id: "n1" as NodeId, address: "h:1" });
   cluster.leader = "n1" as NodeId;
   service.attach(node);
   for (let n = 0; n < 5; n++) await service.produce(new Caller("root"), new Uint8Array([n]));
-});
+}
 
 /** A receiver that takes as many messages as it is told to. */
 class Slow {
@@ -71,6 +76,13 @@ class Slow {
 
 const reads = () => node.offered.filter(({ kind }) => kind === "read-backup").length;
 const cancels = () => node.offered.filter(({ kind }) => kind === "cancel").length;
+
+test("a node with little memory sends small files, which a command beside it can hold", async () => {
+  await startService({ backupFileBytes: 1 });
+  const sink = new Slow(Number.POSITIVE_INFINITY);
+  expect(await service.backups.stream(new Caller("root"), sink)).toBeNull();
+  expect(sink.taken.filter(({ kind }) => kind === "file").length).toBeGreaterThanOrEqual(5);
+});
 
 test("a backup is a head, files that read back as the log, and an end", async () => {
   const sink = new Slow(1000);
