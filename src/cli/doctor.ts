@@ -30,7 +30,7 @@ const SLOW_ANSWER_MS = 20_000;
 const BACKUP_CHECK_MS = 30_000;
 const ASK_AGAIN_MS = 500;
 const GROUPS_MS = 5000;
-const GROUPS_NAMED_MAX = 100;
+const GROUPS_NAMED_MAX = 10;
 
 export async function runDoctor(flags: OutputFlags): Promise<void> {
   const target = findTarget(flags);
