@@ -1,11 +1,11 @@
 // Declares the tests of a file: one world opens all things, and goes through a list of rests. After
 // each rest, all things are used at once, and each is a test.
 
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { useFolder, useProgram } from "../e2e/program.ts";
 import { MINUTE, ShiftedClock } from "./rig/clock.ts";
 import { World, type WorldOptions } from "./rig/world.ts";
-import { THINGS, type Use } from "./things.ts";
+import { type Occasion, THINGS, type Use } from "./things.ts";
 
 export interface Rest {
   readonly name: string;
@@ -33,13 +33,17 @@ export function testRests(rests: readonly Rest[], { isRealTime, ...options }: Op
   const uses = new Map<string, Use>();
   const values: string[] = [];
 
-  /** Resolves with the error of each thing that failed. */
-  async function useAll(isFailover = false): Promise<Map<string, unknown>> {
+  function nextOccasion(isFailover: boolean): Occasion {
     const value = `record-${values.length}`;
     values.push(value);
+    return { value, values, isFailover };
+  }
+
+  /** Resolves with the error of each thing that failed. */
+  async function useAll(occasion: Occasion): Promise<Map<string, unknown>> {
     const errors = new Map<string, unknown>();
     const using = [...uses].map(([name, use]) =>
-      use({ value, values, isFailover }).catch((error) => errors.set(name, error)),
+      use(occasion).catch((error) => errors.set(name, error)),
     );
     await Promise.all(using);
     return errors;
@@ -59,7 +63,9 @@ export function testRests(rests: readonly Rest[], { isRealTime, ...options }: Op
       await world.withClient((client) => client.createTopic(name));
       uses.set(name, await open(world, name));
     }
-    expect(await useAll()).toEqual(new Map());
+    // In turn, because the programs are still starting, and a call with a short timeout would starve.
+    const first = nextOccasion(false);
+    for (const use of uses.values()) await use(first);
   }, TIMEOUT_MS);
 
   for (const { name, ms, sleepMs, isNatRestarted = false, isFailover = false } of rests) {
@@ -77,7 +83,7 @@ export function testRests(rests: readonly Rest[], { isRealTime, ...options }: Op
           await world.rest(ms);
           if (isRealTime) console.log(`Warnings and errors after ${name}:`, world.warnings());
           if (isFailover) await world.killLeader();
-          errors = await useAll(isFailover);
+          errors = await useAll(nextOccasion(isFailover));
           await world.startMissing();
         },
         TIMEOUT_MS + (isRealTime ? ms : 0),

@@ -10,8 +10,6 @@ const HOURS = { name: "three hours", ms: 3 * HOUR };
 const WEEKEND = { name: "a weekend", ms: 2.5 * DAY };
 const MONTH = { name: "a month", ms: 31 * DAY };
 
-const QUICK_ELECTIONS = "--election-timeout-ms 500";
-
 if (IS_DEEP) {
   const ways = [{}, { isFailover: true }, { isNatRestarted: true, isFailover: true }];
   const rests = [MINUTES, HOURS, WEEKEND, MONTH].flatMap((rest) =>
@@ -21,7 +19,6 @@ if (IS_DEEP) {
   testRests([...rests, { ...asleep, isNatRestarted: true }], {
     // Each jump counts as an hour, so a producer expires in a weekend, and a transactional id in a month.
     stepMs: (restMs) => Math.min(restMs / 10, Math.max(HOUR, restMs / 200)),
-    flags: QUICK_ELECTIONS,
   });
 } else {
   testRests(
@@ -29,7 +26,7 @@ if (IS_DEEP) {
     {
       stepMs: (restMs) => restMs / 5,
       // Each jump counts as an hour for an id. A forgotten Kafka producer waits 45 s, so only once.
-      flags: `${QUICK_ELECTIONS} --transactional-id-expiry-ms 2h --producer-expiry-ms 10d`,
+      flags: "--transactional-id-expiry-ms 2h --producer-expiry-ms 10d",
     },
   );
 }

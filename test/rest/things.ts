@@ -44,7 +44,7 @@ export const THINGS: Readonly<Record<string, Open | null>> = {
   "produce-on-a-pipe": producePipe,
   rest: writer(user("rest", "rest")),
   "kafkajs-producer": writer(user("kafkajs", "broker")),
-  "kafkajs-consumer": groupMember(user("kafkajs-consumer", "broker")),
+  "kafkajs-consumer": kafkajsConsumer,
   "librdkafka-producer": LIBRDKAFKA === null ? null : writer(librdkafka("producer")),
   "librdkafka-consumer": LIBRDKAFKA === null ? null : groupMember(librdkafka("consumer")),
   backups,
@@ -178,6 +178,16 @@ function groupMember(start: Start): Open {
   };
 }
 
+/** kafkajs repeats a failed commit only with its next batch, so a record may come again after a rest. */
+async function kafkajsConsumer(world: World, topic: string): Promise<Use> {
+  const program = user("kafkajs-consumer", "broker")(world, topic);
+  return async ({ value, values }) => {
+    await append(world, topic, value);
+    await thanksTo(program, () => gotBy(program).includes(value));
+    expect([...new Set(gotBy(program))]).toEqual(values);
+  };
+}
+
 /** One program appends, and another has a stream open. log.v1 has only the topic `default`. */
 async function resolver(world: World): Promise<Use> {
   const write = await writer(user("resolver"))(world, "default");
@@ -208,6 +218,9 @@ async function webConsole(world: World, topic: string): Promise<Use> {
     return JSON.parse(text);
   };
   return async ({ value, values }) => {
+    // The console waits only 8 s, which an election on a busy machine can take. Its page asks again.
+    const describe = () => call("topic", { name: topic });
+    await describe().catch(describe);
     await call("append", { topic, key: "", value, headers: {} });
     await expectValues(world, topic, values);
     expect((await call("records", { topic, from: "begin" })).records).toHaveLength(values.length);

@@ -13,6 +13,8 @@ const addresses = list.split(",");
 const pem = (name) => readFileSync(`certs/${name}.pem`);
 const pems = { ca: pem("ca"), cert: pem("root-client"), key: pem("root-client-key") };
 const got = (value) => console.log(`got ${value}`);
+/** For kafkajs. Jumps use up retries, and a new leader makes a forgotten producer retry for 45 s. */
+const retry = { retries: 200, maxRetryTime: 1000 };
 /** After a jump, the group may wait for a member that has given up. */
 const SHORT_SESSION = { sessionTimeout: 6000, heartbeatInterval: 1000, maxWaitTimeInMs: 1000 };
 
@@ -24,7 +26,7 @@ async function kafka() {
   const { Kafka, logLevel } = await import("kafkajs");
   const sasl = { mechanism: "scram-sha-512", ...JSON.parse(process.argv[5]) };
   // Its default of a second is too short for a busy machine, and 30 s would only slow the test.
-  const patience = { connectionTimeout: 10_000, requestTimeout: 10_000, retry: { retries: 10 } };
+  const patience = { connectionTimeout: 10_000, requestTimeout: 10_000, retry };
   const ssl = { ca: pems.ca };
   return new Kafka({ brokers: addresses, ssl, sasl, logLevel: logLevel.NOTHING, ...patience });
 }
@@ -125,8 +127,6 @@ const WRITERS = {
 
   async kafkajs() {
     const { Partitioners } = await import("kafkajs");
-    // A new leader makes a producer that the cluster has forgotten retry for 45 s.
-    const retry = { retries: 200, maxRetryTime: 1000 };
     const options = { idempotent: true, retry, createPartitioner: Partitioners.DefaultPartitioner };
     const producer = (await kafka()).producer(options);
     await begin(() => producer.connect());
@@ -192,7 +192,7 @@ const READERS = {
   },
 
   async "kafkajs-consumer"() {
-    const consumer = (await kafka()).consumer({ groupId: topic, ...SHORT_SESSION });
+    const consumer = (await kafka()).consumer({ groupId: topic, retry, ...SHORT_SESSION });
     consumer.on(consumer.events.CRASH, ({ payload }) => {
       console.error(payload.error);
       if (!payload.restart) process.exit(1);
