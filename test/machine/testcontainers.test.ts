@@ -17,6 +17,8 @@ const folder = useFolder();
 
 const ENVIRONMENT = {
   DOCKER_HOST: `tcp://127.0.0.1:${dockerPort}`,
+  // In a container, Python's module would choose the address of the guest's bridge.
+  TESTCONTAINERS_CONNECTION_MODE: "docker_host",
   // Both would pull an image.
   TESTCONTAINERS_RYUK_DISABLED: "true",
   TESTCONTAINERS_CHECKS_DISABLE: "true",
@@ -85,6 +87,7 @@ test.each([
     await guest.run("for id in $(docker ps -aq); do docker logs $id; docker rm --force $id; done");
   });
   const [, broker = ""] = await program.says(/^broker (\S+)\n/m);
+  expect(broker).toMatch(/^(127\.0\.0\.1|localhost):/);
   expect(await roundTrip(broker, way)).toBe(way);
   program.child.stdin?.end();
   expect(await program.ended).toMatchObject({ code: 0 });
