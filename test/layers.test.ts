@@ -139,3 +139,33 @@ test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
   expect(imports).not.toEqual([]);
   expect(forbidden).toEqual([]);
 });
+
+/** The files and folders of the node, from the lowest to the highest, as in its README. */
+const NODE_ORDER = [
+  ["protocol.ts", "memory.ts", "explanations.ts", "crash-point-watch.ts"],
+  ["output.ts", "lifecycle.ts", "mailbox.ts", "invariants.ts", "clocks.ts", "wire"],
+  ["duty.ts", "links"],
+  ["replica"],
+  ["store.ts", "gate.ts"],
+  ["context.ts"],
+  ["duties", "settings", "transfer"],
+  ["health", "repair", "membership", "offload"],
+  ["machine", "requests", "peers"],
+  ["node-status.ts", "topic-metrics.ts"],
+  ["parts.ts", "ports.ts"],
+  ["node.ts"],
+  ["create-node.ts"],
+];
+
+test("each part of the node imports only from the parts below it", () => {
+  const node = path.join("src", "core", "node");
+  const partOf = (file: string) =>
+    (path.relative(node, file).split(path.sep)[0] ?? "").replace("replica.ts", "replica");
+  const heightOf = (file: string) => NODE_ORDER.findIndex((parts) => parts.includes(partOf(file)));
+  const imports = importsIn(node);
+  expect(imports.filter(({ file }) => heightOf(file) < 0)).toEqual([]);
+  const upwards = imports.filter(
+    ({ file, target }) => partOf(target) !== partOf(file) && heightOf(target) >= heightOf(file),
+  );
+  expect(upwards).toEqual([]);
+});

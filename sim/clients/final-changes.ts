@@ -3,7 +3,7 @@
 // log. While faults last any of these may be refused; now each has to succeed.
 
 import type { NodeId } from "../../src/core/base/ids.ts";
-import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/membership/old-logs.ts";
 import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import type { SimComputer } from "../cluster/computer.ts";
 import { voterNames } from "../cluster/quorums.ts";

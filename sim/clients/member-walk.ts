@@ -4,8 +4,8 @@
 import type { Fault } from "../../src/core/base/faults.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import { type Membership, nameOf } from "../../src/core/entries/cluster-members.ts";
-import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
 import { UNKNOWN_NAME } from "../../src/core/node/membership/change-plan.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/membership/old-logs.ts";
 import type { MembershipChange } from "../../src/core/ports/client-requests.ts";
 import { describeMembership } from "../checks/raft/memberships.ts";
 import type { SimComputer } from "../cluster/computer.ts";

@@ -12,8 +12,8 @@ import type { SettingChanges } from "../../src/core/entries/cluster-settings.ts"
 import type { Founding } from "../../src/core/entries/founding.ts";
 import { NEW_TOPIC_SETTINGS } from "../../src/core/entries/topics.ts";
 import type { GossipStatus } from "../../src/core/gossip/protocol.ts";
-import { OLD_LOG_REMEDY } from "../../src/core/node/before-archive/old-logs.ts";
 import { createNode } from "../../src/core/node/create-node.ts";
+import { OLD_LOG_REMEDY } from "../../src/core/node/membership/old-logs.ts";
 import type { NodeHost, NodePorts, Recorder } from "../../src/core/node/ports.ts";
 import type {
   BackupFinding,

@@ -3,8 +3,8 @@
 import { concat, type FrozenBytes, freeze } from "../../src/core/base/encoding/bytes.ts";
 import type { LogIndex } from "../../src/core/base/ids.ts";
 import { peerIdentity } from "../../src/core/entries/cluster-members.ts";
-import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
-import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import { RouteBytes } from "../../src/core/node/wire/head.ts";
+import { decodeMessage, encodeHello } from "../../src/core/node/wire/wire.ts";
 import type { Network } from "../../src/core/ports/network.ts";
 import type { FrameForms } from "../world/sim-network.ts";
 

@@ -20,7 +20,7 @@ import {
   nameOf,
 } from "../../src/core/entries/cluster-members.ts";
 import type { EntryHead } from "../../src/core/entries/entry.ts";
-import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { decodeMessage } from "../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History, RecordId } from "../clients/history.ts";
@@ -114,7 +114,7 @@ const CONTROL_MARKS: ReadonlyMap<EntryHead["kind"], Mark> = new Map([
 /** A follower with so many entries to write has been away. */
 const CATCH_UP_ENTRIES = 8;
 
-/** The second byte of a receiver's answer (src/core/node/peers/wire/snapshot-wire.ts). */
+/** The second byte of a receiver's answer (src/core/node/wire/snapshot-wire.ts). */
 const SNAPSHOT_REPLY = 10;
 
 const STORE_SUFFIX = ".store";

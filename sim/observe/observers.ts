@@ -3,9 +3,9 @@
 import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
 import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
-import { RouteBytes } from "../../src/core/node/peers/wire/head.ts";
-import { isRaftType } from "../../src/core/node/peers/wire/raft-wire.ts";
-import { decodeMessage } from "../../src/core/node/peers/wire/wire.ts";
+import { RouteBytes } from "../../src/core/node/wire/head.ts";
+import { isRaftType } from "../../src/core/node/wire/raft-wire.ts";
+import { decodeMessage } from "../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";

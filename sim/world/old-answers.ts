@@ -8,7 +8,7 @@ import type { NodeId } from "../../src/core/base/ids.ts";
 import type { Prng } from "../../src/core/base/prng.ts";
 
 /**
- * The second byte of a message between peers (src/core/node/peers/wire/wire.ts). The type of a reply is one higher
+ * The second byte of a message between peers (src/core/node/wire/wire.ts). The type of a reply is one higher
  * than that of its request.
  */
 const VOTE_REQUEST = 2;

@@ -10,7 +10,7 @@ import type { NodeId } from "../core/base/ids.ts";
 import { explainProblem, PROBLEMS } from "../core/base/problems.ts";
 import { MANIFEST_FILE } from "../core/log/format/file-names.ts";
 import { decodeManifest, MANIFEST_VERSION } from "../core/log/format/manifest.ts";
-import { describeRefusal } from "../core/node/node-status.ts";
+import { describeRefusal } from "../core/node/explanations.ts";
 import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { printNote, printResult } from "../terminal/terminal.ts";
 import { howToOwn, whyUnreadable, whyUnusable } from "../terminal/text-file.ts";

@@ -1,7 +1,7 @@
 // Says what to do after a node has stopped by itself. The node does not know its directory's path.
 
 import { isSingleNode, recoverCommand } from "../backup/offline/single-node.ts";
-import { withoutStartAgain } from "../core/node/node-status.ts";
+import { withoutStartAgain } from "../core/node/explanations.ts";
 import type { Stopped } from "../core/node/protocol.ts";
 import type { AgentConfig } from "./config/config.ts";
 

@@ -8,7 +8,7 @@ import { restore } from "../../src/cli/storage/restore.ts";
 import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
-import { withAborts } from "../../src/core/node/requests/partition-scan.ts";
+import { withAborts } from "../../src/core/node/replica/partition-scan.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";

@@ -10,8 +10,8 @@ import { concat } from "../../src/core/base/encoding/bytes.ts";
 import type { Instant, LogIndex, PartitionId, WallMs } from "../../src/core/base/ids.ts";
 import type { Entry } from "../../src/core/entries/entry.ts";
 import { draftOf } from "../../src/core/entries/record-batch.ts";
-import { encodeCompacted } from "../../src/core/node/peers/wire/compaction-wire.ts";
-import { type Route, RouteBytes } from "../../src/core/node/peers/wire/head.ts";
+import { encodeCompacted } from "../../src/core/node/wire/compaction-wire.ts";
+import { type Route, RouteBytes } from "../../src/core/node/wire/head.ts";
 import { N1 } from "./cluster.ts";
 import { mustFail } from "./finished-run.ts";
 

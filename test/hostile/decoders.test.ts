@@ -20,12 +20,12 @@ import {
 } from "../../src/core/gossip/codec/packet-codec.ts";
 import { STREAM_BYTES_MAX, StreamReader } from "../../src/core/gossip/codec/stream-codec.ts";
 import { sealFrame } from "../../src/core/log/format/frame.ts";
-import { encodeDigest } from "../../src/core/node/peers/wire/digest-wire.ts";
-import { encodeFrame } from "../../src/core/node/peers/wire/frame-wire.ts";
-import { headCrc, RouteBytes } from "../../src/core/node/peers/wire/head.ts";
-import { encodeRaft } from "../../src/core/node/peers/wire/raft-wire.ts";
-import { encodeSnapshot } from "../../src/core/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage, encodeHello } from "../../src/core/node/peers/wire/wire.ts";
+import { encodeDigest } from "../../src/core/node/wire/digest-wire.ts";
+import { encodeFrame } from "../../src/core/node/wire/frame-wire.ts";
+import { headCrc, RouteBytes } from "../../src/core/node/wire/head.ts";
+import { encodeRaft } from "../../src/core/node/wire/raft-wire.ts";
+import { encodeSnapshot } from "../../src/core/node/wire/snapshot-wire.ts";
+import { decodeMessage, encodeHello } from "../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { DECODERS, randomMessage } from "../api/proto/messages.ts";
 import { bytesOf, vectors } from "../core/gossip/vectors.ts";

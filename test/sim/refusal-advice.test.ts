@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import type { Observer } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
-import { describeRefusal } from "../../src/core/node/node-status.ts";
+import { describeRefusal } from "../../src/core/node/explanations.ts";
 import { situation, trySeeds } from "../seeds.ts";
 
 test("a node that stops for damage which its next start repairs asks for that start", () =>

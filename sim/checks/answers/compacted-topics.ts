@@ -7,9 +7,9 @@ import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/c
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import type { Entry, EntryHead } from "../../../src/core/entries/entry.ts";
 import { decodeFrame, FRAME_LIMITS } from "../../../src/core/log/format/frame.ts";
-import { isFrameType } from "../../../src/core/node/peers/wire/frame-wire.ts";
-import { isRefillType } from "../../../src/core/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import { isFrameType } from "../../../src/core/node/wire/frame-wire.ts";
+import { isRefillType } from "../../../src/core/node/wire/refill-wire.ts";
+import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";

@@ -3,8 +3,8 @@
 
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import type { Instant, NodeId, RequestId } from "../../../src/core/base/ids.ts";
-import { FORWARD } from "../../../src/core/node/peers/wire/forward-wire.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
+import { FORWARD } from "../../../src/core/node/wire/forward-wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";

@@ -13,10 +13,10 @@ import {
   storeFile,
 } from "../../../src/core/log/format/file-names.ts";
 import type { LogStatus } from "../../../src/core/log/protocol.ts";
-import { isFrameType } from "../../../src/core/node/peers/wire/frame-wire.ts";
-import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
 import type { Stopped } from "../../../src/core/node/protocol.ts";
 import { WRONG_FRAME } from "../../../src/core/node/repair/entry-repair.ts";
+import { isFrameType } from "../../../src/core/node/wire/frame-wire.ts";
+import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";

@@ -10,12 +10,9 @@ import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
 import type { AbortedRange } from "../../../src/core/entries/transactions.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../src/core/log/format/checkpoint.ts";
 import { incomingFile, indexOfIncoming } from "../../../src/core/log/format/file-names.ts";
-import { COMPACTED } from "../../../src/core/node/peers/wire/compaction-wire.ts";
-import {
-  isSnapshotType,
-  type SnapshotMessage,
-} from "../../../src/core/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import { COMPACTED } from "../../../src/core/node/wire/compaction-wire.ts";
+import { isSnapshotType, type SnapshotMessage } from "../../../src/core/node/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import { recordsIn } from "../../clients/sim-packing.ts";

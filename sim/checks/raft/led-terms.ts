@@ -3,8 +3,8 @@
 
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import type { NodeId, Term } from "../../../src/core/base/ids.ts";
-import { isSnapshotType } from "../../../src/core/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import { isSnapshotType } from "../../../src/core/node/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

@@ -4,22 +4,18 @@
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import { decodeUtf8Lossy } from "../../../src/core/base/encoding/utf8.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
-import { encodeCompacted } from "../../../src/core/node/peers/wire/compaction-wire.ts";
-import { encodeCompare } from "../../../src/core/node/peers/wire/compare-wire.ts";
-import { encodeDigest } from "../../../src/core/node/peers/wire/digest-wire.ts";
-import { encodeFrame } from "../../../src/core/node/peers/wire/frame-wire.ts";
-import { RouteBytes } from "../../../src/core/node/peers/wire/head.ts";
-import { encodeRaft } from "../../../src/core/node/peers/wire/raft-wire.ts";
-import { encodeRefill } from "../../../src/core/node/peers/wire/refill-wire.ts";
-import { encodeReport } from "../../../src/core/node/peers/wire/report-wire.ts";
-import { encodeSnapshot } from "../../../src/core/node/peers/wire/snapshot-wire.ts";
-import { encodeSpace } from "../../../src/core/node/peers/wire/space-wire.ts";
-import { encodeTransfer } from "../../../src/core/node/peers/wire/transfer-wire.ts";
-import {
-  decodeMessage,
-  encodeHello,
-  type PeerMessage,
-} from "../../../src/core/node/peers/wire/wire.ts";
+import { encodeCompacted } from "../../../src/core/node/wire/compaction-wire.ts";
+import { encodeCompare } from "../../../src/core/node/wire/compare-wire.ts";
+import { encodeDigest } from "../../../src/core/node/wire/digest-wire.ts";
+import { encodeFrame } from "../../../src/core/node/wire/frame-wire.ts";
+import { RouteBytes } from "../../../src/core/node/wire/head.ts";
+import { encodeRaft } from "../../../src/core/node/wire/raft-wire.ts";
+import { encodeRefill } from "../../../src/core/node/wire/refill-wire.ts";
+import { encodeReport } from "../../../src/core/node/wire/report-wire.ts";
+import { encodeSnapshot } from "../../../src/core/node/wire/snapshot-wire.ts";
+import { encodeSpace } from "../../../src/core/node/wire/space-wire.ts";
+import { encodeTransfer } from "../../../src/core/node/wire/transfer-wire.ts";
+import { decodeMessage, encodeHello, type PeerMessage } from "../../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 import type { Computer } from "../../observe/observer.ts";

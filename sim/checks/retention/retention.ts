@@ -20,7 +20,7 @@ const LEAP_MS_MIN = 2 * 24 * 3_600_000;
 
 /**
  * A node asks for the wall clock again once its own time is off by a second, so a clock with a
- * drift causes no larger error (src/core/node/duties/clocks.ts).
+ * drift causes no larger error (src/core/node/clocks.ts).
  */
 const DRIFT_MS_MAX = 1000;
 

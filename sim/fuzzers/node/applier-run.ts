@@ -6,7 +6,7 @@ import { type LogIndex, NEVER } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { clockDraft, type EntryHead } from "../../../src/core/entries/entry.ts";
 import type { LogOpened } from "../../../src/core/log/protocol.ts";
-import { Applier } from "../../../src/core/node/replica/applier.ts";
+import { Applier } from "../../../src/core/node/machine/applier.ts";
 import type { ReadPlace } from "../../../src/core/node/replica.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import { demand, demandSame } from "../expectations.ts";

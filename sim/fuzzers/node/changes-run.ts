@@ -27,9 +27,9 @@ import {
   nameOf,
 } from "../../../src/core/entries/cluster-members.ts";
 import type { Founding } from "../../../src/core/entries/founding.ts";
+import type { Greeting } from "../../../src/core/node/links/links.ts";
 import { Changes, GIVEN_UP } from "../../../src/core/node/membership/changes.ts";
 import { OutputDraft } from "../../../src/core/node/output.ts";
-import type { Greeting } from "../../../src/core/node/peers/links.ts";
 import type { Then } from "../../../src/core/node/replica/pending.ts";
 import type { Answer, MembershipChange } from "../../../src/core/ports/client-requests.ts";
 import type { MembershipTarget, Refusal, Verdict } from "../../../src/core/raft/protocol.ts";

@@ -18,8 +18,8 @@ import {
   retained,
   type SegmentExtent,
 } from "../../../src/core/log/retention/retention.ts";
+import { Clocks } from "../../../src/core/node/clocks.ts";
 import type { ReportNotice } from "../../../src/core/node/duties/age-guard.ts";
-import { Clocks } from "../../../src/core/node/duties/clocks.ts";
 import { LogClock } from "../../../src/core/node/duties/log-clock.ts";
 import { Retention } from "../../../src/core/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";

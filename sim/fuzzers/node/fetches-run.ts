@@ -16,8 +16,8 @@ import { type Entry, LOG_START, pointAfter } from "../../../src/core/entries/ent
 import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
 import type { LogRead, ReadFrom } from "../../../src/core/log/protocol.ts";
 import { byIndexOfDefault } from "../../../src/core/log/reads/reader.ts";
+import type { FetchSource } from "../../../src/core/node/replica/partition-scan.ts";
 import { Fetches } from "../../../src/core/node/requests/fetches.ts";
-import type { FetchSource } from "../../../src/core/node/requests/partition-scan.ts";
 import type { Answer, FetchedPart, FetchPart } from "../../../src/core/ports/client-requests.ts";
 import { answerOf } from "../../checks/disk/trial-log.ts";
 import { type LongAnswer, splitAnswer } from "../../cluster/requests.ts";

@@ -7,10 +7,10 @@ import { type Instant, type LogIndex, millis, type NodeId } from "../../../src/c
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { instanceOf, memberId, peerIdentity } from "../../../src/core/entries/cluster-members.ts";
 import type { Founding } from "../../../src/core/entries/founding.ts";
-import type { ClusterInfo, LogReach } from "../../../src/core/node/peers/cluster-info.ts";
-import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/core/node/peers/links.ts";
-import { encodeDigest } from "../../../src/core/node/peers/wire/digest-wire.ts";
+import { GREETING_TIME, Links, type ReceivedMessage } from "../../../src/core/node/links/links.ts";
 import type { MemberAddress } from "../../../src/core/node/protocol.ts";
+import type { ClusterInfo, LogReach } from "../../../src/core/node/wire/cluster-info.ts";
+import { encodeDigest } from "../../../src/core/node/wire/digest-wire.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { type End, LinksWire, type Process } from "./links-wire.ts";
 

@@ -4,7 +4,7 @@
 import { concat, type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LinkId, MemberId, NodeId } from "../../../src/core/base/ids.ts";
 import type { Founding } from "../../../src/core/entries/founding.ts";
-import type { Links } from "../../../src/core/node/peers/links.ts";
+import type { Links } from "../../../src/core/node/links/links.ts";
 import type { Dial, MemberAddress } from "../../../src/core/node/protocol.ts";
 
 export interface Process {

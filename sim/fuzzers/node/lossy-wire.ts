@@ -4,9 +4,9 @@
 import { concat, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { LinkId, MemberId, NodeId } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
-import type { Links } from "../../../src/core/node/peers/links.ts";
-import { RouteBytes } from "../../../src/core/node/peers/wire/head.ts";
-import { type DecodedMessage, decodeMessage } from "../../../src/core/node/peers/wire/wire.ts";
+import type { Links } from "../../../src/core/node/links/links.ts";
+import { RouteBytes } from "../../../src/core/node/wire/head.ts";
+import { type DecodedMessage, decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import { MEMBERS } from "../solo-log.ts";
 
 export interface Packet {

@@ -23,11 +23,8 @@ import type { CheckpointHeader } from "../../../src/core/log/format/checkpoint.t
 import type { LogBase, LogReceived } from "../../../src/core/log/protocol.ts";
 import { UNTRIMMED } from "../../../src/core/log/retention/trimmed.ts";
 import { OutputDraft } from "../../../src/core/node/output.ts";
-import {
-  type SnapshotMessage,
-  WINDOW_PARTS,
-} from "../../../src/core/node/peers/wire/snapshot-wire.ts";
 import { type SnapshotLog, Snapshots } from "../../../src/core/node/transfer/snapshots.ts";
+import { type SnapshotMessage, WINDOW_PARTS } from "../../../src/core/node/wire/snapshot-wire.ts";
 import type { RaftEvent } from "../../../src/core/raft/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SlowLog } from "../log/slow-log.ts";

@@ -17,7 +17,7 @@ import { onlyEntries } from "../../../src/core/entries/joining/joined-batch.ts";
 import { markerDraft } from "../../../src/core/entries/transaction-marker.ts";
 import type { TransactionChange } from "../../../src/core/entries/transactions.ts";
 import { Outcomes } from "../../../src/core/node/replica/outcomes.ts";
-import { type FetchSource, PartitionScan } from "../../../src/core/node/requests/partition-scan.ts";
+import { type FetchSource, PartitionScan } from "../../../src/core/node/replica/partition-scan.ts";
 import type { FoundPartition } from "../../../src/core/state/topic-state.ts";
 import { type Decision, TransactionModel } from "../../checks/state/transaction-model.ts";
 import { demand, demandSame } from "../expectations.ts";

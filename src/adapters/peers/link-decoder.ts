@@ -1,5 +1,5 @@
 // Splits a stream of bytes into frames: a big-endian u32 with the length, then that many bytes.
-// src/core/node/peers/wire/wire.ts decodes the frames.
+// src/core/node/wire/wire.ts decodes the frames.
 //
 // Each frame gets memory of its own. The socket reads most of a long frame straight into it, and
 // all other bytes into one buffer that is used again, so receiving leaves no garbage.

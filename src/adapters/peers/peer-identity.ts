@@ -1,4 +1,4 @@
-// Reads the names in a peer's verified certificate. src/core/node/peers/links.ts decides which member they
+// Reads the names in a peer's verified certificate. src/core/node/links/links.ts decides which member they
 // allow the peer to be.
 
 import type { TLSSocket } from "node:tls";

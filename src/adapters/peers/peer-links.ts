@@ -1,5 +1,5 @@
 // The Network port over TCP: dials and accepts links to peers, with TLS if there are certificates.
-// src/core/node/peers/links.ts decides which peers to dial and which identity may speak for a member.
+// src/core/node/links/links.ts decides which peers to dial and which identity may speak for a member.
 //
 // A connection begins with the byte 0x01, before TLS, by which port-mux.ts tells it from gRPC. Both
 // ends must show a certificate of the configured authority. On the accepting side a tls.Server that
@@ -270,7 +270,7 @@ export class PeerLinks implements Network {
       socket: dialing.socket,
       secureContext: this.#dialContext,
       rejectUnauthorized: false,
-      // whyUntrusted checks the authority, and src/core/node/peers/links.ts which member the certificate
+      // whyUntrusted checks the authority, and src/core/node/links/links.ts which member the certificate
       // names.
       checkServerIdentity: () => undefined,
     });

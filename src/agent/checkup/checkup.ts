@@ -17,9 +17,9 @@ import {
 } from "../../core/base/problems.ts";
 import { isClusterSetting, withStandards } from "../../core/entries/cluster-settings.ts";
 import { UNLIMITED } from "../../core/entries/topics.ts";
-import { isKeepChosen } from "../../core/node/duties/object-keep.ts";
 import type { Survey } from "../../core/node/health/setups.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
+import { isKeepChosen } from "../../core/node/settings/object-keep.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { sizeText, timeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";

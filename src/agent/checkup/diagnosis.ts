@@ -10,7 +10,7 @@ import {
   isProblem,
   type ProblemCode,
 } from "../../core/base/problems.ts";
-import { describeSpan, SET_SINCE_MS } from "../../core/node/duties/clocks.ts";
+import { describeSpan, SET_SINCE_MS } from "../../core/node/clocks.ts";
 import type { Survey } from "../../core/node/health/setups.ts";
 import type { MemberInfo } from "../../core/ports/client-requests.ts";
 import { isLoopbackAddress } from "../config/member-names.ts";

@@ -31,7 +31,7 @@ import { IndexTable } from "../../core/log/format/index-file.ts";
 import { describeDifference, type Manifest } from "../../core/log/format/manifest.ts";
 import { decodeSeal, type Seal } from "../../core/log/format/seal.ts";
 import type { StoreScan } from "../../core/log/recovery/store-scan.ts";
-import { describeRefusal } from "../../core/node/node-status.ts";
+import { describeRefusal } from "../../core/node/explanations.ts";
 import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { archivedFrames, describeRange } from "./archived-frames.ts";
 import type { LogFiles } from "./log-files.ts";

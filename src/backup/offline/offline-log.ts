@@ -25,7 +25,7 @@ import type {
   OpenRefusal,
   ReadFrom,
 } from "../../core/log/protocol.ts";
-import { describeRefusal } from "../../core/node/node-status.ts";
+import { describeRefusal } from "../../core/node/explanations.ts";
 import type { Disk } from "../../core/ports/disk.ts";
 import { keptFromIn, startOffsetIn } from "../../core/state/checkpoint.ts";
 import { packPolicyIn } from "../../core/state/pack-policy.ts";

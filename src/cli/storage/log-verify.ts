@@ -12,7 +12,7 @@ import { type Checked, checkLog, type Finding } from "../../backup/offline/log-c
 import { filesAndBytes, mebibytes, withLogFiles } from "../../backup/offline/log-files.ts";
 import { recoverCommand } from "../../backup/offline/single-node.ts";
 import { onlyBodies, openAndClose, trialOptions } from "../../backup/offline/trial-opening.ts";
-import { describeRefusal } from "../../core/node/node-status.ts";
+import { describeRefusal } from "../../core/node/explanations.ts";
 import { type ConfirmFlags, confirm } from "../../terminal/confirm.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { grouped, paint, printNote, printResult } from "../../terminal/terminal.ts";

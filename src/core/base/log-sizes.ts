@@ -39,7 +39,7 @@ export const LOG_SIZE_NAMES = [
   "stepWork",
   // catalogue.ts
   "surplusSealsMax",
-  // src/core/node/replica/applier.ts and digests.ts
+  // src/core/node/machine/applier.ts and digests.ts
   "applyBytesMax",
   "digestReadBytes",
   // src/core/node/duties/compaction.ts and latest-records.ts

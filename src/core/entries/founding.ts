@@ -1,6 +1,6 @@
 // The identity of a cluster. It is created from random bytes when the cluster is founded, and never
 // changes. Names of nodes and settings may be equal in two clusters; their identities are not. So
-// nodes compare them before they exchange anything (src/core/node/peers/cluster-info.ts). Every membership in
+// nodes compare them before they exchange anything (src/core/node/wire/cluster-info.ts). Every membership in
 // the log contains the identity, and every node stores it next to its term and vote
 // (src/core/log/format/hard-state.ts).
 //

@@ -3,8 +3,8 @@
 import type { Instant } from "../base/ids.ts";
 import type { Prng } from "../base/prng.ts";
 import type { Packing } from "../ports/packing.ts";
-import type { Clocks } from "./duties/clocks.ts";
-import type { Duties } from "./duties/duties.ts";
+import type { Clocks } from "./clocks.ts";
+import type { Duties } from "./duty.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { OutputDraft } from "./output.ts";
 import type { NodeOptions } from "./protocol.ts";

@@ -6,7 +6,7 @@
 // `step` only hands each event to the part that it is for. `takeOutput` then lets the output of one
 // part become the input of another until all are quiet, so the appends of a turn share one write
 // and one fsync. replica.ts follows an entry through Raft, the log and the state. Everything else
-// is a duty (duties/duties.ts). Production and simulation run the node with create-node.ts.
+// is a duty (duty.ts). Production and simulation run the node with create-node.ts.
 
 import { assert, unreachable } from "../base/assert.ts";
 import { hexOf } from "../base/encoding/bytes.ts";
@@ -29,24 +29,25 @@ import type { LimitUsage } from "../state/limits.ts";
 import type { Producer } from "../state/producers.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
+import { Clocks } from "./clocks.ts";
 import type { NodeContext } from "./context.ts";
 import { CrashPointWatch } from "./crash-point-watch.ts";
-import { Clocks } from "./duties/clocks.ts";
-import { Duties } from "./duties/duties.ts";
 import { limitsOf } from "./duties/limit-watch.ts";
 import { isSoleVoter } from "./duties/sole-voter.ts";
-import type { Survey } from "./health/setups.ts";
-import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
-import { Lifecycle } from "./lifecycle.ts";
-import type { EncodedState, NodeMemory } from "./memory.ts";
+import { Duties } from "./duty.ts";
 import {
   describeRefusal,
   failedDisk,
   MACHINE_LOST,
-  nodeStatus,
   stopReasonOf,
   withoutStartAgain,
-} from "./node-status.ts";
+} from "./explanations.ts";
+import type { Survey } from "./health/setups.ts";
+import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
+import { Lifecycle } from "./lifecycle.ts";
+import { UserMachine } from "./machine/user-machine.ts";
+import type { EncodedState, NodeMemory } from "./memory.ts";
+import { nodeStatus } from "./node-status.ts";
 import type { OffloadStatus } from "./offload/status.ts";
 import { OutputDraft } from "./output.ts";
 import { buildParts, type Parts } from "./parts.ts";
@@ -58,7 +59,6 @@ import type {
   Stopped,
   StopReason,
 } from "./protocol.ts";
-import { UserMachine } from "./replica/user-machine.ts";
 import { Replica, type ReplicaListener } from "./replica.ts";
 import { Store } from "./store.ts";
 import { type TopicMetrics, topicMetrics } from "./topic-metrics.ts";
@@ -257,10 +257,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
 
   afterOutput(output: RaftOutput, hasCommitted: boolean): void {
     const now = this.#now;
-    if (hasCommitted) {
-      this.#parts?.requests.committed(now);
-      if (this.#duties.isAwake) this.#duties.notify((duty) => duty.onCommit?.(now));
-    }
+    if (hasCommitted) this.#parts?.requests.committed(now);
     this.#replica.settleVerdicts(now, output);
     if (output.membership !== null) {
       this.#context.clocks.votersChanged(now);
@@ -270,7 +267,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
   }
 
   checkpointTaken(): void {
-    this.#duties.notify((duty) => duty.onCheckpoint?.(this.#now));
+    this.#duties.wake();
     this.#crashPoints?.reached("checkpoint");
   }
 

@@ -4,8 +4,7 @@ import type { DiskOperation } from "../base/disk.ts";
 import type { Notice } from "../base/notice.ts";
 import type { Answer } from "../ports/client-requests.ts";
 import type { StoreRequest } from "../ports/object-store.ts";
-import type { LinksOutput } from "./peers/links.ts";
-import type { Dial, LinkClose, LinkSend, NodeOutput, Stopped } from "./protocol.ts";
+import type { Dial, LinkClose, LinkSend, LinksOutput, NodeOutput, Stopped } from "./protocol.ts";
 
 /** Takes answers to clients. */
 export type AnswerOutput = Pick<OutputDraft, "answer">;

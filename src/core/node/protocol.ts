@@ -122,7 +122,7 @@ export interface NodeOptions
   readonly firstSettings?: SettingChanges;
   /** A sole voter also sets those of `firstSettings` that differ from its last start. */
   readonly followsSettings?: boolean;
-  /** How long this node's backups need an offloaded object after it has expired. See duties/object-keep.ts. */
+  /** How long this node's backups need an offloaded object after it has expired. See settings/object-keep.ts. */
   readonly backupNeedMs?: number;
   /** For a temporary copy of a backup, which must keep the records that have expired since. */
   readonly ignoresRetention?: boolean;
@@ -214,6 +214,14 @@ export interface LinkClose {
 }
 
 /** The output of one turn. Its lists may be performed at once and in any order. */
+/** What the links have decided in a turn. */
+export interface LinksOutput {
+  readonly dials: Dial[];
+  readonly sends: LinkSend[];
+  readonly closes: LinkClose[];
+  readonly notices: Notice[];
+}
+
 export interface NodeOutput {
   readonly operations: readonly DiskOperation[];
   /** Absent if there are none. */

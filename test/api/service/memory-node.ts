@@ -30,8 +30,8 @@ import type { TopicInfo, TopicPlace } from "../../../src/core/entries/topics.ts"
 import { sealFrame } from "../../../src/core/log/format/frame.ts";
 import type { ReadFrom } from "../../../src/core/log/protocol.ts";
 import type { NodeHost } from "../../../src/core/node/ports.ts";
+import type { FetchSource } from "../../../src/core/node/replica/partition-scan.ts";
 import { Fetches } from "../../../src/core/node/requests/fetches.ts";
-import type { FetchSource } from "../../../src/core/node/requests/partition-scan.ts";
 import type {
   Answer,
   BackupPart,

@@ -7,7 +7,7 @@ import { draftIn } from "../../../src/core/entries/control.ts";
 import { type Entry, headOf, LOG_START } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { sealFrame } from "../../../src/core/log/format/frame.ts";
-import { Applier } from "../../../src/core/node/replica/applier.ts";
+import { Applier } from "../../../src/core/node/machine/applier.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
 import { entriesAfter } from "../log/driver.ts";
 

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 
 import type { Instant, LogIndex, MemberId, Term } from "../../../src/core/base/ids.ts";
-import { OldLogs } from "../../../src/core/node/before-archive/old-logs.ts";
+import { OldLogs } from "../../../src/core/node/membership/old-logs.ts";
 import type { Replica } from "../../../src/core/node/replica.ts";
 
 const DAY = 1440;

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Instant, millis } from "../../../src/core/base/ids.ts";
 import type { SettingChanges } from "../../../src/core/entries/cluster-settings.ts";
 import type { Draft } from "../../../src/core/entries/entry.ts";
-import { ObjectKeep } from "../../../src/core/node/duties/object-keep.ts";
+import { ObjectKeep } from "../../../src/core/node/settings/object-keep.ts";
 import { Cluster, type Member } from "./cluster.ts";
 
 const DAY_MS = 86_400_000;

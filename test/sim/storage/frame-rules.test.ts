@@ -6,8 +6,8 @@ import { planOf } from "../../../sim/plan/plan.ts";
 import { FrameRules, type PlannedRule } from "../../../sim/world/frame-rules.ts";
 import { concat, type FrozenBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { Instant, LogIndex, NodeId, Term } from "../../../src/core/base/ids.ts";
-import { RouteBytes } from "../../../src/core/node/peers/wire/head.ts";
-import { encodeRaft } from "../../../src/core/node/peers/wire/raft-wire.ts";
+import { RouteBytes } from "../../../src/core/node/wire/head.ts";
+import { encodeRaft } from "../../../src/core/node/wire/raft-wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
 
 const A = "a" as NodeId;

@@ -6,8 +6,8 @@ import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER, type PartitionId } from "../../base/ids.ts";
 import { abortListDraft } from "../../entries/abort-list.ts";
 import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duty.ts";
 import type { DiskGuard } from "./disk-guard.ts";
-import type { Duty } from "./duties.ts";
 
 /** About 4 MB of memory, and 1 MB of a checkpoint. */
 const RANGES_MAX = 50_000;

@@ -10,8 +10,8 @@ import type { Instant, WallMs } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import { type Gap, idleSince } from "../../state/idle-clock.ts";
+import { type Clocks, describeSpan } from "../clocks.ts";
 import type { Replica } from "../replica.ts";
-import { type Clocks, describeSpan } from "./clocks.ts";
 
 export type ReportNotice = (level: Notice["level"], what: string, facts: Notice["facts"]) => void;
 

@@ -23,11 +23,11 @@ import type { LogOutput } from "../../log/protocol.ts";
 import { codecIndexOf } from "../../state/pack-policy.ts";
 import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
-import type { Links } from "../peers/links.ts";
-import { COMPACTED_MAX, encodeCompacted } from "../peers/wire/compaction-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Duty, Pressure } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { COMPACTED_MAX, encodeCompacted } from "../wire/compaction-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import { Compacting } from "./compaction.ts";
-import type { Duty, Pressure } from "./duties.ts";
 
 const ROUND: Micros = millis(60_000);
 /** How often within a round the duty looks whether the log has finished a step. */
@@ -211,7 +211,8 @@ export class Archiving implements Duty {
     this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
     this.#followGeneration();
     if (this.#context.replica.isPinned) this.#roundTrimIndex = null;
-    if (this.#isHeldUp) this.#context.duties.notify((duty) => duty.onPinsInTheWay?.(now));
+    if (this.#isHeldUp)
+      this.#context.duties.notify((duty) => duty.onPinsInTheWay?.(now, "disk-full"));
     if (log.merges.isRunning) return;
     // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
     if (this.#phase === "resting" && this.#isHeldUp) return;

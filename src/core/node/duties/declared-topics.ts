@@ -10,8 +10,8 @@ import { controlDraft, makesRoom } from "../../entries/control.ts";
 import type { Draft } from "../../entries/entry.ts";
 import { DEFAULT_TOPIC, hasKafkaSettings, type TopicChange } from "../../entries/topics.ts";
 import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duty.ts";
 import type { DeclaredTopic } from "../protocol.ts";
-import type { Duty } from "./duties.ts";
 
 /** A follower waits this long for its topics. Its leader may have another list, and never create them. */
 const FOLLOWER_WAIT = millis(10_000);

@@ -16,10 +16,10 @@ import type { LogMeasured, LogOutput, SpaceFigures } from "../../log/protocol.ts
 import type { PeerStatus } from "../../raft/protocol.ts";
 import { reachedByQuorum } from "../../raft/quorum.ts";
 import type { NodeContext } from "../context.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeSpace } from "../peers/wire/space-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
-import type { Duty, Pressure } from "./duties.ts";
+import type { Duty, Pressure } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { encodeSpace } from "../wire/space-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 
 /** The disk is measured once in an election timeout, and at least this often. */
 const PERIOD_MAX = millis(2000);

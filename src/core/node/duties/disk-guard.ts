@@ -6,11 +6,11 @@ import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type MemberId, millis, NO_INDEX } from "../../base/ids.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
+import type { Duties, Duty } from "../duty.ts";
 import type { OutputDraft } from "../output.ts";
-import { hasOtherVoters } from "../repair/repairable.ts";
+import { hasOtherVoters } from "../replica/repairable.ts";
 import type { Replica } from "../replica.ts";
 import type { DiskBudget } from "./disk-budget.ts";
-import type { Duties, Duty } from "./duties.ts";
 
 /** A disk may return a wrong byte once. After this many failed reads in a row the base is corrupt. */
 const FAILED_READS_MAX = 2;

@@ -12,11 +12,11 @@ import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state
 import { AGEING_TABLES, limitOf } from "../../state/limits.ts";
 import type { State } from "../../state/state.ts";
 import { IDS_FULL } from "../../state/transactions/transactions.ts";
+import type { Clocks } from "../clocks.ts";
+import type { Duty } from "../duty.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
-import type { Clocks } from "./clocks.ts";
 import type { DiskGuard } from "./disk-guard.ts";
-import type { Duty } from "./duties.ts";
 import type { Retention } from "./retention.ts";
 
 const POLL_MS_MAX = 10_000;

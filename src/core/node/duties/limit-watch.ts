@@ -10,7 +10,7 @@ import {
   usageOf,
 } from "../../state/limits.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "./duties.ts";
+import type { Duty } from "../duty.ts";
 
 const NEAR = 0.8;
 const FAR = 0.7;

@@ -11,10 +11,10 @@ import { utcText } from "../../base/encoding/utc.ts";
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
 import { clockDraft, type EntryHead, type LogPoint } from "../../entries/entry.ts";
 import { LEAP_MS } from "../../log/retention/retention.ts";
+import { CLOCK_TOLERANCE_MS, type Clocks } from "../clocks.ts";
+import type { Duty } from "../duty.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
-import { CLOCK_TOLERANCE_MS, type Clocks } from "./clocks.ts";
-import type { Duty } from "./duties.ts";
 
 export class LogClock implements Duty {
   readonly #replica: Replica;

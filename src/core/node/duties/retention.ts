@@ -18,10 +18,10 @@ import {
 import { DEFAULT_TOPIC } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
+import type { Clocks } from "../clocks.ts";
+import type { Duty, Pressure } from "../duty.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
-import type { Clocks } from "./clocks.ts";
-import type { Duty, Pressure } from "./duties.ts";
 import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
 
 /** Time until the next attempt, after a trim was refused or could not be proposed yet. */
@@ -50,7 +50,7 @@ export class Retention implements Duty {
   #wasLeader = false;
   #isDiskFilling = false;
 
-  /** `agreedLimits` gives those of `default` (health/voter-settings.ts). */
+  /** `agreedLimits` gives those of `default` (settings/voter-settings.ts). */
   constructor(
     agreedLimits: () => RetentionLimits,
     replica: Replica,

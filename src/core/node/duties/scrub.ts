@@ -7,8 +7,8 @@
 
 import { after, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
+import type { Duty } from "../duty.ts";
 import type { Replica } from "../replica.ts";
-import type { Duty } from "./duties.ts";
 
 /** Time between two slices. */
 const SLICE: Micros = 250_000 as Micros;

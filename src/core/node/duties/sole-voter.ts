@@ -4,8 +4,8 @@
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
 import { clockDraft, type EntryHead, type EntryKind } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duty.ts";
 import type { Replica } from "../replica.ts";
-import type { Duty } from "./duties.ts";
 
 const INTERVAL: Micros = millis(60_000);
 /** Without these, a deleted topic or user would return, or a member would take itself for alone. */

@@ -17,8 +17,8 @@ import {
 import type { CompactionMark, TombstoneWait } from "../../log/archive/summary.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Topic } from "../../state/topic.ts";
-import type { CompactionMessage } from "../peers/wire/compaction-wire.ts";
 import type { Replica } from "../replica.ts";
+import type { CompactionMessage } from "../wire/compaction-wire.ts";
 
 export interface WaitingLog extends Pick<Replica, "state" | "self" | "isBehind"> {
   readonly raft: Pick<Raft, "role" | "leader"> | null;

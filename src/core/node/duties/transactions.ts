@@ -17,8 +17,8 @@ import type { Draft, EntryHead } from "../../entries/entry.ts";
 import { markerDraft } from "../../entries/transaction-marker.ts";
 import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
 import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duty.ts";
 import type { DiskGuard } from "./disk-guard.ts";
-import type { Duty } from "./duties.ts";
 
 const TIMEOUTS_EVERY = millis(250);
 /** The duty pauses after this many entries in one turn, and when the log takes no more. */

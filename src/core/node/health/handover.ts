@@ -6,7 +6,7 @@ import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "
 import { type Condition, explainProblem } from "../../base/problems.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 import type { Health } from "./health.ts";
 
 /** Why a leader hands over, worst first. */

@@ -5,11 +5,11 @@
 import { after, type Instant, type LogIndex, type MemberId, NEVER } from "../../base/ids.ts";
 import { CONDITION_CODES, type Condition, explainProblem } from "../../base/problems.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeReport, type ReportedSettings } from "../peers/wire/report-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
-import { reportedSettingsOf } from "./voter-settings.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { reportedSettingsOf } from "../settings/voter-settings.ts";
+import { encodeReport, type ReportedSettings } from "../wire/report-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 
 /** A report is repeated once in electionTimeoutMax, and counts for this many such periods. */
 const REPORT_PERIODS = 3;

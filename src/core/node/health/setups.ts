@@ -9,15 +9,15 @@ import type { SettingChanges } from "../../entries/cluster-settings.ts";
 import { DEFAULT_TOPIC, largestLimitOf } from "../../entries/topics.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { FirstSettings } from "../duties/first-settings.ts";
 import type { HeldRetention, Retention } from "../duties/retention.ts";
-import { messageOf } from "../node-status.ts";
-import type { Links } from "../peers/links.ts";
-import type { Stray } from "../peers/strays.ts";
-import { encodeReport } from "../peers/wire/report-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
-import { reportedSettingsOf, type VoterSettings } from "./voter-settings.ts";
+import type { Duty } from "../duty.ts";
+import { messageOf } from "../explanations.ts";
+import type { Links } from "../links/links.ts";
+import type { Stray } from "../links/strays.ts";
+import type { FirstSettings } from "../settings/first-settings.ts";
+import { reportedSettingsOf, type VoterSettings } from "../settings/voter-settings.ts";
+import { encodeReport } from "../wire/report-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 
 const KEPT = millis(30_000);
 /** COMPAT 0.2: it sends no report, and its hello shows that. */

@@ -7,7 +7,7 @@ import { after, type Instant, NEVER } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 
 const DAMAGED_ARCHIVE = "archived records are lost or corrupt on this disk";
 

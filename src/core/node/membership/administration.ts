@@ -7,17 +7,17 @@ import { nameOf } from "../../entries/cluster-members.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { TransferVerdict } from "../../raft/protocol.ts";
-import { OldLogs } from "../before-archive/old-logs.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskBudget } from "../duties/disk-budget.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 import type { AnswerOutput } from "../output.ts";
-import type { Links } from "../peers/links.ts";
-import type { MemberRelation } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
+import type { MemberRelation } from "../wire/wire.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 import { Changes } from "./changes.ts";
 import { addressesOf } from "./members.ts";
+import { OldLogs } from "./old-logs.ts";
 
 type AbortedBecause = Extract<TransferVerdict, { kind: "aborted" }>["why"];
 

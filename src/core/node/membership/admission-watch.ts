@@ -2,12 +2,12 @@
 // reason, but an operator first looks at the node that does not become ready.
 
 import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Links } from "../peers/links.ts";
-import { HELLO_NAMES_MAX } from "../peers/wire/wire.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
+import { HELLO_NAMES_MAX } from "../wire/wire.ts";
 
 /** Discovery and automatic replacement usually admit a node within this time. */
 const GRACE_PERIOD: Micros = millis(10_000);

@@ -8,7 +8,7 @@
 //      members of a cluster that lists it, and founds nothing if one says hello.
 //   3. It writes the names and instances of all founders and the identity of the new cluster as
 //      entry 1 of term 1. Entry 2 has the feature level that all of them accept, so that level does
-//      not wait for a founder that fails afterwards. Entry 3 may have settings (duties/first-settings.ts).
+//      not wait for a founder that fails afterwards. Entry 3 may have settings (settings/first-settings.ts).
 //      It answers no peer before these entries are durable.
 //
 // A cluster can still be founded twice: when a node has lost its disk and starts before all others.
@@ -38,13 +38,13 @@ import type { Founding } from "../../entries/founding.ts";
 import type { RaftMessage } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import { hasOnlyDeclaredTopics } from "../duties/declared-topics.ts";
-import type { Duty } from "../duties/duties.ts";
-import { bootstrapSettings } from "../duties/first-settings.ts";
+import type { Duty } from "../duty.ts";
+import type { Claimant, Greeting, Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import { type ClusterInfo, describeClusterInfo } from "../peers/cluster-info.ts";
-import type { Claimant, Greeting, Links } from "../peers/links.ts";
 import type { BackupFinding, MemberAddress, NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
+import { bootstrapSettings } from "../settings/first-settings.ts";
+import { type ClusterInfo, describeClusterInfo } from "../wire/cluster-info.ts";
 import { commonLevel } from "./feature-level.ts";
 
 /** How long another cluster's claim to this node counts after it was last made. */

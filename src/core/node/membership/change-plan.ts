@@ -16,7 +16,7 @@ import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget } from "../../raft/protocol.ts";
 import { majorityOf } from "../../raft/quorum.ts";
-import type { Greeting } from "../peers/links.ts";
+import type { Greeting } from "../links/links.ts";
 
 export const UNKNOWN_NAME = "no member is named";
 

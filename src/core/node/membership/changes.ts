@@ -20,8 +20,8 @@ import { isJoint, type Membership, NO_MEMBERS, nameOf } from "../../entries/clus
 import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget, Verdict } from "../../raft/protocol.ts";
+import type { Greeting } from "../links/links.ts";
 import type { AnswerOutput } from "../output.ts";
-import type { Greeting } from "../peers/links.ts";
 import type { MemberAddress } from "../protocol.ts";
 import type { Then } from "../replica/pending.ts";
 import { type Change, type ChangeStep, isOtherInstance, planChange } from "./change-plan.ts";

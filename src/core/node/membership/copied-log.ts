@@ -4,7 +4,7 @@
 import { after, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 
 const WHY =
   "the data directory is a copy and may lack acknowledged records: this node counts again once it " +

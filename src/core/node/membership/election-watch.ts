@@ -4,8 +4,8 @@
 import { after, type Instant, type MemberId, type Micros, NEVER } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 
 /** A voter that can lead is elected within this many times electionTimeoutMax. */
 const GRACE_TIMEOUTS = 3;

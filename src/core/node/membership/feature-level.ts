@@ -11,8 +11,8 @@ import { type Membership, nameOf } from "../../entries/cluster-members.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 
 export class FeatureLevel implements Duty {
   readonly #context: NodeContext;

@@ -1,10 +1,10 @@
 // Reports when a majority of the voters answers with empty or other data directories. No leader can
 // be elected then, and only an operator can help.
 
-import type { Duty } from "../duties/duties.ts";
-import { describeLostMajority } from "../node-status.ts";
+import type { Duty } from "../duty.ts";
+import { describeLostMajority } from "../explanations.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Links } from "../peers/links.ts";
 import type { Replica } from "../replica.ts";
 import { lostVoters } from "./members.ts";
 

@@ -4,9 +4,9 @@ import type { MemberId, NodeId } from "../../base/ids.ts";
 import { instanceOf, type Member, type Membership, nameOf } from "../../entries/cluster-members.ts";
 import type { MemberInfo } from "../../ports/client-requests.ts";
 import type { PeerStatus, RaftStatus } from "../../raft/protocol.ts";
-import type { ClusterInfo } from "../peers/cluster-info.ts";
-import type { Greeting } from "../peers/links.ts";
+import type { Greeting } from "../links/links.ts";
 import type { MemberAddress } from "../protocol.ts";
+import type { ClusterInfo } from "../wire/cluster-info.ts";
 import { isOtherInstance } from "./change-plan.ts";
 
 export function addressesOf({ members }: Membership): MemberAddress[] {

@@ -33,7 +33,7 @@ import type { StoreOperation, StoreResult } from "../../ports/object-store.ts";
 import type { Verdict } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import { Outcomes } from "../replica/outcomes.ts";
-import { PartitionScan, type ScanResult } from "../requests/partition-scan.ts";
+import { PartitionScan, type ScanResult } from "../replica/partition-scan.ts";
 import { BadObject, Problem, pause, resultOf, type Task } from "./task.ts";
 
 /** Appends get their turn after each read of this size. */

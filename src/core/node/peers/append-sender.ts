@@ -6,10 +6,10 @@ import type { Instant, LogIndex, WallMs } from "../../base/ids.ts";
 import type { Entry } from "../../entries/entry.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { RaftMessage, Send } from "../../raft/protocol.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
-import type { Links } from "./links.ts";
-import { encodeRaft } from "./wire/raft-wire.ts";
+import { encodeRaft } from "../wire/raft-wire.ts";
 
 type EntriesSend = Extract<Send, { kind: "entries" }>;
 

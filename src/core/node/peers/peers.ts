@@ -9,16 +9,16 @@ import type { LogOutput } from "../../log/protocol.ts";
 import type { RaftEvent, RaftMessage, Send } from "../../raft/protocol.ts";
 import { NOT_A_MEMBER } from "../../raft/raft-status.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
+import { describeDivergence } from "../explanations.ts";
+import type { Links } from "../links/links.ts";
 import type { Bootstrap } from "../membership/bootstrap.ts";
-import { describeDivergence } from "../node-status.ts";
 import type { Replica } from "../replica.ts";
-import { hasCompactedEntry } from "../requests/compacted-entries.ts";
 import type { Snapshots } from "../transfer/snapshots.ts";
+import { hasCompactedEntry } from "../wire/compacted-entries.ts";
+import type { SnapshotMessage } from "../wire/snapshot-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import type { AppendSender } from "./append-sender.ts";
-import type { Links } from "./links.ts";
-import type { SnapshotMessage } from "./wire/snapshot-wire.ts";
-import type { PeerPayload } from "./wire/wire.ts";
 
 export class Peers implements Duty {
   readonly #context: NodeContext;

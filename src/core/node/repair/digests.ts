@@ -20,8 +20,8 @@ import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead, SegmentDigest } from "../../entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../log/format/digest.ts";
 import type { LogRead } from "../../log/protocol.ts";
-import type { DigestMessage } from "../peers/wire/digest-wire.ts";
 import type { Replica } from "../replica.ts";
+import type { DigestMessage } from "../wire/digest-wire.ts";
 import type { Disputes } from "./disputes.ts";
 
 const READ_BYTES = 256 * 1024;

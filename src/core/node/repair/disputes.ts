@@ -12,8 +12,8 @@ import { after, type Instant, type MemberId, millis, NEVER } from "../../base/id
 import type { SegmentDigest } from "../../entries/entry.ts";
 import { jointOutcome } from "../../raft/quorum.ts";
 import type { OutputDraft } from "../output.ts";
-import type { DigestMessage } from "../peers/wire/digest-wire.ts";
 import type { Replica } from "../replica.ts";
+import type { DigestMessage } from "../wire/digest-wire.ts";
 
 /** What is needed of this node's replica. */
 export type DisputeSource = Pick<Replica, "self" | "log" | "state">;

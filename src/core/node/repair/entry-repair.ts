@@ -21,14 +21,14 @@ import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corr
 import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
-import type { Duty } from "../duties/duties.ts";
-import { CORRUPT_ENTRIES } from "../node-status.ts";
+import type { Duty } from "../duty.ts";
+import { CORRUPT_ENTRIES } from "../explanations.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeFrame, type FrameMessage } from "../peers/wire/frame-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
 import { PeerRotation } from "../transfer/peer-rotation.ts";
+import { encodeFrame, type FrameMessage } from "../wire/frame-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 
 export const WRONG_FRAME = "another frame than that of entry";
 

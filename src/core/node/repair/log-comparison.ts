@@ -5,12 +5,12 @@ import { earlier, type Instant, type MemberId } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import { describeDispute } from "../node-status.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeDigest } from "../peers/wire/digest-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Duty } from "../duty.ts";
+import { describeDispute } from "../explanations.ts";
+import type { Links } from "../links/links.ts";
 import type { Replica } from "../replica.ts";
+import { encodeDigest } from "../wire/digest-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import { type DigestCounts, Digests } from "./digests.ts";
 import { Disputes } from "./disputes.ts";
 

@@ -27,12 +27,12 @@ import {
 import { controlDraft } from "../../entries/control.ts";
 import type { Control, LogPoint } from "../../entries/entry.ts";
 import { advanced, mayDrop, NO_TOPICS } from "../../log/retention/trimmed.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
 import type { Replica } from "../replica.ts";
+import { encodeRefill, type RefillMessage } from "../wire/refill-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 
 type Here = Pick<Replica, "log" | "trims" | "self" | "raft" | "state" | "read" | "propose">;
 type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;

@@ -1,8 +1,8 @@
 // Tells the operator what the log lacked when it was opened, and when peers have sent it again.
 
 import type { LogOpened } from "../../log/protocol.ts";
-import type { Duty } from "../duties/duties.ts";
-import { describeLoss, describeMissing, LACKS_START, RECOVERING } from "../node-status.ts";
+import type { Duty } from "../duty.ts";
+import { describeLoss, describeMissing, LACKS_START, RECOVERING } from "../explanations.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 

@@ -16,13 +16,13 @@ import { type EntryHead, LOG_START, type LogPoint } from "../../entries/entry.ts
 import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeRefill, type RefillMessage } from "../peers/wire/refill-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
 import type { Replica } from "../replica.ts";
 import type { Downloads } from "../transfer/downloads.ts";
 import { PeerRotation } from "../transfer/peer-rotation.ts";
+import { encodeRefill, type RefillMessage } from "../wire/refill-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import { SERVED_MAX } from "./entry-repair.ts";
 
 type EntriesRequest = Extract<RefillMessage, { kind: "entries-request" }>;

@@ -7,9 +7,9 @@ import { DISK_TIMEOUT_FACTOR } from "../../raft/disk-health.ts";
 import { keptFromIn, startOffsetIn } from "../../state/checkpoint.ts";
 import { keptFromAfter } from "../../state/replay.ts";
 import { startsIn } from "../../state/starts.ts";
-import { incomingBytesMax } from "../peers/wire/snapshot-wire.ts";
 import type { NodeOptions } from "../protocol.ts";
-import { mayRepair } from "../repair/repairable.ts";
+import { incomingBytesMax } from "../wire/snapshot-wire.ts";
+import { mayRepair } from "./repairable.ts";
 import { reserveBytesOf, reserveEntriesBytesOf } from "./reserve.ts";
 
 /**

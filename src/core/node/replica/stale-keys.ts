@@ -17,8 +17,8 @@ import {
   type PartitionId,
 } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Duty } from "../duty.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import type { Storage } from "./storage.ts";
 

@@ -24,7 +24,7 @@ import type { Verdict } from "../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../state/recent-batches.ts";
 import type { PlacedBatch } from "../../state/state.ts";
 import type { FoundPartition, TopicRefusal } from "../../state/topic-state.ts";
-import type { Clocks } from "../duties/clocks.ts";
+import type { Clocks } from "../clocks.ts";
 import type { DeclaredTopics } from "../duties/declared-topics.ts";
 import type { DiskGuard } from "../duties/disk-guard.ts";
 import type { Expiry } from "../duties/expiry.ts";

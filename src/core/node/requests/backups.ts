@@ -34,9 +34,9 @@ import { checkpointFile } from "../../log/format/file-names.ts";
 import type { LogBase, LogOutput, LogRead, ReadFrom } from "../../log/protocol.ts";
 import { mayDrop, NO_TOPICS, type Trimmed } from "../../log/retention/trimmed.ts";
 import type { BackupBase, BackupPart, ClientRequest } from "../../ports/client-requests.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 import type { OutputDraft } from "../output.ts";
-import { describeLostRecords } from "../repair/lost-records.ts";
+import { describeLostRecords } from "../replica/lost-records.ts";
 import type { Replica } from "../replica.ts";
 
 /**
@@ -121,12 +121,8 @@ export class Backups implements Duty {
     if (room === "full") this.giveUp("disk-full");
   }
 
-  onPinsInTheWay(): void {
-    this.giveUp("disk-full");
-  }
-
-  onRepairBlocked(): void {
-    this.giveUp("archive-repair");
+  onPinsInTheWay(_now: Instant, why: "disk-full" | "archive-repair"): void {
+    this.giveUp(why);
   }
 
   onSnapshot(): void {

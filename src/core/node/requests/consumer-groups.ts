@@ -23,7 +23,7 @@ import {
 import { Groups } from "../../groups/groups.ts";
 import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
-import type { Clocks } from "../duties/clocks.ts";
+import type { Clocks } from "../clocks.ts";
 import type { Expiry } from "../duties/expiry.ts";
 import type { OutputDraft } from "../output.ts";
 import type { NodeOptions } from "../protocol.ts";

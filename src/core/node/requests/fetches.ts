@@ -27,7 +27,7 @@ import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-r
 import type { FoundPartition } from "../../state/topic-state.ts";
 import type { AnswerOutput } from "../output.ts";
 import { Outcomes } from "../replica/outcomes.ts";
-import { type FetchSource, PartitionScan, type ScanResult } from "./partition-scan.ts";
+import { type FetchSource, PartitionScan, type ScanResult } from "../replica/partition-scan.ts";
 
 export type FetchRequest = Extract<ClientRequest, { kind: "fetch-partitions" }>;
 

@@ -15,10 +15,10 @@ import {
 import { controlDraft } from "../../entries/control.ts";
 import type { Answer } from "../../ports/client-requests.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
-import { encodeForward, type ForwardMessage } from "../peers/wire/forward-wire.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { encodeForward, type ForwardMessage } from "../wire/forward-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import type { AppendRequest } from "./appends.ts";
 
 const TIMEOUT = millis(5000);

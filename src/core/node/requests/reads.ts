@@ -15,7 +15,7 @@ import {
 import { takeAll } from "../../base/machine.ts";
 import type { TopicPlace } from "../../entries/topics.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
 

@@ -27,9 +27,9 @@ import {
 } from "../../base/ids.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { FramesTarget, LogBase } from "../../log/protocol.ts";
-import { WINDOW_PARTS } from "../peers/wire/snapshot-wire.ts";
-import type { TransferMessage } from "../peers/wire/transfer-wire.ts";
 import type { Replica } from "../replica.ts";
+import { WINDOW_PARTS } from "../wire/snapshot-wire.ts";
+import type { TransferMessage } from "../wire/transfer-wire.ts";
 
 /** Either end gives up after this many timeouts without a message. */
 export const SILENCES_MAX = 6;

@@ -20,10 +20,10 @@ import type { Checkpoint } from "../../log/format/checkpoint.ts";
 import { packPolicyIn } from "../../state/pack-policy.ts";
 import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
-import type { PeerPayload } from "../peers/wire/wire.ts";
-import { describeLostRecords } from "../repair/lost-records.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { describeLostRecords } from "../replica/lost-records.ts";
+import type { PeerPayload } from "../wire/wire.ts";
 import { Download, type DownloadOptions, type SendTransfer } from "./download.ts";
 import { PeerRotation } from "./peer-rotation.ts";
 
@@ -123,7 +123,7 @@ export class Downloads implements Duty {
   advance(now: Instant): void {
     // A backup may begin during the download, so this is checked until its end.
     if (this.#running !== null && this.#isRepairing && this.#context.replica.isPinned)
-      this.#context.duties.notify((duty) => duty.onRepairBlocked?.());
+      this.#context.duties.notify((duty) => duty.onPinsInTheWay?.(now, "archive-repair"));
     if (this.#running?.download.outcome != null) {
       const { download, ended } = this.#running;
       this.#running = null;

@@ -2,10 +2,10 @@
 
 import { State } from "../../state/state.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
-import type { Links } from "../peers/links.ts";
-import { PART_BYTES_MAX } from "../peers/wire/snapshot-wire.ts";
-import { encodeTransfer } from "../peers/wire/transfer-wire.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import { PART_BYTES_MAX } from "../wire/snapshot-wire.ts";
+import { encodeTransfer } from "../wire/transfer-wire.ts";
 import type { SendTransfer } from "./download.ts";
 import { Downloads } from "./downloads.ts";
 import { PinBudget } from "./pin-budget.ts";

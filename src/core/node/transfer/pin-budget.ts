@@ -8,7 +8,7 @@ import { makesRoom } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
-import type { Duty } from "../duties/duties.ts";
+import type { Duty } from "../duty.ts";
 
 /** A pause lasts for one round of merging, and comes after this many. */
 const ROUNDS_MAX = 15;
@@ -88,7 +88,8 @@ export class PinBudget implements Duty {
     if (makesRoom(head) && this.#context.replica.log.room === "full") this.#isDisturbed = true;
   }
 
-  onPinsInTheWay(now: Instant): void {
+  onPinsInTheWay(now: Instant, why: string): void {
+    if (why !== "disk-full") return;
     if (now - this.#resumeAt < this.#round && this.#resumeAt > 0) return;
     this.#pause(now, Math.ceil(this.#round / SHORT_PAUSE_DIVISOR) as Micros);
   }

@@ -34,15 +34,15 @@ import type { Snapshot } from "../../entries/entry.ts";
 import type { CheckpointHeader } from "../../log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../log/protocol.ts";
 import type { RaftEvent, Send } from "../../raft/protocol.ts";
+import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
-import type { Links } from "../peers/links.ts";
+import type { Replica } from "../replica.ts";
 import {
   encodeSnapshot,
   type SnapshotMessage,
   type SnapshotName,
   WINDOW_PARTS,
-} from "../peers/wire/snapshot-wire.ts";
-import type { Replica } from "../replica.ts";
+} from "../wire/snapshot-wire.ts";
 import type { Downloads } from "./downloads.ts";
 import type { Lease, PinBudget } from "./pin-budget.ts";
 import { Window } from "./window.ts";

@@ -1,7 +1,7 @@
 // How many parts of a checkpoint or of an upload may be unacknowledged. As in TCP, the window grows
 // quickly until the first loss. Each loss halves it, and it then grows slowly.
 
-import { WINDOW_PARTS } from "../peers/wire/snapshot-wire.ts";
+import { WINDOW_PARTS } from "../wire/snapshot-wire.ts";
 
 /** After a loss, this many complete windows must arrive for the window to grow by one part. */
 const WINDOWS_A_STEP = 8;

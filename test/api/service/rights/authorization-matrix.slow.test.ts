@@ -21,7 +21,7 @@ import { RunningQuery } from "../../../../src/api/gossip-host/membership-message
 import { ACCESS } from "../../../../src/api/service/access.ts";
 import type { Instant, NodeId } from "../../../../src/core/base/ids.ts";
 import type { Notice } from "../../../../src/core/base/notice.ts";
-import { isBound } from "../../../../src/core/node/peers/identity.ts";
+import { isBound } from "../../../../src/core/node/links/identity.ts";
 import { TestAuthority } from "../../../adapters/certificates.ts";
 import { Ear } from "../../../adapters/contract/network.contract.ts";
 import { methodTypes } from "../../proto/reference-proto.ts";

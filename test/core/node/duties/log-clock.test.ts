@@ -6,7 +6,7 @@ import { millis } from "../../../../src/core/base/ids.ts";
 import { membershipOf } from "../../../../src/core/entries/cluster-members.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
 import { LEAP_MS } from "../../../../src/core/log/retention/retention.ts";
-import { Clocks } from "../../../../src/core/node/duties/clocks.ts";
+import { Clocks } from "../../../../src/core/node/clocks.ts";
 import { LogClock } from "../../../../src/core/node/duties/log-clock.ts";
 
 const TRUE = 1_900_000_000_000;

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/base/ids.ts";
 import { memberId } from "../../../../src/core/entries/cluster-members.ts";
-import { DuplicateProcesses } from "../../../../src/core/node/peers/duplicate-processes.ts";
+import { DuplicateProcesses } from "../../../../src/core/node/links/duplicate-processes.ts";
 
 const member = memberId("n3" as NodeId, "0123456789abcdef0123456789abcdef");
 const run = (start: number) => ({ start, from: `10.0.0.${start}:5000` });

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { EMPTY_SETUP } from "../../../../src/core/base/member-setup.ts";
-import { VoterSettings } from "../../../../src/core/node/health/voter-settings.ts";
+import { VoterSettings } from "../../../../src/core/node/settings/voter-settings.ts";
 
 const OURS = { "record-limits-differ": "ours" };
 

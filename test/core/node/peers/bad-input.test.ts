@@ -19,11 +19,11 @@ import {
 import type { Notice } from "../../../../src/core/base/notice.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
 import { createNode } from "../../../../src/core/node/create-node.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import { encodeRaft } from "../../../../src/core/node/peers/wire/raft-wire.ts";
-import { encodeHello } from "../../../../src/core/node/peers/wire/wire.ts";
 import type { NodeHost } from "../../../../src/core/node/ports.ts";
 import type { NodeOptions } from "../../../../src/core/node/protocol.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import { encodeRaft } from "../../../../src/core/node/wire/raft-wire.ts";
+import { encodeHello } from "../../../../src/core/node/wire/wire.ts";
 import type { ClockInbox } from "../../../../src/core/ports/clock.ts";
 import type { NetworkInbox } from "../../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../../src/core/raft/protocol.ts";

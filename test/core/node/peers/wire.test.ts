@@ -12,14 +12,11 @@ import {
 } from "../../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../../src/core/entries/record-batch.ts";
 import { sealFrame } from "../../../../src/core/log/format/frame.ts";
-import {
-  type DigestMessage,
-  encodeDigest,
-} from "../../../../src/core/node/peers/wire/digest-wire.ts";
-import { encodeFrame, type FrameMessage } from "../../../../src/core/node/peers/wire/frame-wire.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import { encodeRaft } from "../../../../src/core/node/peers/wire/raft-wire.ts";
-import { decodeMessage, encodeHello } from "../../../../src/core/node/peers/wire/wire.ts";
+import { type DigestMessage, encodeDigest } from "../../../../src/core/node/wire/digest-wire.ts";
+import { encodeFrame, type FrameMessage } from "../../../../src/core/node/wire/frame-wire.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import { encodeRaft } from "../../../../src/core/node/wire/raft-wire.ts";
+import { decodeMessage, encodeHello } from "../../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../../src/core/raft/protocol.ts";
 
 const route = new RouteBytes({

@@ -18,10 +18,10 @@ import { type Entry, LOG_START, pointAfter } from "../../../../src/core/entries/
 import type { LogEvent } from "../../../../src/core/log/protocol.ts";
 import type { CorruptEntry } from "../../../../src/core/log/repair/corrupt-entries.ts";
 import { Segment } from "../../../../src/core/log/segment.ts";
-import type { FrameMessage } from "../../../../src/core/node/peers/wire/frame-wire.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import { decodeMessage } from "../../../../src/core/node/peers/wire/wire.ts";
 import { EntryRepair } from "../../../../src/core/node/repair/entry-repair.ts";
+import type { FrameMessage } from "../../../../src/core/node/wire/frame-wire.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import type { RaftEvent } from "../../../../src/core/raft/protocol.ts";
 import { entriesAfter } from "../../log/driver.ts";
 import { Asked } from "../asked.ts";

@@ -7,10 +7,10 @@ import { type Instant, type MemberId, millis, type NodeId } from "../../../../sr
 import { membershipOf } from "../../../../src/core/entries/cluster-members.ts";
 import { LOG_START, type LogPoint } from "../../../../src/core/entries/entry.ts";
 import { NO_TOPICS } from "../../../../src/core/log/retention/trimmed.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import type { RefillMessage } from "../../../../src/core/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../../../src/core/node/peers/wire/wire.ts";
 import { LostTrims } from "../../../../src/core/node/repair/lost-trims.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import type { RefillMessage } from "../../../../src/core/node/wire/refill-wire.ts";
+import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import { Asked } from "../asked.ts";
 
 const [A, B] = ["a/1", "b/2"] as MemberId[] as [MemberId, MemberId];

@@ -20,13 +20,10 @@ import {
   pointAfter,
 } from "../../../../src/core/entries/entry.ts";
 import type { LogEvent, WantedEntries } from "../../../../src/core/log/protocol.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import {
-  encodeRefill,
-  type RefillMessage,
-} from "../../../../src/core/node/peers/wire/refill-wire.ts";
-import { decodeMessage } from "../../../../src/core/node/peers/wire/wire.ts";
 import { StartRepair } from "../../../../src/core/node/repair/start-repair.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import { encodeRefill, type RefillMessage } from "../../../../src/core/node/wire/refill-wire.ts";
+import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import { entriesAfter } from "../../log/driver.ts";
 import { Asked } from "../asked.ts";
 

@@ -24,13 +24,13 @@ import { membershipOf } from "../../../../src/core/entries/cluster-members.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../../src/core/log/format/checkpoint.ts";
 import { incomingFile } from "../../../../src/core/log/format/file-names.ts";
 import { OutputDraft } from "../../../../src/core/node/output.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
+import { type ReceiverState, Snapshots } from "../../../../src/core/node/transfer/snapshots.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
 import {
   PART_BYTES_MAX,
   type SnapshotMessage,
-} from "../../../../src/core/node/peers/wire/snapshot-wire.ts";
-import { decodeMessage } from "../../../../src/core/node/peers/wire/wire.ts";
-import { type ReceiverState, Snapshots } from "../../../../src/core/node/transfer/snapshots.ts";
+} from "../../../../src/core/node/wire/snapshot-wire.ts";
+import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import type { RaftEvent } from "../../../../src/core/raft/protocol.ts";
 import { naming } from "../../../naming.ts";
 import { openedLog, reopened } from "../../log/driver.ts";

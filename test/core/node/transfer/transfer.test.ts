@@ -16,17 +16,17 @@ import { clockDraft, type Entry, headOf, LOG_START } from "../../../../src/core/
 import { EMPTY_SUMMARY } from "../../../../src/core/log/archive/summary.ts";
 import { sealFrame } from "../../../../src/core/log/format/frame.ts";
 import type { NodeContext } from "../../../../src/core/node/context.ts";
-import { RouteBytes } from "../../../../src/core/node/peers/wire/head.ts";
-import { WINDOW_PARTS } from "../../../../src/core/node/peers/wire/snapshot-wire.ts";
-import {
-  encodeTransfer,
-  type TransferMessage,
-} from "../../../../src/core/node/peers/wire/transfer-wire.ts";
-import { decodeMessage } from "../../../../src/core/node/peers/wire/wire.ts";
 import type { Replica } from "../../../../src/core/node/replica.ts";
 import { Download } from "../../../../src/core/node/transfer/download.ts";
 import { PinBudget } from "../../../../src/core/node/transfer/pin-budget.ts";
 import { Uploads } from "../../../../src/core/node/transfer/uploads.ts";
+import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
+import { WINDOW_PARTS } from "../../../../src/core/node/wire/snapshot-wire.ts";
+import {
+  encodeTransfer,
+  type TransferMessage,
+} from "../../../../src/core/node/wire/transfer-wire.ts";
+import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import { cases } from "../../../effort.ts";
 
 const PEER = "peer" as MemberId;

@@ -1,0 +1,139 @@
+// Collects the settings that the voters were started with, from their reports (health.ts). Whatever
+// acts on such a setting asks here, so that the outcome does not depend on which member leads.
+
+import type { Instant, MemberId, NodeId } from "../../base/ids.ts";
+import type { MemberSetup } from "../../base/member-setup.ts";
+import { NO_MEMBERS, nameOf } from "../../entries/cluster-members.ts";
+import type { RetentionLimits } from "../../log/retention/retention.ts";
+import type { NodeContext } from "../context.ts";
+import type { Duty } from "../duty.ts";
+import type { Links } from "../links/links.ts";
+import type { NodeOptions } from "../protocol.ts";
+import type { ReportedSettings } from "../wire/report-wire.ts";
+import type { PeerPayload } from "../wire/wire.ts";
+
+interface Report {
+  /** COMPAT 0.4: its reports have no settings. */
+  readonly settings: ReportedSettings | undefined;
+  readonly setup: MemberSetup | undefined;
+  /** Identifies the sender's process. The next one may have other settings. */
+  readonly start: number;
+}
+
+/** The name of `backupNeedMs` in a report. */
+export const BACKUP_NEED = "backup-need-ms";
+
+/** A node's values for the settings of the cluster, for the retention of `default`, and for its backups. */
+export function reportedSettingsOf(options: NodeOptions): ReportedSettings {
+  const { firstSettings, retentionMs, retentionBytes, backupNeedMs } = options;
+  const all = {
+    ...firstSettings,
+    "retention-ms": retentionMs,
+    "retention-bytes": retentionBytes,
+    [BACKUP_NEED]: backupNeedMs,
+  };
+  return Object.fromEntries(
+    Object.entries(all).flatMap(([name, value]) =>
+      typeof value === "number" ? [[name, value]] : [],
+    ),
+  );
+}
+
+export class VoterSettings implements Duty {
+  /** COMPAT 0.4: it shows its retention only as a digest, which is compared with that of this agent. */
+  ownSetup: MemberSetup | null = null;
+  readonly #context: NodeContext;
+  readonly #links: Links;
+  readonly #own: ReportedSettings;
+  readonly #reports = new Map<MemberId, Report>();
+  /** All that have been voters since this node started. Wiping or removing one must not apply a value. */
+  readonly #voterNames = new Set<NodeId>();
+  #membership = NO_MEMBERS;
+
+  constructor(context: NodeContext, links: Links) {
+    this.#context = context;
+    this.#links = links;
+    this.#own = reportedSettingsOf(context.options);
+  }
+
+  advance(): void {
+    const { membership } = this.#context.replica.state;
+    if (membership === this.#membership) return;
+    this.#membership = membership;
+    for (const id of [...membership.voters, ...membership.outgoing])
+      this.#voterNames.add(nameOf(id));
+  }
+
+  onMessage(_now: Instant, from: MemberId, { kind, message }: PeerPayload): void {
+    if (kind !== "report") return;
+    const { members } = this.#context.replica.state.membership;
+    const { settings, setup = this.#reportOf(from)?.setup } = message;
+    this.#reports.set(from, { settings, setup, start: this.#links.startOf(from) });
+    for (const peer of this.#reports.keys())
+      if (!members.some(({ id }) => id === peer)) this.#reports.delete(peer);
+  }
+
+  /** Says of each voter that does not share this node's value of the setting why that is. */
+  objections(setting: string): string[] {
+    const { self, state } = this.#context.replica;
+    this.advance();
+    return [...this.#voterNames].flatMap((name) => {
+      const id = state.membership.members.find((member) => nameOf(member.id) === name)?.id;
+      if (id === undefined) return `${name} was a voter since this node started`;
+      if (id === self) return [];
+      if (!this.#links.isUp(id)) return `${name} is down`;
+      return this.#reportOf(id)?.settings?.[setting] === this.#own[setting]
+        ? []
+        : `${name} does not report it`;
+    });
+  }
+
+  /** The highest value that any member has reported, even one that is down now; null if none has. */
+  highest(setting: string): number | null {
+    let highest = this.#own[setting] ?? null;
+    for (const { settings } of this.#reports.values()) {
+      const value = settings?.[setting];
+      if (value !== undefined) highest = Math.max(highest ?? 0, value);
+    }
+    return highest;
+  }
+
+  /**
+   * The retention of `default`: a record goes only if the limits of a majority would delete it. These
+   * limits are not in the log, so waiting for all voters would fill the disks while one is down.
+   */
+  get retention(): RetentionLimits {
+    return { bytesMax: this.#limit("retention-bytes"), ageMsMax: this.#limit("retention-ms") };
+  }
+
+  #limit(name: string): number | null {
+    if (this.#reports.size === 0 && this.#own[name] === undefined) return null;
+    const ofMajority = (ids: readonly MemberId[]): number | undefined =>
+      ids.map((id) => this.#valueAt(id, name) ?? Infinity).sort((a, b) => a - b)[ids.length >> 1];
+    const { voters, outgoing } = this.#context.replica.state.membership;
+    const limit = Math.max(ofMajority(voters) ?? Infinity, ofMajority(outgoing) ?? 0);
+    return limit === Infinity ? null : limit;
+  }
+
+  #valueAt(voter: MemberId, name: string): number | undefined {
+    if (voter === this.#context.replica.self) return this.#own[name];
+    const report = this.#reportOf(voter);
+    if (report?.settings !== undefined) return report.settings[name];
+    if (report !== undefined) return this.#hasOurLimits(report) ? this.#own[name] : undefined;
+    // COMPAT 0.2: it sends no reports. Retention must go on during an upgrade, so assume our value.
+    const hello = this.#links.helloOf(voter);
+    return hello === null || hello.knowsReports ? undefined : this.#own[name];
+  }
+
+  /** COMPAT 0.3: it has other digests, but not this one, and is assumed to have our limits. */
+  #hasOurLimits({ setup }: Report): boolean {
+    if (setup === undefined || Object.keys(setup.digests).length === 0) return false;
+    const theirs = setup.digests["record-limits-differ"];
+    return theirs === undefined || theirs === this.ownSetup?.digests["record-limits-differ"];
+  }
+
+  #reportOf(peer: MemberId): Report | undefined {
+    const report = this.#reports.get(peer);
+    return report?.start === this.#links.startOf(peer) ? report : undefined;
+  }
+}
