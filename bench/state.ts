@@ -1,6 +1,7 @@
 // `npm run bench -- state`: how the state ages (bench/ageing), and the steps that grow with topics and
 // partitions, at their limits. Nothing else runs during a step, so each must stay well below an election timeout.
 
+import { soloGate } from "../sim/fuzzers/solo-log.ts";
 import type { Call } from "../src/api/kafka/broker/handler.ts";
 import { METADATA_HANDLERS } from "../src/api/kafka/broker/metadata.ts";
 import { StatusHistory } from "../src/api/kafka/broker/status-history.ts";
@@ -86,7 +87,10 @@ async function measure(topics: number, size: number): Promise<Row[]> {
     return rowOf(what, timer.lap() / repeats);
   };
   const raft = { role: "leader", term: 1 as Term } as const;
-  const retention = new TopicRetention({ state, raft, findExcess() {}, propose() {} });
+  const retention = new TopicRetention(
+    { state, findExcess() {} },
+    soloGate({ state, raft, propose: () => true }),
+  );
   const timestamp = PRODUCER_IDLE_MS as WallMs;
   return [
     rowOf("checkpoint, everything changed", checkpointStepMs(state)),

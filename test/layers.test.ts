@@ -142,12 +142,21 @@ test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
 
 /** The files and folders of the node, from the lowest to the highest, as in its README. */
 const NODE_ORDER = [
-  ["protocol.ts", "memory.ts", "explanations.ts", "crash-point-watch.ts"],
-  ["output.ts", "lifecycle.ts", "mailbox.ts", "invariants.ts", "clocks.ts", "wire"],
+  ["protocol.ts", "memory.ts", "crash-point-watch.ts"],
+  [
+    "explanations.ts",
+    "output.ts",
+    "lifecycle.ts",
+    "mailbox.ts",
+    "invariants.ts",
+    "clocks.ts",
+    "wire",
+  ],
   ["duty.ts", "links"],
   ["replica"],
   ["store.ts", "gate.ts"],
   ["context.ts"],
+  ["task.ts"],
   ["duties", "settings", "transfer"],
   ["health", "repair", "membership", "offload"],
   ["machine", "requests", "peers"],
@@ -168,4 +177,24 @@ test("each part of the node imports only from the parts below it", () => {
     ({ file, target }) => partOf(target) !== partOf(file) && heightOf(target) >= heightOf(file),
   );
   expect(upwards).toEqual([]);
+});
+
+test("the parts of the node propose only through the gate", () => {
+  const node = path.join(root, "src", "core", "node");
+  const filesWith = (pattern: RegExp) =>
+    readdirSync(node, { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith(".ts"))
+      .filter((name) => pattern.test(readFileSync(path.join(node, name), "utf8")))
+      .sort();
+  expect(filesWith(/kind: "(membership-)?proposed"/)).toEqual(["replica.ts"]);
+  // A call of `propose` on anything but a leadership, or the planner's view of one.
+  const around =
+    /(?<!(?:[lL]eadership|enter\(\)|view|answers)\??)\.propose\w*\(|[{,] propose\w* [,}]/;
+  expect(filesWith(around)).toEqual(["gate.ts"]);
+  expect(filesWith(/new Leadership\(/)).toEqual(["gate.ts"]);
+  expect(filesWith(/\.proposeForClient\(/)).toEqual([
+    "gate.ts",
+    "offload/offloading.ts",
+    "requests/appends/answers.ts",
+  ]);
 });

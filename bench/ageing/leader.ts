@@ -1,5 +1,6 @@
 // A leader's state with its duty of expiry, in virtual time. Every entry is committed at once.
 
+import { soloGate } from "../../sim/fuzzers/solo-log.ts";
 import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type {
   Instant,
@@ -25,7 +26,7 @@ const ANYWHERE: Conditions = { expectedEndOffset: null };
 
 export class Leader {
   readonly state: State = State.empty(1);
-  readonly raft = { role: "leader" };
+  readonly raft = { role: "leader" } as const;
   logTimeSince = 0 as Instant;
   refusals = 0;
   #now = 0 as Instant;
@@ -36,7 +37,7 @@ export class Leader {
     this.#expiry = new Expiry({
       replica: this as unknown as ExpiryParts["replica"],
       clocks: { stamp: () => this.time },
-      diskGuard: { refusal: () => null },
+      gate: soloGate(this),
       retention: { needsTime: () => false },
       notice: () => undefined,
       crowded: () => undefined,
@@ -52,17 +53,14 @@ export class Leader {
     return (START_MS + Math.floor(this.#now / 1000)) as WallMs;
   }
 
-  settleEvents(): void {
-    // There is no Raft.
-  }
-
-  propose(now: Instant, draft: Draft): void {
+  propose(now: Instant, draft: Draft): boolean {
     const { state } = this;
     const index = (state.end.index + 1) as LogIndex;
     state.append(headOf(draft, index, 1 as Term, state.end));
     state.commit(index, () => undefined);
     state.release(index);
     this.logTimeSince = now;
+    return true;
   }
 
   /** `stepped` is called after each turn of the duty. */

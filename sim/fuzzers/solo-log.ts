@@ -1,6 +1,7 @@
 // A log in memory for the solo runs of retention, compaction and transactions: its state, the role of
 // its node, and the verdicts about proposals. The solo run of the state checks what the state answers.
 
+import { assert } from "../../src/core/base/assert.ts";
 import { freeze } from "../../src/core/base/encoding/bytes.ts";
 import type {
   Instant,
@@ -22,6 +23,7 @@ import {
   headOf,
 } from "../../src/core/entries/entry.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import { Gate, type GatedLog } from "../../src/core/node/gate.ts";
 import type { Verdict } from "../../src/core/raft/protocol.ts";
 import { State } from "../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../world/sim-clock.ts";
@@ -30,11 +32,33 @@ export const MEMBERS: readonly MemberId[] = ["a", "b", "c"].map((name) =>
   memberId(name as NodeId, "1"),
 );
 
+/** The gate of a log that has no Raft, and so no events to settle. Its disk has room unless it says so. */
+export function soloGate(
+  solo: Pick<GatedLog, "state" | "propose"> & {
+    readonly raft: Partial<GatedLog["raft"]>;
+    readonly log?: GatedLog["log"];
+  },
+): Gate {
+  return new Gate({
+    get raft() {
+      return solo.raft as GatedLog["raft"];
+    },
+    get state() {
+      return solo.state;
+    },
+    log: solo.log ?? { room: "plenty" },
+    settleEvents: () => undefined,
+    propose: (now, draft, then) => solo.propose(now, draft, then),
+    proposeMembership: () => assert(false, "a solo log changes no members"),
+  });
+}
+
 export class SoloLog {
   readonly state: State = State.empty(1);
   readonly self = MEMBERS[0] as MemberId;
   readonly entries: Entry[] = [];
   readonly raft: { role: "leader" | "follower"; term: Term; leader: MemberId | null };
+  readonly gate: Gate = soloGate(this);
   isBehind = false;
   /** In ms. */
   now = 0;
@@ -59,10 +83,11 @@ export class SoloLog {
     return this.#verdicts.length > 0;
   }
 
-  propose(_now: Instant, draft: Draft, then: (verdict: Verdict, now: Instant) => void): void {
+  propose(_now: Instant, draft: Draft, then: (verdict: Verdict, now: Instant) => void): boolean {
     if (draft.control !== undefined) this.proposed.push(draft.control);
     this.append(draft);
     this.#verdicts.push({ index: this.entries.length, then });
+    return true;
   }
 
   append(draft: Draft): void {

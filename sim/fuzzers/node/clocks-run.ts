@@ -27,6 +27,7 @@ import type { Replica } from "../../../src/core/node/replica.ts";
 import { State } from "../../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand } from "../expectations.ts";
+import { soloGate } from "../solo-log.ts";
 import { recordsDraft } from "../state/state-proposals.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -64,7 +65,7 @@ export class ClocksRun {
       }),
     },
   };
-  readonly #raft = { role: "leader" };
+  readonly #raft = { role: "leader", term: 1 };
   #segments: Segment[] = [];
   #verdicts: ((isCommitted: boolean) => void)[] = [];
   #clocks!: Clocks;
@@ -78,6 +79,8 @@ export class ClocksRun {
   #leadsSince = 0;
   /** Until then new records must have the right time, once all voters have answered. */
   #rightUntil = 0;
+  /** Raft refuses no proposal any more. */
+  #isEnding = false;
 
   constructor(prng: Prng) {
     this.#prng = prng;
@@ -113,7 +116,7 @@ export class ClocksRun {
     else if (what < 34) this.#append();
     else if (what < 37) for (const id of NODES) this.#report(id);
     else if (what < 50) this.#report(prng.pick(NODES));
-    else if (what < 59) this.#decide(prng.chance(4, 5));
+    else if (what < 59) this.#decide(true);
     else {
       this.#drawVoters();
       this.#clocks.votersChanged(this.#instant);
@@ -125,6 +128,7 @@ export class ClocksRun {
   /** All clocks are right from now on. Only the deadlines of the parts make them act. */
   end(): void {
     this.#errors.clear();
+    this.#isEnding = true;
     this.#raft.role = "leader";
     for (const id of NODES) this.#report(id);
     this.#turn();
@@ -144,6 +148,7 @@ export class ClocksRun {
 
   #become(role: string): void {
     this.#raft.role = role;
+    this.#raft.term++;
     this.#leadsSince = this.#now;
     this.#heard.clear();
     this.#clocks.leadershipChanged(this.#instant, role === "leader");
@@ -176,23 +181,27 @@ export class ClocksRun {
         retained: (limits: RetentionLimits, time: WallMs) => retained(this.#segments, limits, time),
       },
       propose: (_now: Instant, draft: Draft, then: (verdict: unknown, now: Instant) => void) => {
+        if (!this.#isEnding && this.#prng.chance(1, 5)) return false;
         const commit = this.#proposed(draft);
         this.#verdicts.push((isCommitted) => {
           if (isCommitted) commit();
           then({ kind: isCommitted ? "committed" : "unknown" }, this.#instant);
         });
+        return true;
       },
     } as unknown as Replica;
+    const gate = soloGate(replica);
     const options = { retentionBytes: null, retentionMs: this.#limitMs } as NodeOptions;
     const notice: ReportNotice = () => undefined;
     this.#clocks = new Clocks({ electionTimeoutMax: millis(ELECTION_MS) }, replica);
     this.#retention = new Retention(
       () => ({ bytesMax: options.retentionBytes, ageMsMax: options.retentionMs }),
       replica,
+      gate,
       this.#clocks,
       notice,
     );
-    this.#logClock = new LogClock(replica, this.#clocks, notice);
+    this.#logClock = new LogClock(replica, gate, this.#clocks, notice);
     this.#verdicts = [];
     this.#logTimeSince = this.#now;
     this.#rightUntil = this.#unsound.length > 0 || this.#errorOf(SELF) === 0 ? Infinity : 0;

@@ -86,7 +86,7 @@ export class CompactionRun {
     const sizes = { compactRecordsMin: RECORDS_MIN, blockRecords: prng.pick([1, 4, 1024]) };
     const room = this.#hasRoom ? {} : { keysBytesMax: KEYS_BYTES_MAX };
     const log = Object.assign(this.#log, { read });
-    this.#compacting = new Compacting(log, () => undefined, null, millis(TIMEOUT_MS), {
+    this.#compacting = new Compacting(log, log.gate, () => undefined, null, millis(TIMEOUT_MS), {
       ...sizes,
       ...room,
     });

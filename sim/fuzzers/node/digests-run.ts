@@ -12,6 +12,7 @@ import { Digests } from "../../../src/core/node/repair/digests.ts";
 import { Disputes } from "../../../src/core/node/repair/disputes.ts";
 import type { Replica } from "../../../src/core/node/replica.ts";
 import { demand, demandSame } from "../expectations.ts";
+import { soloGate } from "../solo-log.ts";
 
 const IDS = [..."abcde"].map((name) => memberId(name as NodeId, "1"));
 /** Segments have three entries each, and are named by their last index. */
@@ -117,11 +118,12 @@ export class DigestsRun {
       propose: (_now, { control }: Draft) => {
         demand(control?.kind === "digest" && member.room !== "full", "a digest waits for room");
         this.#claims.push(control);
+        return true;
       },
     };
     const replica = Object.assign(member, log, { log: member }) as unknown as Replica;
     member.disputes = new Disputes(replica, new OutputDraft());
-    member.digests = new Digests(replica, member.disputes);
+    member.digests = new Digests(replica, soloGate(replica), member.disputes);
   }
 
   #seal(leader: Member): void {

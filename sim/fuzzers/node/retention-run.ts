@@ -43,7 +43,7 @@ export class RetentionRun {
     this.#prng = prng;
     this.#order = prng.fork("order");
     const findExcess: RetainedLog["findExcess"] = (_, ...search) => this.#searches(...search);
-    this.#retention = new TopicRetention(Object.assign(this.#log, { findExcess }));
+    this.#retention = new TopicRetention(Object.assign(this.#log, { findExcess }), this.#log.gate);
   }
 
   step(): void {
@@ -116,7 +116,8 @@ export class RetentionRun {
 
   /** What a node does in each turn. */
   #advance(): void {
-    const { now, instant, time, raft, state, hasProposals } = this.#log;
+    const { now, instant, time, raft, state } = this.#log;
+    const hasProposals = this.#log.hasProposals && raft.role === "leader";
     const { topicsChangedIndex } = state.topics;
     const isLeading = this.#isLeading;
     if (!this.#wasLeading || topicsChangedIndex !== this.#changedIndex) this.#dueAt = now;

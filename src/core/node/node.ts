@@ -42,6 +42,7 @@ import {
   stopReasonOf,
   withoutStartAgain,
 } from "./explanations.ts";
+import { Gate } from "./gate.ts";
 import type { Survey } from "./health/setups.ts";
 import { assertNothingWaits, assertPartsAgree } from "./invariants.ts";
 import { Lifecycle } from "./lifecycle.ts";
@@ -104,6 +105,7 @@ export class Node implements Machine<NodeEvent, NodeOutput>, ReplicaListener {
       packing,
       start: prng.fork("node.start").below(65_535) + 1,
       replica: this.#replica,
+      gate: new Gate(this.#replica),
       store: new Store(this.#output),
       clocks: new Clocks(options, this.#replica),
       duties: this.#duties,

@@ -25,12 +25,9 @@ import { Setups } from "./health/setups.ts";
 import { Withholding } from "./health/withholding.ts";
 import { Links, type LinksOptions } from "./links/links.ts";
 import { Administration } from "./membership/administration.ts";
-import { AdmissionWatch } from "./membership/admission-watch.ts";
 import { Bootstrap } from "./membership/bootstrap.ts";
-import { CopiedLog } from "./membership/copied-log.ts";
-import { ElectionWatch } from "./membership/election-watch.ts";
 import { acceptedLevel, FeatureLevel } from "./membership/feature-level.ts";
-import { MajorityWatch } from "./membership/majority-watch.ts";
+import { Watches } from "./membership/watches.ts";
 import { notLeader } from "./node-status.ts";
 import { Offloading } from "./offload/offloading.ts";
 import { AppendSender } from "./peers/append-sender.ts";
@@ -41,7 +38,7 @@ import { LogComparison } from "./repair/log-comparison.ts";
 import { LostTrims } from "./repair/lost-trims.ts";
 import { RecoveryWatch } from "./repair/recovery-watch.ts";
 import { StartRepair } from "./repair/start-repair.ts";
-import { Appends } from "./requests/appends.ts";
+import { Appends } from "./requests/appends/appends.ts";
 import { Backups } from "./requests/backups.ts";
 import { ConsumerGroups } from "./requests/consumer-groups.ts";
 import { Fetches } from "./requests/fetches.ts";
@@ -78,7 +75,7 @@ export function buildParts(
   opened: LogOpened,
   backup: BackupFinding | null,
 ): Parts {
-  const { options, replica, clocks, output } = context;
+  const { options, replica, gate, clocks, output } = context;
   const { electionTimeoutMax: timeout } = options;
   const notice = output.notice.bind(output);
   const links: Links = buildLinks(context, {
@@ -90,6 +87,7 @@ export function buildParts(
   const level = new FeatureLevel(context, links);
   const standing = standingOf(context, links, bootstrap, level);
   const diskBudget = new DiskBudget(context, links);
+  const transfer = buildTransfer(context, links);
   const sentTo = (peer: MemberId): number => transfer.uploads.sentTo(peer);
   const admin = new Administration(context, links, bootstrap, diskBudget, standing, sentTo);
   const comparison = new LogComparison(context, links);
@@ -99,13 +97,12 @@ export function buildParts(
     // A corrupt entry that the other members have trimmed never comes back.
     if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
   });
-  const transfer = buildTransfer(context, links);
   const peers = new Peers(context, links, bootstrap, appendSender, transfer.snapshots);
 
   const limits = new LimitWatch(context);
   const { settingDuties, setups, retention } = buildSettings(context, links);
   const crowded = (now: Instant): void => limits.poll(now);
-  const expiry = new Expiry({ ...context, diskGuard, retention, notice, crowded });
+  const expiry = new Expiry({ ...context, retention, notice, crowded });
   const built = buildRequests(context, links, { standing, admin, diskGuard, expiry, retention });
   const { requests, forwarding, reads, backups, groups, offloading } = built;
   const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
@@ -129,22 +126,21 @@ export function buildParts(
     replica.staleKeys,
     ...transfer.duties,
     new StartRepair(replica, links, transfer.downloads, timeout, options.refillBytesMax),
-    new LostTrims(replica, links, output, timeout),
+    new LostTrims(replica, gate, links, output, timeout),
     diskBudget,
     diskGuard,
     retention,
     offloading,
-    new LogClock(replica, clocks, notice),
+    new LogClock(replica, gate, clocks, notice),
     admin,
     groups,
-    new TransactionDuty(context, diskGuard),
-    new AbortLists(context, diskGuard),
+    new TransactionDuty(context),
+    new AbortLists(context),
     expiry,
     limits,
     new SoleVoterCheckpoints(context),
     new Archiving(context, links),
-    new CopiedLog(context),
-    ...buildWatches(context, links),
+    new Watches(context, links),
     ...handover.duties,
     setups,
   ];
@@ -152,25 +148,16 @@ export function buildParts(
   return { ...named, pins: transfer.pins, setups, duties };
 }
 
-/** The duties that warn an operator why the cluster has no leader, or does not admit this node. */
-function buildWatches(context: NodeContext, links: Links): Duty[] {
-  const { options, replica, output } = context;
-  return [
-    new MajorityWatch(replica, links, output),
-    new ElectionWatch(context, links),
-    new AdmissionWatch(options, replica, links, output),
-  ];
-}
-
 /** The parts that depend on what the voters were started with. */
 function buildSettings(context: NodeContext, links: Links) {
-  const { replica, clocks, output } = context;
+  const { replica, gate, clocks, output } = context;
   const voters = new VoterSettings(context, links);
   const firstSettings = new FirstSettings(context, voters);
   const notice = output.notice.bind(output);
   const retention = new Retention(
     () => voters.retention,
     replica,
+    gate,
     clocks,
     notice,
     () => firstSettings.isChanging || context.options.ignoresRetention === true,
@@ -215,7 +202,7 @@ interface RequestHelpers {
 }
 
 function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpers) {
-  const { options, replica, clocks, output } = context;
+  const { options, replica, output } = context;
   const { standing, admin, diskGuard, expiry, retention } = helpers;
   const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
   const offloading = new Offloading(context, {
@@ -223,20 +210,10 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
     retention,
     loaded: (now, partitions) => fetches.loaded(now, partitions),
   });
-  const declared = new DeclaredTopics(
-    context,
-    () => diskGuard.refusal() !== null || standing.withoutTopics().length > 0,
-  );
-  const appends = new Appends(
-    options,
-    replica,
-    diskGuard,
-    clocks,
-    forwarding,
-    expiry,
-    offloading,
-    declared,
-  );
+  const declared = new DeclaredTopics(context, () => standing.withoutTopics().length > 0);
+  const { notLeader } = standing;
+  const admitters = { diskGuard, expiry, offloading, declared };
+  const appends = new Appends({ ...context, ...admitters, output: forwarding, notLeader });
   const { requestsWaitingMax } = options;
   const fetches: Fetches = new Fetches(
     replica,
@@ -247,7 +224,7 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   );
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupTimeout);
-  const groups = new ConsumerGroups(replica, output, standing, clocks, options, expiry);
+  const groups = new ConsumerGroups(context, standing, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
   const requests: Requests = new Requests({ replica, output, standing, ...handlers });
   return { requests, declared, ...handlers };

@@ -192,17 +192,18 @@ export class Replica implements Storage {
 
   // ---- the way of an entry ----
 
-  /** Proposes a draft that was admitted; Raft may still refuse it. */
-  propose(now: Instant, draft: Draft, then: Then<Verdict>): void {
+  /** Proposes a draft that was admitted; false if Raft refuses it. Only gate.ts calls this. */
+  propose(now: Instant, draft: Draft, then: Then<Verdict>): boolean {
     const proposalId = this.#pending.add(then);
     const raft = this.#raft;
     assert(raft !== null, "only a leader is asked to propose");
     const before = raft.lastIndex;
     this.consult(now, { kind: "proposed", proposalId, draft });
-    if (raft.lastIndex === before) return;
+    if (raft.lastIndex === before) return false;
     const { timestamp } = this.#state.end;
     this.#state.append(headOf(draft, raft.lastIndex, raft.term, this.#state.end));
     if (this.#state.end.timestamp !== timestamp) this.#logTimeSince = now;
+    return true;
   }
 
   /**

@@ -7,7 +7,7 @@ import { after, type Instant, millis, NEVER, type PartitionId } from "../../base
 import { abortListDraft } from "../../entries/abort-list.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
-import type { DiskGuard } from "./disk-guard.ts";
+import type { Leadership } from "../gate.ts";
 
 /** About 4 MB of memory, and 1 MB of a checkpoint. */
 const RANGES_MAX = 50_000;
@@ -21,14 +21,12 @@ const SWEEP_PAUSE = millis(250);
 
 export class AbortLists implements Duty {
   readonly #context: NodeContext;
-  readonly #diskGuard: DiskGuard;
   /** The partitions that the current sweep has not finished. */
   #left: PartitionId[] = [];
   #next: Instant = NEVER;
 
-  constructor(context: NodeContext, diskGuard: DiskGuard) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#diskGuard = diskGuard;
   }
 
   get deadline(): Instant {
@@ -44,37 +42,34 @@ export class AbortLists implements Duty {
     if (this.#next !== NEVER && now < this.#next) return;
     this.#next = NEVER;
     if (!this.#isDue) return;
-    const { replica } = this.#context;
-    replica.settleEvents();
-    if (!this.#isDue) return;
+    const { replica, gate } = this.#context;
+    const leadership = gate.enter();
+    if (leadership === null || !this.#isDue) return;
     if (this.#left.length === 0) this.#left = replica.state.topics.ranges.partitions;
-    const mayGoOn = this.#sweep(now) && this.#left.length > 0;
+    const mayGoOn = this.#sweep(now, leadership) && this.#left.length > 0;
     this.#next = after(now, mayGoOn ? TURN_PAUSE : SWEEP_PAUSE);
   }
 
   get #isDue(): boolean {
-    const { raft, state } = this.#context.replica;
-    if (raft?.role !== "leader" || state.featureLevel < AGEING_LEVEL) return false;
+    const { state } = this.#context.replica;
+    if (!this.#context.gate.isLeading || state.featureLevel < AGEING_LEVEL) return false;
     const { abortedRangesMax = RANGES_MAX } = this.#context.options.logSizes ?? {};
     return this.#left.length > 0 || state.topics.ranges.abortedCount > abortedRangesMax;
   }
 
   /** Does the work of one turn; false if the log takes no entries now. */
-  #sweep(now: Instant): boolean {
+  #sweep(now: Instant, leadership: Leadership): boolean {
     const { replica, options } = this.#context;
     const { listRangesMax = LIST_RANGES_MAX } = options.logSizes ?? {};
     for (let work = 0; work < TURN_RANGES; ) {
       const id = this.#left.at(-1);
       if (id === undefined) break;
-      if (this.#diskGuard.refusal() !== null) return false;
-      const { topics, end } = replica.state;
+      if (!leadership.takesMany) return false;
+      const { topics } = replica.state;
       const list = topics.ranges.nextList(id, topics.recordsAt(id), listRangesMax);
       work += PARTITION_COST + topics.ranges.producersIn(id) + (list?.ranges.length ?? 0);
       if (list === null) this.#left.pop();
-      else {
-        replica.propose(now, abortListDraft(list), () => undefined);
-        if (replica.state.end === end) return false;
-      }
+      else if (!leadership.propose(now, abortListDraft(list))) return false;
     }
     return true;
   }

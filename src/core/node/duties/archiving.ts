@@ -25,6 +25,7 @@ import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty, Pressure } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import { pause, resultOf, type Task, TaskRunner } from "../task.ts";
 import { COMPACTED_MAX, encodeCompacted } from "../wire/compaction-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import { Compacting } from "./compaction.ts";
@@ -58,7 +59,8 @@ export class Archiving implements Duty {
   readonly #links: Ways;
   readonly #compacting: Compacting;
   readonly #round: Micros;
-  #phase: "resting" | "adopting" | "reading" | "merging" = "resting";
+  readonly #runner: TaskRunner;
+  /** When the next round begins; NEVER during one. */
   #next: Instant = NEVER;
   /** The commit index at each of the last rounds, oldest first. */
   #commits: LogIndex[] = [];
@@ -76,8 +78,6 @@ export class Archiving implements Duty {
   /** The first segment, which begins at `offset`, has had trimmed records of `default` for too long. */
   #trimmed = { offset: 0, overdueAt: NEVER };
   #passAt = 0 as Instant;
-  /** When keys were last read. */
-  #readAt = 0 as Instant;
   #startedAt = 0 as Instant;
   #saveWaitsAt = 0 as Instant;
   #hasFailed = false;
@@ -89,12 +89,14 @@ export class Archiving implements Duty {
   #freedTrimIndexes: readonly number[] = [];
 
   constructor(context: NodeContext, links: Ways) {
-    const { replica, options, output, packing } = context;
+    const { replica, gate, options, output, packing } = context;
     this.#context = context;
     this.#links = links;
+    this.#runner = new TaskRunner(context);
     this.#round = options.cleanAfter ?? ROUND;
     this.#compacting = new Compacting(
       replica,
+      gate,
       output.notice.bind(output),
       packing,
       this.#round,
@@ -103,12 +105,8 @@ export class Archiving implements Duty {
   }
 
   get deadline(): Instant {
-    const isOff = this.#phase === "resting" && this.#next === NEVER;
-    return isOff ? this.#trimmed.overdueAt : this.#next;
-  }
-
-  get awaitsEntries(): boolean {
-    return this.#phase === "reading";
+    if (!this.#runner.isIdle) return this.#runner.deadline;
+    return this.#next === NEVER ? this.#trimmed.overdueAt : this.#next;
   }
 
   start(now: Instant): void {
@@ -120,26 +118,103 @@ export class Archiving implements Duty {
 
   advance(now: Instant): void {
     this.#followGeneration();
+    this.#followTrimmed(now);
+    if (this.#runner.isIdle && this.#next === NEVER && this.#isNeeded(now))
+      this.#next = after(now, this.#restTime);
+    if (now >= this.#next) {
+      this.#next = NEVER;
+      this.#runner.start(now, this.#runRound());
+    }
+    this.#runner.advance(now);
+  }
+
+  // ---- a round ----
+
+  *#runRound(): Task<void> {
+    const { replica, now } = this.#context;
+    this.#followPins();
+    // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
+    while (replica.log.merges.isRunning || this.#isHeldUp) yield* this.#poll();
+    if (replica.state.featureLevel < ARCHIVE_LEVEL) {
+      this.#maybeWarn();
+      // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
+      this.#compacting.begin(now(), NO_INDEX);
+      return this.#rest(now());
+    }
+    this.#adopt(now());
+    yield* this.#untilLogIsDone();
+    if (!this.#needsMerge(now())) return this.#rest(now());
+    yield* this.#readKeys();
+    yield* this.#untilMergeIsSafe();
+    this.#merge(now());
+    yield* this.#untilLogIsDone();
+    this.#finish(now());
+  }
+
+  /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
+  *#readKeys(): Task<void> {
+    const { replica, now } = this.#context;
+    // Reading keys can take minutes, so that waits until the trimmed records are gone.
+    while (!this.#compacting.isRead && !this.#owesSpace(1)) {
+      const begunAt = now();
+      const work = yield* resultOf<number>((at, then) => {
+        this.#compacting.read(at, replica.log.start.index, (_, work) => then(work));
+      });
+      const restTime = Math.max(replica.log.periodOf(work), now() - begunAt);
+      yield* this.#poll(Math.min(this.#round, restTime) as Micros);
+    }
+  }
+
+  /**
+   * A checkpoint must cover the transactions that were read. The disk may have no room for it, so after
+   * a round the merge goes on without compaction.
+   */
+  *#untilMergeIsSafe(): Task<void> {
+    const { replica, now } = this.#context;
+    const { log, checkpoints } = replica;
+    for (const readAt = now(); ; yield* this.#poll()) {
+      if (this.#owesSpace(1)) this.#compacting.cancel();
+      if (log.merges.isRunning || replica.isPinned) continue;
+      const { decidedBy } = this.#compacting;
+      if (decidedBy <= log.checkpointIndex) return;
+      if (checkpoints.index < decidedBy) checkpoints.take();
+      if (now() - readAt >= this.#round) this.#compacting.cancel();
+    }
+  }
+
+  *#untilLogIsDone(): Task<void> {
+    do yield* this.#poll();
+    while (this.#context.replica.log.merges.isRunning);
+  }
+
+  *#poll(time = Math.ceil(this.#round / POLLS) as Micros): Task<void> {
+    yield* pause(time);
+    this.#followPins();
+  }
+
+  #followPins(): void {
+    const { replica, duties, now } = this.#context;
+    if (replica.isPinned) this.#roundTrimIndex = null;
+    if (this.#isHeldUp) duties.notify((duty) => duty.onPinsInTheWay?.(now(), "disk-full"));
+  }
+
+  // ---- when a round is due ----
+
+  #followTrimmed(now: Instant): void {
     const { state, log } = this.#context.replica;
     const { baseOffset: offset } = log.merges.firstSegment;
+    const rounds = now - this.#startedAt < this.#round ? FOUND_DEAD_ROUNDS : DEAD_ROUNDS;
     if (state.startOffset <= offset || state.featureLevel < ARCHIVE_LEVEL)
       this.#trimmed.overdueAt = NEVER;
     else if (this.#trimmed.offset !== offset || this.#trimmed.overdueAt === NEVER)
-      this.#trimmed = { offset, overdueAt: this.#trimmedOverdueAt(now) };
-    if (this.#phase === "resting" && this.#next === NEVER && this.#isNeeded(now))
-      this.#next = after(now, this.#restTime);
-  }
-
-  #trimmedOverdueAt(now: Instant): Instant {
-    const rounds = now - this.#startedAt < this.#round ? FOUND_DEAD_ROUNDS : DEAD_ROUNDS;
-    return after(now, (rounds * this.#round) as Micros);
+      this.#trimmed = { offset, overdueAt: after(now, (rounds * this.#round) as Micros) };
   }
 
   onPressure(now: Instant, pressure: Pressure): void {
     // The last merge has left files that are now worth a copy.
     if (this.#pressure === "plenty") this.#mergedTo = null;
     this.#pressure = pressure;
-    if (this.#phase === "resting" && this.#isNeeded(now))
+    if (this.#runner.isIdle && this.#isNeeded(now))
       this.#next = earlier(this.#next, this.#isUrgent ? now : after(now, this.#restTime));
   }
 
@@ -205,40 +280,7 @@ export class Archiving implements Duty {
     this.#mergedTo = null;
   }
 
-  alarm(now: Instant): void {
-    if (now < this.#next) return;
-    const { log } = this.#context.replica;
-    this.#next = after(now, Math.ceil(this.#round / POLLS) as Micros);
-    this.#followGeneration();
-    if (this.#context.replica.isPinned) this.#roundTrimIndex = null;
-    if (this.#isHeldUp)
-      this.#context.duties.notify((duty) => duty.onPinsInTheWay?.(now, "disk-full"));
-    if (log.merges.isRunning) return;
-    // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
-    if (this.#phase === "resting" && this.#isHeldUp) return;
-    // Reading keys can take minutes, so that waits until the trimmed records are gone.
-    if (this.#owesSpace(1) && this.#phase === "reading") this.#compacting.cancel();
-    // Without an archive it reports that it has compacted nothing, so others keep their tombstones.
-    if (this.#context.replica.state.featureLevel < ARCHIVE_LEVEL) {
-      this.#maybeWarn();
-      this.#compacting.begin(now, NO_INDEX);
-      this.#rest(now);
-    } else if (this.#phase === "resting") this.#adopt(now);
-    else if (this.#phase === "merging") this.#finish(now);
-    else if (this.#phase === "adopting") this.#choose(now);
-    else if (!this.#compacting.isRead) this.#readKeys(now);
-    else if (!this.#context.replica.isPinned && !this.#awaitsCheckpoint(now)) this.#merge(now);
-  }
-
-  /** The disk may have no room for it, so after a round the merge goes on without compaction. */
-  #awaitsCheckpoint(now: Instant): boolean {
-    const { log, checkpoints } = this.#context.replica;
-    const { decidedBy } = this.#compacting;
-    if (decidedBy <= log.checkpointIndex) return false;
-    if (checkpoints.index < decidedBy) checkpoints.take();
-    if (now - this.#readAt >= this.#round) this.#compacting.cancel();
-    return true;
-  }
+  // ---- the steps of a round ----
 
   #maybeWarn(): void {
     if (this.#pausedRounds++ % WARNING_ROUNDS !== 0) return;
@@ -256,7 +298,6 @@ export class Archiving implements Duty {
   #adopt(now: Instant): void {
     const { replica } = this.#context;
     const { log, state, checkpoints } = replica;
-    this.#phase = "adopting";
     this.#roundTrimIndex = replica.isPinned ? null : this.#lastTrimIndex;
     this.#maybeSeal(now);
     // Only what a checkpoint covers is adopted, and only what it knows to be dead is removed.
@@ -326,7 +367,8 @@ export class Archiving implements Duty {
     return activeSegment.end > workBytes / 4 || activeSegment.hasDead(startOf);
   }
 
-  #choose(now: Instant): void {
+  /** Also chooses the partitions to compact. */
+  #needsMerge(now: Instant): boolean {
     const { log } = this.#context.replica;
     this.#compacting.sealed(log.start.index);
     const isCompacting = this.#compacting.begin(now, log.start.index);
@@ -339,9 +381,7 @@ export class Archiving implements Duty {
     );
     const isDue = deadMs >= this.#deadMsMax;
     const hasFiles = log.origin.index < log.start.index;
-    if (isCompacting || (hasFiles && (hasChanged || isDue || this.#hasFilesToPack(now))))
-      this.#phase = "reading";
-    else this.#rest(now);
+    return isCompacting || (hasFiles && (hasChanged || isDue || this.#hasFilesToPack(now)));
   }
 
   #hasFilesToPack(now: Instant): boolean {
@@ -354,23 +394,9 @@ export class Archiving implements Duty {
     return (DEAD_ROUNDS * this.#round) / 1000;
   }
 
-  /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
-  #readKeys(now: Instant): void {
-    this.#next = NEVER;
-    const { log } = this.#context.replica;
-    this.#compacting.read(now, log.start.index, (then, work) => {
-      this.#readAt = then;
-      this.#next = after(
-        then,
-        Math.min(this.#round, Math.max(log.periodOf(work), then - now)) as Micros,
-      );
-    });
-  }
-
   #merge(now: Instant): void {
     const { replica, clocks, options } = this.#context;
     const { latest: compaction, deletionsBefore } = this.#compacting;
-    this.#phase = "merging";
     this.#passAt = now;
     this.#mergedTo = replica.log.start.index;
     const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
@@ -396,7 +422,6 @@ export class Archiving implements Duty {
   }
 
   #rest(now: Instant): void {
-    this.#phase = "resting";
     this.#next = this.#isNeeded(now) ? after(now, this.#restTime) : NEVER;
     if (this.#roundTrimIndex !== null)
       this.#freedTrimIndexes = [this.#roundTrimIndex, ...this.#freedTrimIndexes].slice(
@@ -421,8 +446,8 @@ export class Archiving implements Duty {
       ([id, through]) => [id, Math.max(through, known.get(id) ?? 0) as LogIndex] as const,
     );
     const isWaitDue = now >= this.#saveWaitsAt;
-    const pause = Math.ceil((now - this.#startedAt) * SAVE_SHARE);
-    if (isWaitDue) this.#saveWaitsAt = after(now, pause as Micros);
+    const untilSave = Math.ceil((now - this.#startedAt) * SAVE_SHARE);
+    if (isWaitDue) this.#saveWaitsAt = after(now, untilSave as Micros);
     const marks = this.#compacting.newMarks(now, replica.log.summary.marks, isWaitDue);
     if (marks.length > 0)
       replica.stepLog(now, { kind: "compacted", marks, generation: this.#generation });

@@ -27,6 +27,7 @@ import { workOfRecords } from "../../log/pace.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Topic } from "../../state/topic.ts";
+import type { Gate } from "../gate.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
@@ -115,13 +116,14 @@ interface Job {
 }
 
 /** What compaction needs of this node's replica. */
-export interface CompactedLog extends WaitingLog, Pick<Replica, "read" | "propose"> {
+export interface CompactedLog extends WaitingLog, Pick<Replica, "read"> {
   readonly staleKeys?: Pick<Replica["staleKeys"], "has" | "caughtUp">;
   readonly logTimeSince?: Instant;
 }
 
 export class Compacting {
   readonly #replica: CompactedLog;
+  readonly #gate: Gate;
   readonly #outcomes: Outcomes;
   readonly #notice: ReportNotice;
   readonly #packing: Packing | null;
@@ -136,6 +138,7 @@ export class Compacting {
 
   constructor(
     replica: CompactedLog,
+    gate: Gate,
     notice: ReportNotice,
     packing: Packing | null,
     baseInterval: Micros,
@@ -144,6 +147,7 @@ export class Compacting {
     this.#sizes = sizes;
     this.#reads = new StepReads(sizes.compactReadBytes ?? READ_BYTES);
     this.#replica = replica;
+    this.#gate = gate;
     this.#outcomes = new Outcomes(replica);
     this.#tombstones = new TombstoneWaits(replica);
     this.#notice = notice;
@@ -379,8 +383,9 @@ export class Compacting {
 
   /** The log can begin later if the oldest records are all replaced. The leader proposes it. */
   #trim(now: Instant, job: Job, id: PartitionId): void {
-    const { raft, state } = this.#replica;
-    if (raft?.role !== "leader" || state.topics.topicsChangedIndex !== job.changedIndex) return;
+    const leadership = this.#gate.isLeading ? this.#gate.enter() : null;
+    const { state } = this.#replica;
+    if (leadership === null || state.topics.topicsChangedIndex !== job.changedIndex) return;
     const first = job.latest.firstOf(id);
     const { startOffset } = state.topics.committedRecords(id);
     if (first === null || first.offset <= startOffset) return;
@@ -391,7 +396,7 @@ export class Compacting {
     );
     const partition = { id, keptFrom: first.index };
     const trim = { kind: "trim", startOffset: first.offset, partition } as const;
-    this.#replica.propose(now, controlDraft(trim, 0 as WallMs), () => undefined);
+    leadership.propose(now, controlDraft(trim, 0 as WallMs));
   }
 
   /**

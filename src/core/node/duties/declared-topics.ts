@@ -11,6 +11,7 @@ import type { Draft } from "../../entries/entry.ts";
 import { DEFAULT_TOPIC, hasKafkaSettings, type TopicChange } from "../../entries/topics.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
+import type { Leadership } from "../gate.ts";
 import type { DeclaredTopic } from "../protocol.ts";
 
 /** A follower waits this long for its topics. Its leader may have another list, and never create them. */
@@ -53,7 +54,7 @@ export class DeclaredTopics implements Duty {
   #hasStartedAlone = false;
   #hasStartedEmpty = false;
 
-  /** `mustWait` says whether a client could not create a topic now either. */
+  /** `mustWait` says whether some member may be unable to read topics. */
   constructor(context: NodeContext, mustWait: () => boolean) {
     this.#context = context;
     this.#mustWait = mustWait;
@@ -91,12 +92,18 @@ export class DeclaredTopics implements Duty {
   advance(now: Instant): void {
     if (this.deadline <= now) this.deadline = NEVER;
     if (this.#due.size === 0) return;
-    const { replica } = this.#context;
-    replica.settleEvents();
-    const isFollowing = replica.raft?.leader != null && replica.raft.role !== "leader";
+    const { replica, gate } = this.#context;
+    const leadership = gate.enter();
+    const isFollowing = leadership === null && replica.raft?.leader != null;
     if (!isFollowing) this.#waitsUntil = NEVER;
     else if (this.#waitsUntil === NEVER) this.#waitsUntil = after(now, FOLLOWER_WAIT);
-    if (replica.raft?.role === "leader" && this.deadline === NEVER) this.#createMissing(now);
+    if (leadership !== null && this.deadline === NEVER) this.#createMissing(now, leadership);
+  }
+
+  /** Another leader may replace these entries. */
+  onLeadershipLost(): void {
+    for (const topic of this.#proposed) this.#due.add(topic);
+    this.#proposed.clear();
   }
 
   /**
@@ -106,17 +113,18 @@ export class DeclaredTopics implements Duty {
   makeWay(now: Instant, draft: Draft, topic: string): Fault | null {
     if (this.#due.size === 0) return null;
     const isUse = draft.kind === "topic" || (draft.kind === "records" && topic !== DEFAULT_TOPIC);
-    if (!isUse || this.#createMissing(now)) return null;
+    const leadership = isUse ? this.#context.gate.enter() : null;
+    if (leadership === null || this.#createMissing(now, leadership)) return null;
     // A full disk may need this deletion, and a lone voter can still create its topics afterwards.
     return this.#isStillAlone && makesRoom(draft) ? null : CREATING;
   }
 
   /** False if a topic has to wait. */
-  #createMissing(now: Instant): boolean {
-    const { replica, clocks } = this.#context;
-    const { topics, committed } = replica.state;
+  #createMissing(now: Instant, leadership: Leadership): boolean {
+    const { replica, gate, clocks } = this.#context;
+    const { topics } = replica.state;
     // Until a leader has committed an entry, another one may replace those that it has inherited.
-    const isFinal = this.#isStillAlone || committed.term === replica.raft?.term;
+    const isFinal = this.#isStillAlone || gate.hasCommitted;
     const mayCreate = this.#mayCreate;
     const missing: DeclaredTopic[] = [];
     for (const topic of this.#due) {
@@ -125,13 +133,14 @@ export class DeclaredTopics implements Duty {
     }
     if (missing.length === 0) return true;
     if (clocks.mustWait(false)) return false;
-    if (!this.#mustWait() && missing.every((topic) => this.#create(now, topic))) return true;
+    const mayPropose = leadership.takesMany && !this.#mustWait();
+    if (mayPropose && missing.every((topic) => this.#create(now, leadership, topic))) return true;
     this.#retryLater();
     return false;
   }
 
   /** False if Raft takes no entry now. */
-  #create(now: Instant, topic: DeclaredTopic): boolean {
+  #create(now: Instant, leadership: Leadership, topic: DeclaredTopic): boolean {
     const { replica, clocks, output, options } = this.#context;
     const { topics, settings, latestFeatureLevel: level } = replica.state;
     const change = withDefaults(
@@ -150,13 +159,12 @@ export class DeclaredTopics implements Duty {
       });
       return true;
     }
-    replica.propose(now, controlDraft({ kind: "topic", change }, clocks.stamp(now)), ({ kind }) => {
-      if (kind === "refused") return;
+    const draft = controlDraft({ kind: "topic", change }, clocks.stamp(now));
+    const isProposed = leadership.propose(now, draft, () => {
       this.#proposed.delete(topic);
-      if (kind === "unknown") this.#due.add(topic);
-      else output.notice("info", "declared-topic-created", { topic: topic.name });
+      output.notice("info", "declared-topic-created", { topic: topic.name });
     });
-    if (topics.latest(topic.name) === null) return false;
+    if (!isProposed) return false;
     this.#due.delete(topic);
     this.#proposed.add(topic);
     return true;

@@ -14,9 +14,9 @@ import type { State } from "../../state/state.ts";
 import { IDS_FULL } from "../../state/transactions/transactions.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Duty } from "../duty.ts";
+import type { Gate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
-import type { DiskGuard } from "./disk-guard.ts";
 import type { Retention } from "./retention.ts";
 
 const POLL_MS_MAX = 10_000;
@@ -27,9 +27,9 @@ const PAUSE = millis(10);
 const ROOM_SHARE = 1 / 1000;
 
 export interface ExpiryParts {
-  readonly replica: Pick<Replica, "state" | "raft" | "logTimeSince" | "settleEvents" | "propose">;
+  readonly replica: Pick<Replica, "state" | "logTimeSince">;
+  readonly gate: Gate;
   readonly clocks: Pick<Clocks, "stamp">;
-  readonly diskGuard: Pick<DiskGuard, "refusal">;
   readonly retention: Pick<Retention, "needsTime">;
   readonly notice: ReportNotice;
   /** A newcomer has found a table full. */
@@ -54,8 +54,7 @@ export class Expiry implements Duty {
   }
 
   advance(now: Instant): void {
-    const { replica } = this.#parts;
-    if (replica.raft?.role !== "leader") {
+    if (!this.#parts.gate.isLeading) {
       this.#next = NEVER;
       return;
     }
@@ -93,8 +92,8 @@ export class Expiry implements Duty {
 
   /** True if rows were removed, and more may be due. */
   #poll(now: Instant): boolean {
-    const { replica, retention } = this.#parts;
-    replica.settleEvents();
+    const { replica, gate, retention } = this.#parts;
+    if (gate.enter() === null) return false;
     const { state, logTimeSince } = replica;
     const time = this.#parts.clocks.stamp(now);
     const idle = new IdleRows(state, time);
@@ -150,11 +149,8 @@ export class Expiry implements Duty {
   }
 
   #propose(now: Instant, time: WallMs, control: Control): boolean {
-    const { replica, diskGuard } = this.#parts;
-    const { end } = replica.state;
-    if (replica.raft?.role === "leader" && diskGuard.refusal() === null)
-      replica.propose(now, controlDraft(control, time), () => undefined);
-    return replica.state.end !== end;
+    const leadership = this.#parts.gate.enter();
+    return leadership?.takesMany === true && leadership.propose(now, controlDraft(control, time));
   }
 }
 

@@ -13,11 +13,13 @@ import { clockDraft, type EntryHead, type LogPoint } from "../../entries/entry.t
 import { LEAP_MS } from "../../log/retention/retention.ts";
 import { CLOCK_TOLERANCE_MS, type Clocks } from "../clocks.ts";
 import type { Duty } from "../duty.ts";
+import type { Gate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { ReportNotice } from "./age-guard.ts";
 
 export class LogClock implements Duty {
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #clocks: Clocks;
   readonly #notice: ReportNotice;
   readonly #timeout: Micros;
@@ -26,8 +28,9 @@ export class LogClock implements Duty {
    */
   #disagreement: { readonly since: Instant; readonly offset: number } | null = null;
 
-  constructor(replica: Replica, clocks: Clocks, notice: ReportNotice) {
+  constructor(replica: Replica, gate: Gate, clocks: Clocks, notice: ReportNotice) {
     this.#replica = replica;
+    this.#gate = gate;
     this.#clocks = clocks;
     this.#notice = notice;
     this.#timeout = millis(Math.ceil(clocks.gracePeriodMs / 12));
@@ -43,11 +46,11 @@ export class LogClock implements Duty {
   }
 
   advance(now: Instant): void {
-    const { raft, state } = this.#replica;
+    const { state } = this.#replica;
     const time = this.#clocks.time(now);
     const offset = this.#clocks.offset(now);
     const { timestamp } = state.end;
-    const isAhead = timestamp - time > LEAP_MS && raft?.role === "leader";
+    const isAhead = timestamp - time > LEAP_MS && this.#gate.isLeading;
     if (!isAhead || offset === null || !this.#clocks.isAhead(now, timestamp)) {
       this.#disagreement = null;
       return;
@@ -57,11 +60,10 @@ export class LogClock implements Duty {
     if (now < this.deadline) return;
     this.#disagreement = { since: now, offset };
     // A log has an identity only when every member can read this entry, too.
-    const isReadable = state.committedMembership.founding !== undefined;
-    if (!isReadable || this.#replica.log.room === "full") return;
+    if (state.committedMembership.founding === undefined) return;
     assert(this.#clocks.isCompared, "only a majority of the clocks sets log time back", time);
     // If the entry is refused, the clocks must be steady for the same time again.
-    this.#replica.propose(now, clockDraft(time), () => undefined);
+    this.#gate.enter()?.propose(now, clockDraft(time));
   }
 
   onControlEntry({ kind, index, timestamp }: EntryHead, before: LogPoint): void {

@@ -20,6 +20,7 @@ import type { LogOutput } from "../../log/protocol.ts";
 import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Duty, Pressure } from "../duty.ts";
+import type { Gate, Leadership } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
 import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
@@ -37,6 +38,7 @@ export class Retention implements Duty {
   readonly #agreedLimits: () => RetentionLimits;
   #limits: RetentionLimits;
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #clocks: Clocks;
   readonly #isPaused: () => boolean;
   readonly #ages: AgeGuard;
@@ -45,8 +47,8 @@ export class Retention implements Duty {
   #next: Instant = NEVER;
   /** The end of the committed records of `default` at the last such check. */
   #checkedEnd = 0 as Offset;
-  /** A trim by the node's own limits has no verdict yet. */
-  #isTrimming = false;
+  /** A trim by the node's own limits is not committed yet. */
+  #trimming: Leadership | null = null;
   #wasLeader = false;
   #isDiskFilling = false;
 
@@ -54,6 +56,7 @@ export class Retention implements Duty {
   constructor(
     agreedLimits: () => RetentionLimits,
     replica: Replica,
+    gate: Gate,
     clocks: Clocks,
     notice: ReportNotice,
     isPaused: () => boolean = () => false,
@@ -62,13 +65,18 @@ export class Retention implements Duty {
     this.#agreedLimits = agreedLimits;
     this.#limits = agreedLimits();
     this.#replica = replica;
+    this.#gate = gate;
     this.#clocks = clocks;
     this.#ages = new AgeGuard(replica, clocks, notice);
-    this.#sweep = new TopicRetention(replica, this.#limits);
+    this.#sweep = new TopicRetention(replica, gate, this.#limits);
   }
 
   get deadline(): Instant {
     return earlier(this.#isTrimming ? NEVER : this.#next, this.#sweep.deadline);
+  }
+
+  get #isTrimming(): boolean {
+    return this.#trimming?.isCurrent === true;
   }
 
   get awaitsEntries(): boolean {
@@ -94,9 +102,9 @@ export class Retention implements Duty {
 
   /** Names only topics that have records. A follower names none, because it does not trim. */
   held(now: Instant): HeldRetention {
-    const { raft, state } = this.#replica;
+    const { state } = this.#replica;
     const held = { topics: [] as string[], leftMs: 0 };
-    if (raft?.role !== "leader" || !this.#ages.hasDoubt(now)) return held;
+    if (!this.#gate.isLeading || !this.#ages.hasDoubt(now)) return held;
     const note = (name: string, ageMsMax: number | null): void => {
       const hold = ageMsMax === null ? null : this.#ages.holdOf(now, ageMsMax);
       if (hold === null) return;
@@ -123,7 +131,6 @@ export class Retention implements Duty {
   }
 
   stop(): void {
-    this.#isTrimming = false;
     this.#sweep.stop();
   }
 
@@ -145,8 +152,8 @@ export class Retention implements Duty {
   }
 
   advance(now: Instant): void {
-    const { raft, state } = this.#replica;
-    const isLeader = raft?.role === "leader" && !this.#isPaused();
+    const { state } = this.#replica;
+    const isLeader = this.#gate.isLeading && !this.#isPaused();
     if (isLeader && this.#clocks.hasChanged) this.#ages.reportDeviations();
     this.#followLimits(now);
     // Limits may begin to apply only after a leap of the clocks.
@@ -162,7 +169,8 @@ export class Retention implements Duty {
       this.#next = isLeader ? now : NEVER;
     }
     if (this.#awaitsRecords && state.committed.endOffset !== this.#checkedEnd) this.#next = now;
-    if (now >= this.#next && !this.#isTrimming) this.#applyOwnLimits(now);
+    const leadership = now >= this.#next && !this.#isTrimming ? this.#gate.enter() : null;
+    if (leadership !== null) this.#applyOwnLimits(now, leadership);
   }
 
   /** Begins anew if the limits have changed. */
@@ -187,7 +195,7 @@ export class Retention implements Duty {
     if (hasBegun && this.#limits.ageMsMax === null) this.#ages.reportHold(longest);
   }
 
-  #applyOwnLimits(now: Instant): void {
+  #applyOwnLimits(now: Instant, leadership: Leadership): void {
     const { state, log } = this.#replica;
     const { ageMsMax } = this.#limits;
     const bytesMax = this.#sweep.limitsDefaultSize ? null : this.#limits.bytesMax;
@@ -211,10 +219,12 @@ export class Retention implements Duty {
       "ages need a majority of the clocks",
       offset,
     );
-    this.#isTrimming = true;
-    this.#replica.propose(now, draft, ({ kind }, then) => {
-      this.#isTrimming = false;
-      if (this.#wasLeader) this.#next = kind === "committed" ? then : after(then, AGAIN_AFTER);
+    const isProposed = leadership.propose(now, draft, (then) => {
+      this.#trimming = null;
+      if (this.#wasLeader) this.#next = then;
     });
+    if (isProposed) this.#trimming = leadership;
+    // This also covers a term that ends before the commit.
+    this.#next = after(now, AGAIN_AFTER);
   }
 }

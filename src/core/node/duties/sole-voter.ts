@@ -5,6 +5,7 @@ import { after, type Instant, type Micros, millis, NEVER } from "../../base/ids.
 import { clockDraft, type EntryHead, type EntryKind } from "../../entries/entry.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
+import type { Gate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 
 const INTERVAL: Micros = millis(60_000);
@@ -13,6 +14,7 @@ const VITAL: readonly EntryKind[] = ["topic", "access", "settings", "membership"
 
 export class SoleVoterCheckpoints implements Duty {
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #interval: Micros;
   /** The last vital entry. */
   #vitalIndex = 0;
@@ -22,7 +24,8 @@ export class SoleVoterCheckpoints implements Duty {
   #wasAlone = false;
   #next: Instant = NEVER;
 
-  constructor({ replica, options }: NodeContext) {
+  constructor({ replica, gate, options }: NodeContext) {
+    this.#gate = gate;
     this.#replica = replica;
     this.#interval = options.cleanAfter ?? INTERVAL;
   }
@@ -60,11 +63,11 @@ export class SoleVoterCheckpoints implements Duty {
     if (now < this.#next) return;
     this.#next = after(now, this.#interval);
     if (!this.#mayWrite) return;
-    const { checkpoints, log, state, raft } = this.#replica;
+    const { checkpoints, log, state } = this.#replica;
     if (checkpoints.index < state.committed.index) checkpoints.request();
     // The archive drops the entries that an older checkpoint would need, and each has its own index.
-    else if (log.start.index > 0 && log.checkpointCount === 1 && raft?.role === "leader")
-      this.#replica.propose(now, { ...clockDraft(state.end.timestamp), kind: "noop" }, () => {});
+    else if (log.start.index > 0 && log.checkpointCount === 1)
+      this.#gate.enter()?.propose(now, { ...clockDraft(state.end.timestamp), kind: "noop" });
   }
 
   get #lacksVitalEntry(): boolean {

@@ -21,7 +21,7 @@ import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
 
 export interface WaitingLog extends Pick<Replica, "state" | "self" | "isBehind"> {
-  readonly raft: Pick<Raft, "role" | "leader"> | null;
+  readonly raft: Pick<Raft, "leader"> | null;
 }
 
 /** As `TombstoneWait`, which has lasted `since`. */

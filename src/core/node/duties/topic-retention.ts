@@ -13,10 +13,8 @@ import {
   millis,
   NEVER,
   NO_INDEX,
-  NO_TERM,
   type Offset,
   type PartitionId,
-  type Term,
   type WallMs,
 } from "../../base/ids.ts";
 import type { ClusterSettings } from "../../entries/cluster-settings.ts";
@@ -28,9 +26,9 @@ import type {
   PartitionLimits,
   RetentionLimits,
 } from "../../log/retention/retention.ts";
-import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
+import type { Gate, Leadership } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 
 /** How often ages are checked within the shortest limit. */
@@ -67,13 +65,11 @@ export function trimFor({ topics, committed }: State, excess: PartitionExcess): 
 }
 
 /** What retention needs of this node's replica. */
-export interface RetainedLog extends Pick<Replica, "state" | "findExcess" | "propose"> {
-  readonly raft: Pick<Raft, "role" | "term"> | null;
-}
+export type RetainedLog = Pick<Replica, "state" | "findExcess">;
 
-/** The leader's term and what was committed when a search began. */
+/** The leadership and what was committed when a search began. */
 interface Searched {
-  readonly term: Term;
+  readonly leadership: Leadership;
   readonly index: LogIndex;
   readonly settings: ClusterSettings;
 }
@@ -82,6 +78,7 @@ export class TopicRetention {
   /** Whether the last sweep has met records with an age limit. */
   hasAgeingRecords = false;
   readonly #replica: RetainedLog;
+  readonly #gate: Gate;
   #nodeLimits: RetentionLimits;
   /** When the next sweep begins. */
   #next: Instant = NEVER;
@@ -92,24 +89,25 @@ export class TopicRetention {
   #changedIndex = NO_INDEX;
   /** The last entry when a segment was last sealed. */
   #sealedIndex = NO_INDEX;
-  /** The log is still searching, or proposed trims are not decided yet. */
-  #isBusy = false;
+  #isSearching = false;
+  /** The last trim of a slice is not committed yet. */
+  #trimming: Leadership | null = null;
 
   /** The node's own limits are those of `default`. */
-  constructor(replica: RetainedLog, nodeLimits: RetentionLimits = NO_LIMITS) {
+  constructor(replica: RetainedLog, gate: Gate, nodeLimits: RetentionLimits = NO_LIMITS) {
     this.#nodeLimits = nodeLimits;
     this.#replica = replica;
+    this.#gate = gate;
   }
 
   get deadline(): Instant {
-    if (this.#isBusy) return NEVER;
+    if (this.#isSearching || this.#trimming?.isCurrent === true) return NEVER;
     return this.#left.length > 0 ? this.#sliceAt : this.#next;
   }
 
   /** A new leader waits until it has committed an entry. */
   get awaitsEntries(): boolean {
-    const { raft } = this.#replica;
-    return raft?.role === "leader" && !this.#hasCommitted(raft.term);
+    return this.#gate.isLeading && !this.#gate.hasCommitted;
   }
 
   setNodeLimits(now: Instant, limits: RetentionLimits): void {
@@ -134,9 +132,8 @@ export class TopicRetention {
   /** `time` is that of the clocks that stamp entries. Returns whether a sweep has begun. */
   advance(now: Instant, isElected: boolean, time: WallMs, ageLimitOf: AgeLimitOf): boolean {
     const { topicsChangedIndex } = this.#replica.state.topics;
-    const term = this.#replica.raft?.term ?? NO_TERM;
     // Until a new leader has committed an entry, it may not know the latest committed settings.
-    const isLeader = isElected && this.#hasCommitted(term);
+    const isLeader = isElected && this.#gate.hasCommitted;
     if (isLeader !== this.#isLeader || topicsChangedIndex !== this.#changedIndex) {
       if (!isLeader) this.stop();
       this.#isLeader = isLeader;
@@ -144,7 +141,8 @@ export class TopicRetention {
       this.#next = isLeader ? now : NEVER;
     }
     if (isLeader && this.#next === NEVER && this.limitsDefaultAge) this.#next = now;
-    if (now < this.deadline) return false;
+    const leadership = now < this.deadline ? null : this.#gate.enterCommitted();
+    if (leadership === null) return false;
     const begins = this.#left.length === 0;
     if (begins) {
       this.hasAgeingRecords = false;
@@ -157,10 +155,10 @@ export class TopicRetention {
     const partitions = this.#limits(this.#takeSlice(), ageLimitOf);
     if (partitions.length === 0) return begins;
     this.hasAgeingRecords ||= partitions.some(({ ageMsMax }) => ageMsMax !== null);
-    this.#isBusy = true;
+    this.#isSearching = true;
     const { committed, settings } = this.#replica.state;
     // Not `topicsChangedIndex`: a checkpoint does not contain it, so it is 0 after a start.
-    const searched = { term, index: committed.index, settings: settings.committed };
+    const searched = { leadership, index: committed.index, settings: settings.committed };
     this.#replica.findExcess(now, partitions, time, (excess, then) => {
       this.#propose(then, excess, searched);
     });
@@ -189,10 +187,6 @@ export class TopicRetention {
     const { ageMsMax: retentionMs, bytesMax } = this.#nodeLimits;
     const retentionBytes = this.limitsDefaultSize ? bytesMax : null;
     return { ...topic, settings: { ...topic.settings, retentionMs, retentionBytes } };
-  }
-
-  #hasCommitted(term: Term): boolean {
-    return this.#replica.state.committed.term === term;
   }
 
   #nextPoll(now: Instant): Instant {
@@ -256,11 +250,12 @@ export class TopicRetention {
   }
 
   #propose(now: Instant, excess: readonly PartitionExcess[], searched: Searched): void {
-    this.#isBusy = false;
-    const { raft, state } = this.#replica;
-    if (!this.#isLeader || raft?.role !== "leader") return;
+    this.#isSearching = false;
+    const leadership = this.#isLeader ? this.#gate.enter() : null;
+    const { state } = this.#replica;
+    if (leadership === null) return;
     // Entries that were counted may have been truncated since.
-    if (searched.term !== raft.term) {
+    if (leadership !== searched.leadership) {
       this.#next = now;
       return;
     }
@@ -274,11 +269,12 @@ export class TopicRetention {
         "retention spares a compacted topic",
         each.partition,
       );
-      open++;
-      this.#isBusy = true;
-      this.#replica.propose(now, draft, () => {
-        this.#isBusy = --open > 0;
+      const isProposed = leadership.propose(now, draft, () => {
+        if (--open === 0) this.#trimming = null;
       });
+      if (!isProposed) continue;
+      open++;
+      this.#trimming = leadership;
     }
   }
 }

@@ -18,7 +18,6 @@ import { markerDraft } from "../../entries/transaction-marker.ts";
 import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
-import type { DiskGuard } from "./disk-guard.ts";
 
 const TIMEOUTS_EVERY = millis(250);
 /** The duty pauses after this many entries in one turn, and when the log takes no more. */
@@ -27,7 +26,6 @@ const PAUSE = millis(50);
 
 export class TransactionDuty implements Duty {
   readonly #context: NodeContext;
-  readonly #diskGuard: DiskGuard;
   /** When each open transaction times out, by the index of its first entry. */
   #timeouts = new Map<LogIndex, Instant>();
   /** The last committed entry of an earlier term. */
@@ -36,9 +34,8 @@ export class TransactionDuty implements Duty {
   #pausedUntil: Instant | null = null;
   #turn = { now: NEVER, entries: 0 };
 
-  constructor(context: NodeContext, diskGuard: DiskGuard) {
+  constructor(context: NodeContext) {
     this.#context = context;
-    this.#diskGuard = diskGuard;
   }
 
   get deadline(): Instant {
@@ -57,10 +54,10 @@ export class TransactionDuty implements Duty {
 
   /** This duty runs before Raft's output is taken, so a decision and its markers share one fsync. */
   advance(now: Instant): void {
-    const { replica } = this.#context;
+    const { replica, gate } = this.#context;
     if (now < (this.#pausedUntil ?? now)) return;
     this.#pausedUntil = null;
-    if (replica.raft?.role !== "leader") return;
+    if (!gate.isLeading) return;
     const isDue = this.deadline <= now || replica.state.transactions.owedMarkers().length > 0;
     if (isDue && !this.#proposeAll(now)) this.#pausedUntil = after(now, PAUSE);
     const { openCount } = replica.state.transactions;
@@ -69,14 +66,12 @@ export class TransactionDuty implements Duty {
 
   /** False if some entries must wait. */
   #proposeAll(now: Instant): boolean {
-    const { replica } = this.#context;
-    replica.settleEvents();
+    const leadership = this.#context.gate.enter();
+    if (leadership === null) return false;
     if (this.#turn.now !== now) this.#turn = { now, entries: 0 };
     for (const draft of this.#dueEntries(now)) {
-      if (this.#turn.entries++ >= ENTRIES_MAX || this.#diskGuard.refusal() !== null) return false;
-      const { end } = replica.state;
-      replica.propose(now, draft, () => undefined);
-      if (replica.state.end === end) return false;
+      if (this.#turn.entries++ >= ENTRIES_MAX) return false;
+      if (!leadership.takesMany || !leadership.propose(now, draft)) return false;
     }
     return true;
   }
@@ -95,9 +90,9 @@ export class TransactionDuty implements Duty {
   }
 
   *#aborts(now: Instant): Generator<Draft> {
-    const { replica, output } = this.#context;
-    const { transactions, committed } = replica.state;
-    const open = committed.term === replica.raft?.term ? transactions.open : [];
+    const { replica, gate, output } = this.#context;
+    const { transactions } = replica.state;
+    const open = gate.hasCommitted ? transactions.open : [];
     this.#timeouts = new Map(open.map((each) => [each.index, this.#timeoutOf(now, each)]));
     for (const { id, index, timeoutMs } of open) {
       if (now < (this.#timeouts.get(index) ?? NEVER) || transactions.latest(id)?.index !== index)

@@ -10,6 +10,7 @@ import type { TransferVerdict } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { DiskBudget } from "../duties/disk-budget.ts";
 import type { Duty } from "../duty.ts";
+import type { Gate } from "../gate.ts";
 import type { Links } from "../links/links.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
@@ -44,13 +45,14 @@ export class Administration implements Duty {
   readonly #bootstrap: Bootstrap;
   readonly #diskBudget: DiskBudget;
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #links: Links;
   readonly #changes: Changes;
   readonly #oldLogs: OldLogs;
   readonly #transfers = new Set<RequestId>();
 
   constructor(
-    { options, replica, output }: NodeContext,
+    { options, replica, gate, output }: NodeContext,
     links: Links,
     bootstrap: Bootstrap,
     diskBudget: DiskBudget,
@@ -63,6 +65,7 @@ export class Administration implements Duty {
     this.#bootstrap = bootstrap;
     this.#diskBudget = diskBudget;
     this.#replica = replica;
+    this.#gate = gate;
     this.#links = links;
     this.#changes = new Changes(options.autoReplaceWiped, output);
     this.#oldLogs = new OldLogs(replica);
@@ -109,6 +112,7 @@ export class Administration implements Duty {
     const isLeader = raft.role === "leader";
     const seen = 2 * links.changes + (isLeader ? 1 : 0);
     if (!this.#changes.isDue(now, seen)) return;
+    const leadership = isLeader ? this.#gate.enter() : null;
     const { greetings } = links;
     const refusalAt = (address: string) => links.refusalAt(address);
     const startOf = (member: MemberId) => links.startOf(member);
@@ -116,7 +120,7 @@ export class Administration implements Duty {
     const { membership } = state;
     this.#changes.advance(now, seen, {
       self,
-      isLeader,
+      isLeader: leadership !== null,
       membership,
       isCommitted: state.membershipIndex <= state.committed.index,
       greetings,
@@ -131,7 +135,7 @@ export class Administration implements Duty {
       },
       newFounding,
       notLeader: this.#notLeader,
-      propose: (target, then) => this.#replica.proposeMembership(now, target, then),
+      propose: (target, then) => leadership?.proposeMembership(now, target, then),
     });
     this.onMembership(now);
   }

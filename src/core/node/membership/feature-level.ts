@@ -33,21 +33,18 @@ export class FeatureLevel implements Duty {
   advance(now: Instant): void {
     this.#warnOfIgnored();
     if (this.#retryAt <= now) this.#retryAt = NEVER;
-    const { replica, options } = this.#context;
-    if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
+    const { replica, gate, options } = this.#context;
+    if (this.#retryAt !== NEVER || !gate.isLeading) return;
     const target = Math.min(acceptedLevel(this.#context), AUTOMATIC_LEVEL_MAX);
     if (replica.state.latestFeatureLevel >= target) return;
-    replica.settleEvents();
+    const leadership = gate.enter();
     const { membership, latestFeatureLevel } = replica.state;
     const common = commonLevel(this.#context, this.#links, membership);
     const level = Math.min(common, target);
-    if (level <= latestFeatureLevel || replica.log.room === "full") return;
-    this.#retryAt = after(now, options.electionTimeoutMax);
+    if (leadership === null || level <= latestFeatureLevel) return;
     const draft = controlDraft({ kind: "feature-level", level }, 0 as WallMs);
-    replica.propose(now, draft, ({ kind }) => {
-      // Clients wait for the level, and it can rise only while all members are up.
-      if (kind === "refused") this.#retryAt = after(now, options.heartbeatInterval);
-    });
+    // Clients wait for the level, and it can rise only while all members are up.
+    if (!leadership.propose(now, draft)) this.#retryAt = after(now, options.heartbeatInterval);
   }
 
   onControlEntry({ control, index }: EntryHead): void {

@@ -5,9 +5,10 @@ import { type Instant, NEVER } from "../../base/ids.ts";
 import { type StoredObject, writerOf } from "../../entries/offload.ts";
 import { LATEST } from "../../state/history.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
+import type { Task } from "../task.ts";
+import type { Problem } from "./problem.ts";
 import { attempt, type Steps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
-import type { Problem, Task } from "./task.ts";
 
 export function isAdopting({ context }: Steps): boolean {
   const { founding, state } = context.replica;

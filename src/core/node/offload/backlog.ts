@@ -7,8 +7,8 @@ import { PARTITIONS_MAX } from "../../entries/topics.ts";
 import type { PartitionExcess, PartitionLimits } from "../../log/retention/retention.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { NodeContext } from "../context.ts";
+import { pause, resultOf, type Task } from "../task.ts";
 import { TURN_PAUSE } from "./steps.ts";
-import { pause, resultOf, type Task } from "./task.ts";
 
 export interface DuePartition {
   readonly id: PartitionId;

@@ -4,8 +4,8 @@
 //   WRITER/claims/RANDOM.GRACE-HASH        the log has the nonce RANDOM.GRACE
 
 import type { ListedObject } from "../../ports/object-store.ts";
+import type { Task } from "../task.ts";
 import type { Steps } from "./steps.ts";
-import type { Task } from "./task.ts";
 
 /** COMPAT 0.2: its claims name no grace, so they count for its default. */
 const OLD_GRACE_MS = 7 * 86_400_000;

@@ -9,10 +9,11 @@ import type { Entry, PartitionSpan } from "../../entries/entry.ts";
 import type { StoredObject } from "../../entries/offload.ts";
 import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
 import type { Links } from "../links/links.ts";
+import { pause, resultWithin, type Task, TaskRunner } from "../task.ts";
 import { type CompareMessage, encodeCompare } from "../wire/compare-wire.ts";
+import { BadObject, Problem } from "./problem.ts";
 import { attempt, type Steps } from "./steps.ts";
 import { NEEDS_KEY, type StoreCheck } from "./store-check.ts";
-import { BadObject, Problem, pause, resultWithin, type Task, TaskRunner } from "./task.ts";
 
 type Request = Extract<CompareMessage, { kind: "request" }>;
 type Outcome = Extract<CompareMessage, { kind: "outcome" }>;

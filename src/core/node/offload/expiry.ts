@@ -11,9 +11,10 @@ import type { Topic } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import type { Retention } from "../duties/retention.ts";
 import { nextCheck } from "../duties/topic-retention.ts";
+import type { Task } from "../task.ts";
+import { Problem } from "./problem.ts";
 import { attempt, type Steps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
-import { Problem, type Task } from "./task.ts";
 
 /** How often ages are checked within the shortest retention. */
 const CHECKS_IN_AGE = 8;

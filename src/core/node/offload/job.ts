@@ -4,7 +4,8 @@
 
 import { after, earlier, type Instant, type Micros, millis, NEVER } from "../../base/ids.ts";
 import type { NodeContext } from "../context.ts";
-import { Problem, type Task, TaskRunner } from "./task.ts";
+import { type Task, TaskRunner } from "../task.ts";
+import { Problem } from "./problem.ts";
 
 /** The longest pause after a problem, in election timeouts. */
 const BACKOFF_MAX = 16;

@@ -25,6 +25,7 @@ import type { Verdict } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Retention } from "../duties/retention.ts";
 import type { Duty } from "../duty.ts";
+import type { Leadership } from "../gate.ts";
 import type { Links } from "../links/links.ts";
 import type { Then } from "../replica/pending.ts";
 import type { PeerPayload } from "../wire/wire.ts";
@@ -131,8 +132,7 @@ export class Offloading implements Duty {
     for (const job of this.#allJobs) {
       if (!this.#isLeading || now < job.deadline) continue;
       // A job proposes entries, so it must see the whole log.
-      this.#context.replica.settleEvents();
-      if (this.#isLeading) job.advance(now);
+      if (this.#context.gate.enterCommitted() !== null && this.#isLeading) job.advance(now);
     }
   }
 
@@ -145,9 +145,9 @@ export class Offloading implements Duty {
 
   /** A leader that lacks its store runs the jobs too, so that the backlog holds appends back. */
   get #mayLead(): boolean {
-    const { options, replica } = this.#context;
+    const { options, gate } = this.#context;
     if (options.offloadTo === undefined && this.storeFault === null) return false;
-    return replica.raft?.role === "leader" && this.#isCurrent;
+    return gate.isLeading && this.#isCurrent;
   }
 
   onLeadershipLost(): void {
@@ -246,15 +246,17 @@ export class Offloading implements Duty {
 
   /** Only for the leader. */
   request(now: Instant, request: OffloadRequest, notLeader: () => Fault): void {
-    const { output } = this.#context;
+    const { gate, output } = this.#context;
     const { requestId } = request;
     const refuse = (fault: Fault) => output.answer({ kind: "fault", requestId, fault });
-    const fault = this.storeFailureToFault ?? (this.#mayLead ? null : notLeader());
-    if (fault !== null) refuse(fault);
+    const leadership = this.#mayLead ? gate.enterCommitted() : null;
+    if (leadership === null || this.storeFailureToFault !== null)
+      refuse(this.storeFailureToFault ?? notLeader());
     else if (request.kind === "find-unlisted")
       output.answer({ kind: "unlisted", requestId, names: this.#unlistedAmong(request.names) });
+    else if (!leadership.takesMany) refuse(LOG_BUSY);
     else {
-      this.#adopt(now, request.isCopy, (verdict) => {
+      this.#adopt(now, leadership, request.isCopy, (verdict) => {
         if (verdict.kind === "committed") output.answer({ kind: "done", requestId });
         else if (verdict.kind === "unknown") refuse({ code: "outcome-unknown" });
         else refuse(verdict.why === "overloaded" ? LOG_BUSY : notLeader());
@@ -263,11 +265,11 @@ export class Offloading implements Duty {
   }
 
   /** A copy of a cluster first takes a new writer, which makes all its objects borrowed. */
-  #adopt(now: Instant, isCopy: boolean, then: Then<Verdict>): void {
+  #adopt(now: Instant, leadership: Leadership, isCopy: boolean, then: Then<Verdict>): void {
     const { replica } = this.#context;
     const writer = isCopy ? this.#steps.nonce() : this.#steps.writer;
     const change = { kind: "adopting", founding: replica.founding?.id ?? "", writer } as const;
-    replica.propose(now, controlDraft({ kind: "offload", change }, 0 as WallMs), then);
+    leadership.proposeForClient(now, controlDraft({ kind: "offload", change }, 0 as WallMs), then);
   }
 
   /** The names that are no object of a topic, no dead object, no upload and no claim of this cluster. */

@@ -8,7 +8,7 @@ import { type Micros, millis, type Offset, type PartitionId, type WallMs } from 
 import type { Prng } from "../../base/prng.ts";
 import { byProducerAndOffset } from "../../entries/abort-list.ts";
 import { controlDraft } from "../../entries/control.ts";
-import type { Entry } from "../../entries/entry.ts";
+import type { Draft, Entry } from "../../entries/entry.ts";
 import { onlyEntries } from "../../entries/joining/joined-batch.ts";
 import type { OffloadChange, StoredObject } from "../../entries/offload.ts";
 import { workOfFrame } from "../../log/pace.ts";
@@ -30,11 +30,11 @@ import {
   readRange,
 } from "../../offload/object-reads.ts";
 import type { StoreOperation, StoreResult } from "../../ports/object-store.ts";
-import type { Verdict } from "../../raft/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { PartitionScan, type ScanResult } from "../replica/partition-scan.ts";
-import { BadObject, Problem, pause, resultOf, type Task } from "./task.ts";
+import { pause, resultOf, type Task } from "../task.ts";
+import { BadObject, Problem } from "./problem.ts";
 
 /** Appends get their turn after each read of this size. */
 export const READ_BYTES: number = 256 * 1024;
@@ -114,13 +114,19 @@ export class Steps {
     if (!(yield* this.maybeCommit(change, time))) throw new Problem("the log takes no entries now");
   }
 
-  /** False if the entry was refused. If its fate is unknown, the task is cancelled meanwhile. */
-  *maybeCommit(change: OffloadChange, time = 0 as WallMs): Task<boolean> {
-    const { replica } = this.context;
-    const draft = controlDraft({ kind: "offload", change }, time);
-    const verdict = yield* resultOf<Verdict>((now, then) => replica.propose(now, draft, then));
-    if (verdict.kind === "unknown") throw new Problem("this node has lost its leadership");
-    return verdict.kind === "committed";
+  maybeCommit(change: OffloadChange, time = 0 as WallMs): Task<boolean> {
+    return this.maybeCommitAll([controlDraft({ kind: "offload", change }, time)]);
+  }
+
+  /** False if an entry was refused. If the term ends meanwhile, the task is cancelled. */
+  maybeCommitAll(drafts: readonly Draft[]): Task<boolean> {
+    return resultOf<boolean>((now, then) => {
+      const leadership = this.context.gate.enterCommitted();
+      const done = (): void => then(true);
+      const isProposed = (draft: Draft): boolean =>
+        leadership?.propose(now, draft, draft === drafts.at(-1) ? done : undefined) === true;
+      if (!drafts.every(isProposed)) then(false);
+    });
   }
 
   /**

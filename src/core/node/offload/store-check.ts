@@ -7,10 +7,11 @@ import { writerOf } from "../../entries/offload.ts";
 import { NO_STORE } from "../../entries/offload-settings.ts";
 import type { OffloadTable } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
+import type { Task } from "../task.ts";
 import { listClaims, namesGrace } from "./claims.ts";
+import { Problem } from "./problem.ts";
 import type { ObjectTotals, StoreFault } from "./status.ts";
 import { attempt, type Steps } from "./steps.ts";
-import { Problem, type Task } from "./task.ts";
 
 interface Finding {
   readonly fault: StoreFault;

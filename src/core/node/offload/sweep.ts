@@ -9,10 +9,11 @@ import { writerOf } from "../../entries/offload.ts";
 import type { OffloadTable } from "../../state/offload.ts";
 import type { Retention } from "../duties/retention.ts";
 import { nextCheck } from "../duties/topic-retention.ts";
+import type { Task } from "../task.ts";
 import { claimsFolderOf, graceOf, type ListedClaim, listClaims, nonceOf } from "./claims.ts";
+import { Problem } from "./problem.ts";
 import { attempt, type Steps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
-import { Problem, type Task } from "./task.ts";
 
 const ROUNDS_IN_GRACE = 8;
 /** The claim of another process counts for at least this time. */

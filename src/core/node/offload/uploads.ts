@@ -14,18 +14,18 @@ import { StepReads } from "../../entries/step-reads.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import { type BuiltObject, ObjectBuilder } from "../../offload/object-builder.ts";
 import { abortedRangeIn } from "../../offload/object-format.ts";
-import type { Verdict } from "../../raft/protocol.ts";
 import { LATEST } from "../../state/history.ts";
 import { OBJECTS_MAX } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
 import { nextCheck } from "../duties/topic-retention.ts";
+import { resultOf, type Task } from "../task.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
 import type { ObjectComparison } from "./comparison.ts";
+import { BadObject, Problem } from "./problem.ts";
 import { attempt, READ_BYTES, type Steps } from "./steps.ts";
 import type { StoreCheck } from "./store-check.ts";
-import { BadObject, Problem, resultOf, type Task } from "./task.ts";
 
 /**
  * An upload waits until a sixteenth of what the topic has offloaded is due, within these limits. So
@@ -288,7 +288,6 @@ export class ObjectUploads {
 
   /** Moves the local starts to the committed ends of the objects. */
   *#trim(topicId: number, confirmed: StoredObject): Task<void> {
-    const { replica } = this.#steps.context;
     // Adoption may have renamed the object, and expiry may have dropped it.
     const last = this.#topics.offload.topic(topicId)?.objects.at(-1) ?? confirmed;
     const isConfirmed = last.directoryCrc === confirmed.directoryCrc;
@@ -298,15 +297,8 @@ export class ObjectUploads {
       const drafts: Draft[] = [];
       for (const id of all.slice(at, at + TRIMS_AT_ONCE)) drafts.push(...(yield* this.#trimOf(id)));
       if (drafts.length === 0) continue;
-      const isDone = yield* resultOf<boolean>((now, then) => {
-        const verdicts: Verdict[] = [];
-        const decided = (verdict: Verdict): void => {
-          if (verdicts.push(verdict) < drafts.length) return;
-          then(verdicts.every(({ kind }) => kind === "committed"));
-        };
-        for (const draft of drafts) replica.propose(now, draft, decided);
-      });
-      if (!isDone) throw new Problem("the log takes no entries now");
+      if (!(yield* this.#steps.maybeCommitAll(drafts)))
+        throw new Problem("the log takes no entries now");
     }
   }
 

@@ -20,6 +20,7 @@ import { controlDraft } from "../../entries/control.ts";
 import type { EntryHead, SegmentDigest } from "../../entries/entry.ts";
 import { digestAfter, NO_DIGEST } from "../../log/format/digest.ts";
 import type { LogRead } from "../../log/protocol.ts";
+import type { Gate } from "../gate.ts";
 import type { Replica } from "../replica.ts";
 import type { DigestMessage } from "../wire/digest-wire.ts";
 import type { Disputes } from "./disputes.ts";
@@ -40,7 +41,7 @@ interface Reading {
 
 /** Digests that wait until their entries are on this disk; more of them are not compared. */
 const WAITING_MAX = 64;
-/** A digest that Raft has refused is proposed again after this time, unless too many wait. */
+/** A digest that was refused is proposed again after this time, unless too many wait. */
 const RETRY_AFTER = millis(250);
 const UNSENT_MAX = 64;
 
@@ -52,6 +53,7 @@ export interface DigestCounts {
 
 export class Digests {
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #disputes: Disputes;
   readonly #readBytes: number;
   readonly #waiting: PeerDigest[] = [];
@@ -62,9 +64,10 @@ export class Digests {
   #checked = 0;
   #unchecked = 0;
 
-  constructor(replica: Replica, disputes: Disputes, sizes: LogSizes = {}) {
+  constructor(replica: Replica, gate: Gate, disputes: Disputes, sizes: LogSizes = {}) {
     this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
     this.#replica = replica;
+    this.#gate = gate;
     this.#disputes = disputes;
   }
 
@@ -93,24 +96,19 @@ export class Digests {
     this.roomChanged(now);
   }
 
-  /**
-   * Digests wait until the disk has room. Entries before a trim would delay it, and a cluster
-   * of one refuses a trim that would have to wait.
-   */
+  /** Proposes the digests that wait. On a full disk they need no timer, because room is an event. */
   roomChanged(now: Instant): void {
-    const isLeader = this.#replica.raft?.role === "leader";
-    if (isLeader && this.#replica.log.room === "full") return;
+    if (this.#gate.isLeading && this.#replica.log.room === "full") return;
+    const leadership = this.#gate.isLeading ? this.#gate.enter() : null;
     for (const last of takeAll(this.#unsent)) {
-      const segment = isLeader ? this.#replica.log.segmentDigest(last) : null;
+      const segment = leadership === null ? null : this.#replica.log.segmentDigest(last);
       if (segment === null) continue;
       const draft = controlDraft({ kind: "digest", ...segment }, 0 as WallMs);
-      this.#replica.propose(now, draft, ({ kind }, then) => {
-        if (kind === "refused") this.#retryLater(then, last);
-      });
+      if (leadership?.propose(now, draft) === false) this.#retryLater(now, last);
     }
   }
 
-  /** A leader refuses entries while it transfers its leadership, or too much is uncommitted. */
+  /** A leader refuses entries while a disk is full, it transfers its leadership, or too much is uncommitted. */
   #retryLater(now: Instant, last: LogIndex): void {
     if (this.#unsent.length < UNSENT_MAX) this.#unsent.push(last);
     this.#retryAt = earlier(this.#retryAt, after(now, RETRY_AFTER));

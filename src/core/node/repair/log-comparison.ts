@@ -20,11 +20,11 @@ export class LogComparison implements Duty {
   readonly #disputes: Disputes;
   readonly #digests: Digests;
 
-  constructor({ options, replica, output }: NodeContext, links: Links) {
+  constructor({ options, replica, gate, output }: NodeContext, links: Links) {
     this.#replica = replica;
     this.#links = links;
     this.#disputes = new Disputes(replica, output);
-    this.#digests = new Digests(replica, this.#disputes, options.logSizes);
+    this.#digests = new Digests(replica, gate, this.#disputes, options.logSizes);
   }
 
   get deadline(): Instant {

@@ -28,13 +28,14 @@ import { controlDraft } from "../../entries/control.ts";
 import type { Control, LogPoint } from "../../entries/entry.ts";
 import { advanced, mayDrop, NO_TOPICS } from "../../log/retention/trimmed.ts";
 import type { Duty } from "../duty.ts";
+import type { Gate } from "../gate.ts";
 import type { Links } from "../links/links.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import { encodeRefill, type RefillMessage } from "../wire/refill-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 
-type Here = Pick<Replica, "log" | "trims" | "self" | "raft" | "state" | "read" | "propose">;
+type Here = Pick<Replica, "log" | "trims" | "self" | "raft" | "state" | "read">;
 type Ways = Pick<Links, "givesEntries" | "routeTo" | "send">;
 
 /** The log of `member` begins after `start`. */
@@ -45,6 +46,7 @@ interface Removal {
 
 export class LostTrims implements Duty {
   readonly #replica: Here;
+  readonly #gate: Gate;
   readonly #links: Ways;
   readonly #output: Pick<OutputDraft, "notice">;
   /** The time between two reports, and before the first: most trims are committed by then. */
@@ -56,8 +58,15 @@ export class LostTrims implements Duty {
   /** The leader is reading where a partition goes on. */
   #isReading = false;
 
-  constructor(replica: Here, links: Ways, output: Pick<OutputDraft, "notice">, timeout: Micros) {
+  constructor(
+    replica: Here,
+    gate: Gate,
+    links: Ways,
+    output: Pick<OutputDraft, "notice">,
+    timeout: Micros,
+  ) {
     this.#replica = replica;
+    this.#gate = gate;
     this.#links = links;
     this.#output = output;
     this.#timeout = timeout;
@@ -97,7 +106,7 @@ export class LostTrims implements Duty {
     }
     const removal = this.#reported;
     this.#reported = null;
-    if (removal !== null && this.#replica.raft?.role === "leader") this.#complete(now, removal);
+    if (removal !== null && this.#gate.enter() !== null) this.#complete(now, removal);
   }
 
   /** Whether a trim has removed entries here that the committed state still needs. */
@@ -189,9 +198,8 @@ export class LostTrims implements Duty {
 
   /** If the trim is refused or lost, the member's next report brings it back. */
   #propose(now: Instant, trim: Control): void {
-    if (this.#replica.raft?.role !== "leader") return;
     // It frees nothing on that member, so it leaves the room that is kept for trims to others.
     const draft = { ...controlDraft(trim, 0 as WallMs), isRepeated: true };
-    this.#replica.propose(now, draft, () => undefined);
+    this.#gate.enter()?.propose(now, draft);
   }
 }

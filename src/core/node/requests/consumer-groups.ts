@@ -24,9 +24,10 @@ import { Groups } from "../../groups/groups.ts";
 import { TOO_LARGE } from "../../groups/host.ts";
 import type { GroupOutput } from "../../groups/protocol.ts";
 import type { Clocks } from "../clocks.ts";
+import type { NodeContext } from "../context.ts";
 import type { Expiry } from "../duties/expiry.ts";
+import type { Gate } from "../gate.ts";
 import type { OutputDraft } from "../output.ts";
-import type { NodeOptions } from "../protocol.ts";
 import type { Replica } from "../replica.ts";
 import { placesOf } from "./group-reads.ts";
 
@@ -42,6 +43,7 @@ const WARNING_PAUSE = millis(60_000);
 
 export class ConsumerGroups {
   readonly #replica: Replica;
+  readonly #gate: Gate;
   readonly #clocks: Clocks;
   readonly #output: Pick<OutputDraft, "answer" | "notice">;
   readonly #peers: GroupPeers;
@@ -57,16 +59,14 @@ export class ConsumerGroups {
   #nextWarningAt = 0 as Instant;
 
   constructor(
-    replica: Replica,
-    output: Pick<OutputDraft, "answer" | "notice">,
+    { options, replica, gate, clocks, output }: NodeContext,
     peers: GroupPeers,
-    clocks: Clocks,
-    options: Pick<NodeOptions, "batchBytesMax" | "groups">,
     expiry: Pick<Expiry, "makeRoom">,
   ) {
     this.#expiry = expiry;
     this.#entryBytesMax = options.batchBytesMax;
     this.#replica = replica;
+    this.#gate = gate;
     this.#clocks = clocks;
     this.#output = output;
     this.#peers = peers;
@@ -180,8 +180,8 @@ export class ConsumerGroups {
 
   #follow(now: Instant): void {
     const { raft, state } = this.#replica;
-    const isLeader = raft?.role === "leader" && state.committed.term === raft.term;
-    const term = isLeader ? raft.term : null;
+    const isLeader = this.#gate.hasCommitted;
+    const term = isLeader ? (raft?.term ?? null) : null;
     const { topicsChangedIndex } = state.topics;
     if (term !== this.#ledTerm) {
       this.#ledTerm = term;
@@ -201,22 +201,16 @@ export class ConsumerGroups {
     } as const;
     const step = (at: Instant, kind: "begun" | "not-begun", fault?: Fault) =>
       this.#machine.step(at, { kind, group, generation: generation.number, fault });
-    const replica = this.#replica;
-    replica.settleEvents();
+    const leadership = this.#gate.enterCommitted();
     this.#makeRoomFor(now, group);
     // A group without members expires some time after this entry, so the entry needs the present
     // time, not that of the last entry.
     const draft = controlDraft({ kind: "group", change }, this.#clocks.stamp(now));
-    const isLeader = replica.raft?.role === "leader";
-    const admission = replica.state.admit(draft, { expectedEndOffset: null });
+    const admission = this.#replica.state.admit(draft, { expectedEndOffset: null });
     if (admission.kind === "refused") step(now, "not-begun", admission.fault);
     else if (draft.bytes.length > this.#entryBytesMax) step(now, "not-begun", TOO_LARGE);
-    else if (!isLeader) step(now, "not-begun");
-    else {
-      replica.propose(now, draft, ({ kind }, then) => {
-        step(then, kind === "committed" ? "begun" : "not-begun");
-      });
-    }
+    else if (leadership?.propose(now, draft, (then) => step(then, "begun")) !== true)
+      step(now, "not-begun");
   }
 
   /** A group whose last member has gone keeps its topics, so that its lag still counts them. */

@@ -19,7 +19,7 @@ import type { Duty } from "../duty.ts";
 import type { Links } from "../links/links.ts";
 import { encodeForward, type ForwardMessage } from "../wire/forward-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
-import type { AppendRequest } from "./appends.ts";
+import type { AppendRequest } from "./appends/admission.ts";
 
 const TIMEOUT = millis(5000);
 const SENT_MAX = 1024;

@@ -25,7 +25,8 @@ import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import { hasCompactedEntry } from "../wire/compacted-entries.ts";
 import type { PeerPayload } from "../wire/wire.ts";
-import type { AppendRequest, Appends } from "./appends.ts";
+import type { AppendRequest } from "./appends/admission.ts";
+import type { Appends } from "./appends/appends.ts";
 import type { Backups } from "./backups.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
 import type { Fetches, FetchRequest } from "./fetches.ts";
@@ -144,7 +145,7 @@ export class Requests implements Duty {
   /** The commit index has advanced. Unlike the methods of a duty, this is called in any turn. */
   committed(now: Instant): void {
     const { replica, appends, fetches } = this.#parts;
-    if (replica.raft?.role === "leader") appends.committed(replica.state.committed.index);
+    if (replica.raft?.role === "leader") appends.answers.committed(replica.state.committed.index);
     fetches.advanced(now);
   }
 
@@ -169,7 +170,8 @@ export class Requests implements Duty {
   /** Fetches go on, because a node with a failed disk still serves them. */
   stop(fault: Fault): void {
     this.#sizes.refuseAll(fault);
-    this.#parts.appends.abandon();
+    this.#parts.appends.answers.abandon();
+    this.#parts.appends.leadershipLost();
   }
 
   refuseFetches(fault: Fault): void {
@@ -181,7 +183,7 @@ export class Requests implements Duty {
   }
 
   check(): void {
-    this.#parts.appends.check();
+    this.#parts.appends.answers.check();
   }
 
   /**
@@ -203,11 +205,11 @@ export class Requests implements Duty {
     const { appends, forwarding, standing } = this.#parts;
     const fault = standing.notServing() ?? this.#refusalOf(now, given.draft);
     if (fault !== null) {
-      appends.refuse(given.requestId, fault);
+      appends.answers.refuse(given.requestId, fault);
       return;
     }
     const request = given.draft.kind === "topic" ? this.#withDefaults(given) : given;
-    if (!forwarding.maybeForward(now, request)) appends.request(now, request, this.#notLeader);
+    if (!forwarding.maybeForward(now, request)) appends.request(now, request);
   }
 
   /**

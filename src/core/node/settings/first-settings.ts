@@ -56,11 +56,11 @@ export class FirstSettings implements Duty {
 
   advance(now: Instant): void {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
-    const { replica, options, output } = this.#context;
+    const { replica, gate, options, output } = this.#context;
     if (this.#given.length === 0 && options.followsSettings !== true) return;
     this.#warnOfIgnored();
-    if (this.#retryAt !== NEVER || replica.raft?.role !== "leader") return;
-    replica.settleEvents();
+    const leadership = this.#retryAt === NEVER && gate.isLeading ? gate.enter() : null;
+    if (leadership === null) return;
     const due = this.#follows
       ? this.#changed
       : this.#missing.filter((setting) => this.#obstacleTo(setting) === null);
@@ -70,7 +70,7 @@ export class FirstSettings implements Duty {
     if (this.#follows && replica.state.topics.hasCreated) this.#warnOfDeletions(due);
     const notes = this.#follows ? due.map(([name, value]) => [givenName(name), value]) : [];
     const changes = Object.fromEntries([...due, ...notes]);
-    replica.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs), () => undefined);
+    leadership.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs));
   }
 
   #warnOfDeletions(changes: readonly Change[]): void {

@@ -46,26 +46,27 @@ export class ObjectKeep implements Duty {
 
   advance(now: Instant): void {
     if (this.#retryAt <= now) this.#retryAt = NEVER;
-    const { replica, options, output } = this.#context;
+    const { replica, gate, options, output } = this.#context;
     const wantedMs = this.#wantedMs();
     const keepMs = replica.state.settings.latest[KEEP];
     if (wantedMs === null || wantedMs >= keepMs) this.#lower = null;
     else if (this.#lower?.ms !== wantedMs) this.#lower = { ms: wantedMs, since: now };
     if (wantedMs === null || wantedMs === keepMs || this.#retryAt !== NEVER) return;
     if (this.#lower !== null && now < after(this.#lower.since, LOWERING_DELAY)) return;
-    replica.settleEvents();
-    if (this.#wantedMs() === null || replica.state.latestFeatureLevel < AGEING_LEVEL) return;
+    const leadership = gate.enter();
+    if (leadership === null || this.#wantedMs() === null) return;
+    if (replica.state.latestFeatureLevel < AGEING_LEVEL) return;
     this.#retryAt = after(now, options.electionTimeoutMax);
     const settings = `${KEEP}=${formatSetting(KEEP, wantedMs)}`;
     output.notice("info", "objects-kept-for-backups", { settings });
     const changes = { [KEEP]: wantedMs, [PROPOSED]: wantedMs };
-    replica.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs), () => undefined);
+    leadership.propose(now, controlDraft({ kind: "settings", changes }, 0 as WallMs));
   }
 
   /** Null unless this node leads, some member makes backups, and no operator has chosen a value. */
   #wantedMs(): number | null {
-    const { replica, options } = this.#context;
-    if (options.offloadTo === undefined || replica.raft?.role !== "leader") return null;
+    const { replica, gate, options } = this.#context;
+    if (options.offloadTo === undefined || !gate.isLeading) return null;
     const changes = replica.state.settings.changesAt();
     // FirstSettings will write the operator's initial value.
     const isPending = changes[KEEP] === undefined && options.firstSettings?.[KEEP] !== undefined;

@@ -18,6 +18,7 @@ import { TOPIC_SETTINGS, type TopicSettings } from "../../../../src/core/entries
 import type { LogRead } from "../../../../src/core/log/protocol.ts";
 import { Compacting } from "../../../../src/core/node/duties/compaction.ts";
 import type { Replica } from "../../../../src/core/node/replica.ts";
+import { gateOf } from "../fake-gate.ts";
 
 const MINUTE = 60_000_000;
 const P1 = 1 as PartitionId;
@@ -97,6 +98,7 @@ class OnePartition {
     };
     this.compacting = new Compacting(
       replica as unknown as Replica,
+      gateOf(replica),
       (...notice) => this.notices.push(notice),
       null,
       MINUTE as Micros,

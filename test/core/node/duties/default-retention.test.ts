@@ -16,6 +16,7 @@ import type { PartitionExcess } from "../../../../src/core/log/retention/retenti
 import { TopicRetention } from "../../../../src/core/node/duties/topic-retention.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
 import { State } from "../../../../src/core/state/state.ts";
+import { gateOf } from "../fake-gate.ts";
 
 test("the node's age limit is applied to archived records of default", () => {
   const [now, time, term] = [0 as Instant, 0 as WallMs, 1 as Term];
@@ -28,10 +29,13 @@ test("the node's age limit is applied to archived records of default", () => {
   const retention = new TopicRetention(
     {
       state,
-      raft: { role: "leader", term },
       findExcess: (_now, partitions, _time, answer) => void searches.push({ partitions, answer }),
-      propose: (_, draft) => append(draft),
     },
+    gateOf({
+      state,
+      raft: { role: "leader", term },
+      propose: (_: Instant, draft: Draft) => append(draft),
+    }),
     { ageMsMax: 5000, bytesMax: null },
   );
   append(draftOf([{ value: Uint8Array.of(1) }], time));

@@ -8,6 +8,7 @@ import type { Draft } from "../../../../src/core/entries/entry.ts";
 import { LEAP_MS } from "../../../../src/core/log/retention/retention.ts";
 import { Clocks } from "../../../../src/core/node/clocks.ts";
 import { LogClock } from "../../../../src/core/node/duties/log-clock.ts";
+import { gateOf } from "../fake-gate.ts";
 
 const TRUE = 1_900_000_000_000;
 const MONTHS = 200 * LEAP_MS;
@@ -50,7 +51,7 @@ class Leader {
     };
     const notice = (_: unknown, what: string, facts: object) => void this.said.push(what, facts);
     this.clocks = new Clocks({ electionTimeoutMax: millis(300) }, replica as never);
-    this.#logClock = new LogClock(replica as never, this.clocks, notice);
+    this.#logClock = new LogClock(replica as never, gateOf(replica), this.clocks, notice);
     this.tells(0, 0);
   }
 

@@ -19,6 +19,7 @@ import { Duties } from "../../../../src/core/node/duty.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
 import type { Verdict } from "../../../../src/core/raft/protocol.ts";
 import { State } from "../../../../src/core/state/state.ts";
+import { gateOf } from "../fake-gate.ts";
 import { SETTINGS } from "../node-options.ts";
 
 const TRUE = 1_900_000_000_000;
@@ -38,6 +39,7 @@ class Leader {
   readonly clocks: Clocks;
   membership = MEMBERS;
   hasTopics = false;
+  refuses = false;
   readonly retention: Retention;
 
   constructor(newestAgeMs: number, aheadMs = 0) {
@@ -81,6 +83,7 @@ class Leader {
       propose: (_: Instant, { control }: Draft, then: Then<Verdict>) => {
         this.undecided = then;
         this.trims.push(control?.kind === "trim" ? control.startOffset : -1);
+        return !this.refuses;
       },
     };
     const options = { ...SETTINGS, retentionMs: 3_600_000 };
@@ -90,6 +93,7 @@ class Leader {
     this.retention = new Retention(
       () => ({ bytesMax: null, ageMsMax: options.retentionMs }),
       replica as never,
+      gateOf(replica),
       this.clocks,
       notice,
     );
@@ -181,8 +185,9 @@ describe("a leader", () => {
 
   test("tries again after a second if its trim was refused", () => {
     const leader = new Leader(7_200_000);
+    leader.refuses = true;
     leader.retention.advance(leader.now);
-    leader.undecided?.({ kind: "refused" } as Verdict, leader.now);
+    leader.refuses = false;
     leader.passes(999);
     expect(leader.trims).toEqual([10]);
     leader.passes(1);

@@ -8,6 +8,7 @@ import { TOPIC_SETTINGS } from "../../../../src/core/entries/topics.ts";
 import type { PartitionExcess } from "../../../../src/core/log/retention/retention.ts";
 import { TopicRetention } from "../../../../src/core/node/duties/topic-retention.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
+import { gateOf } from "../fake-gate.ts";
 
 const HOUR = 3_600_000;
 const at = (seconds: number) => (seconds * 1_000_000) as Instant;
@@ -68,14 +69,14 @@ beforeEach(() => {
   replica.raft = { role: "leader", term: 2 };
   replica.state.committed = { index: 30, term: 2 };
   replica.state.end = { index: 30 };
-  retention = new TopicRetention(replica as never);
+  retention = new TopicRetention(replica as never, gateOf(replica));
 });
 
 test("an age that the clocks cannot be trusted with is ignored", () => {
   retention.advance(at(1), true, time, () => null);
   expect(searches).toMatchObject([{ partitions: [{ ageMsMax: null, bytesMax: 1000 }, {}] }]);
   settings = { retentionMs: HOUR };
-  const other = new TopicRetention(replica as never);
+  const other = new TopicRetention(replica as never, gateOf(replica));
   expect(other.advance(at(1), true, time, () => null)).toBe(true);
   expect(searches).toHaveLength(1);
   expect(other.deadline).toBe(at(1 + HOUR / 8000));

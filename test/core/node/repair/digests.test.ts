@@ -7,6 +7,7 @@ import { OutputDraft } from "../../../../src/core/node/output.ts";
 import type { NodeOptions } from "../../../../src/core/node/protocol.ts";
 import { LogComparison } from "../../../../src/core/node/repair/log-comparison.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
+import { gateOf } from "../fake-gate.ts";
 import { SETTINGS } from "../node-options.ts";
 
 const at = (ms: number) => (ms * 1000) as Instant;
@@ -25,11 +26,12 @@ function setUp() {
     propose: (now: Instant, { control }: Draft, then: Then<unknown>) => {
       if (control?.kind === "digest") proposed.push(control.lastIndex);
       then({ kind: replica.verdict }, now);
+      return replica.verdict !== "refused";
     },
   };
   const options = SETTINGS as NodeOptions;
   const comparison = new LogComparison(
-    { options, replica, output: new OutputDraft() } as never,
+    { options, replica, gate: gateOf(replica), output: new OutputDraft() } as never,
     {} as never,
   );
   const report = (what: object) => {

@@ -12,6 +12,7 @@ import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
 import type { RefillMessage } from "../../../../src/core/node/wire/refill-wire.ts";
 import { decodeMessage } from "../../../../src/core/node/wire/wire.ts";
 import { Asked } from "../asked.ts";
+import { gateOf } from "../fake-gate.ts";
 
 const [A, B] = ["a/1", "b/2"] as MemberId[] as [MemberId, MemberId];
 const pointAt = (index: number, endOffset: number) =>
@@ -58,7 +59,13 @@ function memberOf({
       if (decoded.kind === "refill") sent.push(decoded.message);
     },
   };
-  const lost = new LostTrims(here as never, links as never, { notice: () => undefined }, TIMEOUT);
+  const lost = new LostTrims(
+    here as never,
+    gateOf(here),
+    links as never,
+    { notice: () => undefined },
+    TIMEOUT,
+  );
   const wait = () => {
     for (const now of [0, TIMEOUT]) lost.advance(now as Instant);
   };

@@ -6,8 +6,9 @@ import type { Instant, Offset, RequestId, WallMs } from "../../../../src/core/ba
 import { controlDraft } from "../../../../src/core/entries/control.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
 import { OutputDraft } from "../../../../src/core/node/output.ts";
-import { Appends } from "../../../../src/core/node/requests/appends.ts";
+import { Appends } from "../../../../src/core/node/requests/appends/appends.ts";
 import { Asked } from "../asked.ts";
+import { gateOf } from "../fake-gate.ts";
 import { SETTINGS } from "../node-options.ts";
 
 const NOW = 0 as Instant;
@@ -47,18 +48,21 @@ function leaderWith(full: Fault | null, startOffset = 0) {
   };
   const output = new OutputDraft();
   const options = { ...SETTINGS, requestsWaitingMax: 2 };
-  const parts = [options, replica, protection] as never[] as [never, never, never];
-  const appends = new Appends(
-    ...parts,
+  const appends = new Appends({
+    options,
+    replica,
+    gate: gateOf(replica),
+    diskGuard: protection,
     clocks,
     output,
-    { makeRoom: () => false },
-    { refusalFor: () => null },
-    { makeWay: () => null },
-  );
+    expiry: { makeRoom: () => false },
+    offloading: { refusalFor: () => null },
+    declared: { makeWay: () => null },
+    notLeader: () => NO_LEADER,
+  } as never);
   const request = (requestId: number, draft: Draft, place = {}) => {
     const append = { kind: "append", requestId: requestId as RequestId, draft } as const;
-    appends.request(NOW, { ...append, expectedEndOffset: null, ...place }, () => NO_LEADER);
+    appends.request(NOW, { ...append, expectedEndOffset: null, ...place });
   };
   const answers = () => output.take()?.answers ?? [];
   return { appends, request, proposed, log, answers, clocks, state: replica.state };

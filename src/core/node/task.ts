@@ -1,9 +1,9 @@
-// Offloading is a long sequence of reads, requests and commits, so it is written as generators. A
+// A long sequence of reads, requests and commits is written as a generator, from top to bottom. Such a
 // task yields what it waits for. It is resumed only from its duty's `advance`, never from a callback,
 // so it may do whatever a duty may do there.
 
-import { after, type Instant, type Micros, NEVER } from "../../base/ids.ts";
-import type { NodeContext } from "../context.ts";
+import { after, type Instant, type Micros, NEVER } from "../base/ids.ts";
+import type { NodeContext } from "./context.ts";
 
 interface Wait {
   readonly begin?: (now: Instant, resume: (value: unknown) => void) => void;
@@ -12,14 +12,6 @@ interface Wait {
 }
 
 export type Task<Value> = Generator<Wait, Value, unknown>;
-
-/** Ends a task. Its message tells an operator why the work does not proceed. */
-export class Problem extends Error {}
-
-/** One object is missing, corrupt or wrong. Waiting for the store does not help. */
-export class BadObject extends Problem {
-  override readonly name = "BadObject";
-}
 
 type Begin<Value> = (now: Instant, then: (value: Value) => void) => void;
 

@@ -1,0 +1,115 @@
+// The steps that records and changes share. A step that does not let a request pass has answered it,
+// or has left it with answers.ts.
+
+import type { Fault } from "../../../base/faults.ts";
+import type { Instant } from "../../../base/ids.ts";
+import { makesRoom } from "../../../entries/control.ts";
+import type { Draft } from "../../../entries/entry.ts";
+import type { LogRead } from "../../../log/protocol.ts";
+import { type ClientRequest, DEFAULT_PLACE } from "../../../ports/client-requests.ts";
+import type { FoundPartition } from "../../../state/topic-state.ts";
+import type { Clocks } from "../../clocks.ts";
+import type { DeclaredTopics } from "../../duties/declared-topics.ts";
+import type { DiskGuard } from "../../duties/disk-guard.ts";
+import type { Expiry } from "../../duties/expiry.ts";
+import type { Gate, Leadership } from "../../gate.ts";
+import type { Offloading } from "../../offload/offloading.ts";
+import type { AnswerOutput } from "../../output.ts";
+import type { NodeOptions } from "../../protocol.ts";
+import type { Then } from "../../replica/pending.ts";
+import type { ReadPlace, Replica } from "../../replica.ts";
+import { type AppendAnswers, OVERLOADED } from "./answers.ts";
+
+export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
+
+/** Room is made in small steps, and a large commit of offsets may need several. */
+const ROOM_TRIES = 24;
+
+export interface AppendParts {
+  readonly options: NodeOptions;
+  readonly replica: Replica;
+  readonly gate: Gate;
+  readonly clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">;
+  readonly output: AnswerOutput;
+  readonly diskGuard: Pick<DiskGuard, "refusal" | "trimRefusal" | "admitRecords">;
+  readonly expiry: Pick<Expiry, "makeRoom">;
+  readonly offloading: Pick<Offloading, "refusalFor">;
+  readonly declared: Pick<DeclaredTopics, "makeWay">;
+  readonly notLeader: () => Fault;
+}
+
+export class Admission {
+  readonly #parts: AppendParts;
+  readonly #answers: AppendAnswers;
+
+  constructor(parts: AppendParts, answers: AppendAnswers) {
+    this.#parts = parts;
+    this.#answers = answers;
+  }
+
+  /** Null unless this node leads, and its disk takes the entry. */
+  enter({ requestId, draft }: AppendRequest): Leadership | null {
+    const { gate, diskGuard, notLeader } = this.#parts;
+    const leadership = gate.enter();
+    const full = makesRoom(draft) ? diskGuard.trimRefusal() : diskGuard.refusal();
+    const fault = leadership === null ? notLeader() : full;
+    if (fault === null) return leadership;
+    this.#answers.refuse(requestId, fault);
+    return null;
+  }
+
+  /** Reads the log for a request. `then` follows only if it may still enter with the same leadership. */
+  read(
+    now: Instant,
+    leadership: Leadership,
+    request: AppendRequest,
+    place: ReadPlace,
+    then: Then<LogRead>,
+  ): void {
+    const { replica, clocks } = this.#parts;
+    const { requestId, draft } = request;
+    this.#answers.suspend(requestId);
+    replica.read(now, place, (read, at) => {
+      const present = this.#answers.resume(requestId) ? this.enter(request) : null;
+      if (present === null) return;
+      if (present === leadership && !clocks.mustWait(makesRoom(draft))) then(read, at);
+      else this.#answers.refuse(requestId, OVERLOADED);
+    });
+  }
+
+  /** The draft with the time that its entry will get. Admission depends on that time. */
+  stamped(now: Instant, draft: Draft): Draft {
+    const timestamp = this.#parts.clocks.stamp(now, draft.timestamp);
+    return timestamp === draft.timestamp ? draft : { ...draft, timestamp };
+  }
+
+  /** The request's partition after all entries, committed or not; null if it cannot be used. */
+  partitionOf(now: Instant, request: AppendRequest): FoundPartition | null {
+    const { replica, declared } = this.#parts;
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    const found = replica.state.topics.lastPartition(topic, request);
+    if ("fault" in found) {
+      this.#answers.refuseAsLeader(now, requestId, found);
+      return null;
+    }
+    const early = declared.makeWay(now, draft, topic.name);
+    if (early === null) return found;
+    this.#answers.refuse(requestId, early);
+    return null;
+  }
+
+  /** Whether the state admits the draft as a new entry. A full table first gives up idle rows. */
+  isNew(now: Instant, request: AppendRequest, draft: Draft, { ordinal }: FoundPartition): boolean {
+    const { replica, expiry } = this.#parts;
+    const { requestId } = request;
+    let admission = replica.state.admit(draft, request);
+    for (let left = ROOM_TRIES; left > 0 && admission.kind === "refused"; left--) {
+      if (!expiry.makeRoom(now, admission.fault)) break;
+      admission = replica.state.admit(draft, request);
+    }
+    if (admission.kind === "duplicate")
+      this.#answers.duplicate(requestId, admission.batch, ordinal);
+    else if (admission.kind === "refused") this.#answers.refuseAsLeader(now, requestId, admission);
+    return admission.kind === "new";
+  }
+}

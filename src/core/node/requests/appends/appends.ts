@@ -1,0 +1,93 @@
+// The door for all that clients append. A request passes these steps, in this order:
+//
+//   1. request      Is it well formed, does this node lead, and has the disk room? Here a request
+//                   waits while a new leader compares the clocks.
+//   2. records.ts   A batch finds its partition, or
+//      changes.ts   a trim, a topic, a transaction or another change finds what its entry needs.
+//   3. admission.ts The state admits it against the whole log, or knows it as a duplicate.
+//   4. answers.ts   It is proposed, and waits for its commit.
+
+import type { Fault } from "../../../base/faults.ts";
+import { AGEING_LEVEL } from "../../../base/features.ts";
+import type { Instant } from "../../../base/ids.ts";
+import { isClientControl, makesRoom } from "../../../entries/control.ts";
+import { type Draft, FRAME_HEADER_BYTES } from "../../../entries/entry.ts";
+import { BATCH_BYTES_MAX } from "../../../entries/topics.ts";
+import { Admission, type AppendParts, type AppendRequest } from "./admission.ts";
+import { AppendAnswers, OVERLOADED } from "./answers.ts";
+import { ChangeAdmission } from "./changes.ts";
+import { RecordAdmission } from "./records.ts";
+
+export class Appends {
+  readonly answers: AppendAnswers;
+  readonly #parts: AppendParts;
+  readonly #admission: Admission;
+  readonly #records: RecordAdmission;
+  readonly #changes: ChangeAdmission;
+  /** The requests that wait for the voters' clocks, in order. */
+  readonly #held: AppendRequest[] = [];
+
+  constructor(parts: AppendParts) {
+    this.#parts = parts;
+    this.answers = new AppendAnswers(parts.replica, parts.output, parts.notLeader);
+    this.#admission = new Admission(parts, this.answers);
+    this.#records = new RecordAdmission(parts, this.#admission, this.answers);
+    this.#changes = new ChangeAdmission(parts, this.#admission, this.answers);
+  }
+
+  /** Called only while the node serves. Each request is answered exactly once. */
+  request(now: Instant, request: AppendRequest): void {
+    const { requestId, draft } = request;
+    const fault = this.#refusalOf(draft);
+    if (fault !== null) {
+      this.answers.refuse(requestId, fault);
+      return;
+    }
+    const leadership = this.#admission.enter(request);
+    if (leadership === null) return;
+    if (this.#mustHold(draft)) this.#hold(request);
+    else if (draft.kind === "records") this.#records.request(now, leadership, request);
+    else this.#changes.request(now, leadership, request);
+  }
+
+  #refusalOf(draft: Draft): Fault | null {
+    const { options } = this.#parts;
+    const bytes = draft.bytes.length - FRAME_HEADER_BYTES;
+    const bytesMax = draft.featureLevel === AGEING_LEVEL ? BATCH_BYTES_MAX : options.batchBytesMax;
+    if (!isClientControl(draft.kind) && (draft.count < 1 || draft.kind !== "records")) {
+      return { code: "malformed", what: "an append holds at least one record" };
+    }
+    if (bytes > bytesMax) return { code: "record-too-large", bytes, bytesMax };
+    // A trim is always accepted, because other appends may be waiting for the room that it makes.
+    // Raft limits how many trims wait.
+    if (this.answers.size >= options.requestsWaitingMax && !makesRoom(draft)) return OVERLOADED;
+    return null;
+  }
+
+  /** Only an entry that makes room may overtake those that wait. */
+  #mustHold(draft: Draft): boolean {
+    const isUrgent = makesRoom(draft);
+    return this.#parts.clocks.mustWait(isUrgent) || (this.#held.length > 0 && !isUrgent);
+  }
+
+  #hold(request: AppendRequest): void {
+    if (this.#records.maybeTakeRetry(request)) return;
+    this.answers.suspend(request.requestId);
+    this.#held.push(request);
+  }
+
+  /** Takes the requests that need not wait for the clocks any longer, to be made again. */
+  takeReleased(): AppendRequest[] {
+    const released: AppendRequest[] = [];
+    for (const request of this.#held.splice(0)) {
+      if (this.#parts.clocks.mustWait(makesRoom(request.draft))) this.#held.push(request);
+      else if (this.answers.resume(request.requestId)) released.push(request);
+    }
+    return released;
+  }
+
+  leadershipLost(): void {
+    this.#held.length = 0;
+    this.answers.leadershipLost();
+  }
+}

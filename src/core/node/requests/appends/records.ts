@@ -1,0 +1,129 @@
+// Admits a batch of records. PERF: nearly every request takes this way.
+
+import type { Fault } from "../../../base/faults.ts";
+import type { Instant } from "../../../base/ids.ts";
+import { draftIn } from "../../../entries/control.ts";
+import type { Draft } from "../../../entries/entry.ts";
+import { DEFAULT_PLACE } from "../../../ports/client-requests.ts";
+import type { PlacedBatch } from "../../../state/state.ts";
+import type { Leadership } from "../../gate.ts";
+import type { Admission, AppendParts, AppendRequest } from "./admission.ts";
+import type { AppendAnswers } from "./answers.ts";
+
+/** Kafka's clients give up on a request after 30 s, and then retry it. */
+const RESUME_DELAY_MS = 45_000;
+const EARLIER_BATCHES: Fault = {
+  code: "overloaded",
+  what: "a new leader waits for this producer's earlier batches",
+  retryAfterMs: 1000,
+};
+
+export class RecordAdmission {
+  readonly #parts: AppendParts;
+  readonly #admission: Admission;
+  readonly #answers: AppendAnswers;
+
+  constructor(parts: AppendParts, admission: Admission, answers: AppendAnswers) {
+    this.#parts = parts;
+    this.#admission = admission;
+    this.#answers = answers;
+  }
+
+  request(now: Instant, leadership: Leadership, request: AppendRequest): void {
+    const { draft, topic = DEFAULT_PLACE } = request;
+    if (topic.partition !== null || draft.producerId === 0) {
+      this.#admit(now, leadership, request);
+      return;
+    }
+    const found = this.#admission.partitionOf(now, request);
+    if (found === null) return;
+    const stamped = this.#admission.stamped(now, draft);
+    const originals = this.#parts.replica.state.possibleOriginals(topic, stamped);
+    this.#place(now, leadership, request, originals, found.ordinal);
+  }
+
+  #admit(now: Instant, leadership: Leadership, request: AppendRequest): void {
+    const { offloading, diskGuard } = this.#parts;
+    const { requestId } = request;
+    const stamped = this.#admission.stamped(now, request.draft);
+    const found = this.#admission.partitionOf(now, request);
+    if (found === null) return;
+    const draft = draftIn(stamped, found.id, found.endOffset, found.keptFrom, false);
+    if (this.#mayHaveOvertaken(now, request, draft)) {
+      this.#answers.refuse(requestId, EARLIER_BATCHES);
+      return;
+    }
+    if (!this.#admission.isNew(now, request, draft, found)) return;
+    const noRoom =
+      offloading.refusalFor(found.topicId) ?? diskGuard.admitRecords(now, draft.bytes.length);
+    if (noRoom !== null) this.#answers.refuse(requestId, noRoom);
+    else this.#answers.propose(now, leadership, requestId, draft, found);
+  }
+
+  /**
+   * A retry by key must reach its original, even if partitions were added since. Each partition has
+   * its own sequences, so only the body tells the original from another batch. Without an original,
+   * the batch goes to the partition `ordinal`.
+   */
+  #place(
+    now: Instant,
+    leadership: Leadership,
+    request: AppendRequest,
+    [candidate, ...others]: readonly PlacedBatch[],
+    ordinal: number,
+  ): void {
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    const admitTo = (at: Instant, partition: number): void =>
+      this.#admit(at, leadership, { ...request, topic: { ...topic, partition } });
+    if (candidate === undefined) {
+      admitTo(now, ordinal);
+      return;
+    }
+    const { partition, offset, index } = candidate;
+    const from = { kind: "partition", partition, offset, since: index } as const;
+    const place = { from, lastIndex: index, bytesMax: 1 };
+    this.#admission.read(now, leadership, request, place, (read, then) => {
+      if (read.kind === "failed") this.#answers.refuse(requestId, read.fault);
+      else if (read.entries[0]?.bodyCrc === draft.bodyCrc) admitTo(then, candidate.ordinal);
+      else this.#place(then, leadership, request, others, ordinal);
+    });
+  }
+
+  /**
+   * An unknown producer that does not begin at sequence 0 has usually expired, and may go on. But after
+   * a failover its first batch may still wait at the old leader, and could never be stored behind this
+   * one. A transaction does not wait: it would time out, and can be aborted instead.
+   */
+  #mayHaveOvertaken(
+    now: Instant,
+    { mayResume, transaction }: AppendRequest,
+    draft: Draft,
+  ): boolean {
+    if (mayResume !== true || transaction !== undefined || draft.sequence === 0) return false;
+    const { options, clocks, replica } = this.#parts;
+    const { resumeDelayMs = RESUME_DELAY_MS } = options;
+    if (now - clocks.leadershipChangedAt >= resumeDelayMs * 1000) return false;
+    const { state } = replica;
+    // The old leader may have removed itself.
+    const { members, leftToOperator } = state.membership;
+    return (members.length > 1 || leftToOperator !== undefined) && !state.knowsProducerOf(draft);
+  }
+
+  /**
+   * A retry of a batch that is in the log needs no time, so it is not held. A held request is refused
+   * when the leadership ends, although that batch may still be committed.
+   */
+  maybeTakeRetry(request: AppendRequest): boolean {
+    const { requestId, draft, topic = DEFAULT_PLACE } = request;
+    if (draft.kind !== "records" || draft.producerId === 0 || topic.partition === null)
+      return false;
+    const { state } = this.#parts.replica;
+    const found = state.topics.lastPartition(topic, request);
+    if ("fault" in found) return false;
+    const placed = draftIn(draft, found.id, found.endOffset, found.keptFrom, false);
+    const admission = state.admit(placed, request);
+    if (admission.kind !== "duplicate") return false;
+    this.#answers.duplicate(requestId, admission.batch, found.ordinal);
+    return true;
+  }
+}
