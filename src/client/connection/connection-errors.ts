@@ -21,7 +21,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, "connection refused: is it running?"],
   [/ENOTFOUND|EAI_AGAIN|Name resolution failed/, "no such host"],
   [/self-signed certificate|unable to (?:verify|get)|UNABLE_TO/, OTHER_AUTHORITY],
-  [/certificate has expired|CERT_HAS_EXPIRED/, "its certificate has expired: renew it there"],
+  [
+    /certificate has expired|CERT_HAS_EXPIRED/,
+    "its certificate has expired: renew it with `cairn init --renew`, or `cairn certs node NAME --renew`",
+  ],
   [/certificate is not yet valid/, "its certificate is not valid yet: is the clock right?"],
   [
     /SSL routines|wrong version number|no application protocol/,
