@@ -146,6 +146,8 @@ test("nothing grows in a year, and the certificates are renewed", {
     return result;
   };
 
+  // The first call of a method adds its series, which is no growth.
+  expect(await succeeds("status")).toBe("leader");
   const endMs = clock.nowMs() + 365 * DAY;
   const samples: Sample[] = [];
   let isRenewed = false;
