@@ -35,9 +35,9 @@ function eventsIn(file: string): string[] {
     if (name === "stopWith") return events.slice(0, 1);
     return isLog ? events : [];
   });
-  const made = [...text.matchAll(/\bwhat: ("[^"]+"|`[^`]+`),\s+facts\b/g)].map(([, name = ""]) =>
-    name.slice(1, -1),
-  );
+  // A notice that is built as an object, or a row of the node's watches.
+  const objects = text.matchAll(/\bwhat: ("[^"]+"|`[^`]+`),\s+(?:facts\b|level: "\w+",\s+find:)/g);
+  const made = [...objects].map(([, name = ""]) => name.slice(1, -1));
   return [...called, ...made].filter((name) => !OTHER_WORDS.has(name));
 }
 
