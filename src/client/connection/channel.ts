@@ -364,6 +364,7 @@ export class Channel {
     this.#keepUnused?.();
     const connections = this.#connections;
     const isReady = this.#isReady;
+    connections.isClosed = true;
     this.#client?.close();
     if (isReady) setTimeout(() => connections.destroy(), CLOSE_TIMEOUT_MS).unref();
     else connections.destroy();

@@ -17,6 +17,8 @@ let isRegistered = false;
 export class Connections {
   #controllers: AbortController[] = [];
   #isDestroyed = false;
+  /** The channel is closed. grpc-js would connect it again for a call that waits until it is ready. */
+  isClosed = false;
 
   /**
    * Destroys the next connection. Each has a signal of its own, because a shared one would keep
@@ -81,7 +83,9 @@ class Dialer implements experimental.Resolver {
     };
     const endpoints = experimental.statusOrFromValue([{ addresses: [address] }]);
     // grpc-js does not accept a result before this method has returned.
-    process.nextTick(() => this.#listener(endpoints, {}, null, ""));
+    process.nextTick(() => {
+      if (!connections.isClosed) this.#listener(endpoints, {}, null, "");
+    });
   }
 
   /** grpc-js calls this when the channel is idle, and forgets the address. The next call asks again. */
