@@ -171,14 +171,14 @@ test("A full disk without room for a checkpoint has room once all records of top
 });
 
 /** A node whose reserve was used for a trim that freed nothing. */
-function withoutReserve() {
+function withoutReserve(options = {}) {
   let disk: SimDisk | undefined;
   const wrap = (simulated: Disk) => {
     disk = simulated as SimDisk;
     return simulated;
   };
   const sizes = { segmentBytesMax: 3072, indexEntriesMax: 64, reserveEntriesBytes: 16_384 };
-  const node = startNode(sizes, wrap);
+  const node = startNode(Object.assign(options, sizes), wrap);
   for (let n = 0; n < 200; n++) node.append(two(), { topic });
   disk?.fill(0, 0);
   node.append(trim(1), { topic });
@@ -187,17 +187,19 @@ function withoutReserve() {
 }
 
 test("A trim is accepted behind an entry that waits for a new reserve", () => {
-  const node = withoutReserve();
-  const from = { group: "g", member: "m", instance: null };
-  const timeouts = { sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 0 };
-  const request = { kind: "join", ...from, ...timeouts, topics: ["orders"] } as const;
-  node.host.offer({ kind: "group-member", requestId: 9000 as RequestId, request });
-  node.timeline.advanceTo(node.timeline.now + 1_000_000);
-  const { lastIndex, commitIndex } = node.host.status();
+  const options = { featureLevelMax: 4 };
+  const node = withoutReserve(options);
+  // The gate lets initial settings pass on a full disk.
+  Object.assign(options, { firstSettings: { "topic-partitions": 2 } });
+  const host = node.restart();
+  node.wait(1000);
+  const { lastIndex, commitIndex } = host.status();
   expect(lastIndex).toBeGreaterThan(commitIndex);
-  expect(node.append(trim(400), { topic })).toMatchObject({ kind: "appended" });
-  node.timeline.advanceTo(node.timeline.now + 10_000_000);
-  expect(node.host.status().disk.room).toBe("plenty");
+  const request = { kind: "append", draft: trim(400), topic, expectedEndOffset: null } as const;
+  host.offer({ ...request, requestId: 9000 as RequestId });
+  node.wait(10_000);
+  expect(node.answers.at(-1)).toMatchObject({ kind: "appended", requestId: 9000 });
+  expect(host.status().disk.room).toBe("plenty");
 });
 
 test("Topic files do not take the room of the reserve from trims", () => {
