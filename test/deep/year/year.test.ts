@@ -21,6 +21,7 @@ const SAMPLE_DAYS = 5;
 /**
  * How much each figure may be higher in the last quarter than in the second. A quiet node needs years
  * to optimize its functions, and to fill caches such as the places of its last 16,384 batches.
+ * A finding or an error adds a series when it first occurs, as at the certificates' end.
  */
 const FIGURES = {
   heap: { title: "Objects in the heap, MB", growthMax: 1.2 },
@@ -30,12 +31,14 @@ const FIGURES = {
   files: { title: "Files", growthMax: 3 },
   disk: { title: "Size of the files, MB", growthMax: 1.5 },
   descriptors: { title: "Open descriptors", growthMax: 6 },
-  series: { title: "Series of metrics", growthMax: 2 },
+  series: { title: "Series of metrics", growthMax: 8 },
   objects: { title: "Objects in the bucket", growthMax: 30 },
   bucket: { title: "Size of the bucket, MB", growthMax: 1 },
 };
 const DRAWN = ["heap", "code", "resident", "descriptors", "bucket"] as const;
 type Sample = Record<keyof typeof FIGURES | "day", number>;
+/** The day on which each series was first seen. */
+const firstDays = new Map<string, number>();
 
 const cwd = useFolder();
 useProgram();
@@ -86,6 +89,8 @@ async function sample(agent: Running, day: number): Promise<Sample> {
   const reports = () => agent.output.match(/(?<=^memory ).*\n/gm) ?? [];
   const before = reports().length;
   const page = await fetch(`http://127.0.0.1:${metrics}/metrics`).then((reply) => reply.text());
+  const series = page.match(/^[a-z].*(?= \S+$)/gm) ?? [];
+  for (const name of series) if (!firstDays.has(name)) firstDays.set(name, day);
   agent.child.kill("SIGURG");
   await expect.poll(() => reports().length).toBe(before + 1);
   const { heapUsed, code, external, rss } = JSON.parse(reports().at(-1) ?? "");
@@ -104,7 +109,7 @@ async function sample(agent: Running, day: number): Promise<Sample> {
     files: files.length,
     disk: megabytes(...files),
     descriptors: readdirSync(`/proc/${agent.child.pid}/fd`).length,
-    series: page.match(/^[a-z]/gm)?.length ?? 0,
+    series: series.length,
     objects: objects.length,
     bucket: megabytes(...objects),
   };
@@ -116,15 +121,34 @@ function draw(samples: readonly Sample[]): void {
     points: samples.map((each) => [each.day, each[name]] as const),
   }));
   const picture = plot(panels, DAYS, { subject: "What one node holds", unit: "days" });
+  const lateSeries = [...firstDays].filter(([, day]) => day > DAYS / 4);
   mkdirSync(path.join(repository, ".cairn"), { recursive: true });
   writeFileSync(path.join(repository, ".cairn", "year.svg"), picture);
-  writeFileSync(path.join(repository, ".cairn", "year.json"), JSON.stringify(samples));
+  writeFileSync(
+    path.join(repository, ".cairn", "year.json"),
+    JSON.stringify({ samples, lateSeries }),
+  );
 }
 
 function meanOf(samples: readonly Sample[], quarter: number, name: string): number {
   const some = samples.filter(({ day }) => Math.ceil((4 * day) / DAYS) === quarter);
   return some.reduce((sum, each) => sum + each[name as keyof Sample], 0) / some.length;
 }
+
+/** The figures that have grown too much, or were not measured. */
+function growthIn(samples: readonly Sample[]): string[] {
+  return Object.entries(FIGURES).flatMap(([name, { growthMax }]) => {
+    const [early, late] = [meanOf(samples, 2, name), meanOf(samples, 4, name)];
+    return early > 0 && late - early < growthMax ? [] : [`${name}: from ${early} to ${late}`];
+  });
+}
+
+test("one more series every two weeks counts as growth", () => {
+  const steady = Object.fromEntries(Object.keys(FIGURES).map((name) => [name, 1]));
+  const days = Array.from({ length: DAYS / SAMPLE_DAYS }, (_, nth) => (nth + 1) * SAMPLE_DAYS);
+  const samples = days.map((day) => ({ ...steady, day, series: 900 + day / 14 }) as Sample);
+  expect(growthIn(samples)).toEqual([expect.stringMatching(/^series: /)]);
+});
 
 test("nothing grows in a year, and the certificates are renewed", {
   timeout: 3 * HOUR,
@@ -175,11 +199,7 @@ test("nothing grows in a year, and the certificates are renewed", {
   }
 
   expect(isRenewed).toBe(true);
-  for (const [name, { growthMax }] of Object.entries(FIGURES)) {
-    const [early, late] = [meanOf(samples, 2, name), meanOf(samples, 4, name)];
-    expect.soft(early, name).toBeGreaterThan(0);
-    expect.soft(late - early, `${name} grew from ${early} to ${late}`).toBeLessThan(growthMax);
-  }
+  expect(growthIn(samples), "see .cairn/year.json").toEqual([]);
   expect(Math.max(...samples.map(({ resident }) => resident))).toBeLessThan(256);
   expect(
     agent.output.match(/^{"level":"error".*/gm)?.filter((line) => !/certificate/.test(line)) ?? [],
