@@ -164,10 +164,13 @@ function offloadingOf(topic: TopicDescription): string[] {
 export function drawTopic(topic: TopicDescription): readonly string[] {
   const { retentionMs, retentionBytes, cleanup, recordBytesMax } = topic.settings;
   const compression = topic.settings[COMPRESSION_NAME];
+  const unused = cleanup === "compact" ? " (no effect)" : "";
   const settings = [
     `cleanup ${cleanup ?? "delete"}`,
-    ...(typeof retentionMs === "number" ? [`retention ${timeText(retentionMs)}`] : []),
-    ...(typeof retentionBytes === "number" ? [`retention ${sizeText(retentionBytes)}`] : []),
+    ...(typeof retentionMs === "number" ? [`retention ${timeText(retentionMs)}${unused}`] : []),
+    ...(typeof retentionBytes === "number"
+      ? [`retention ${sizeText(retentionBytes)}${unused}`]
+      : []),
     ...(typeof recordBytesMax === "number" ? [`records up to ${sizeText(recordBytesMax)}`] : []),
     ...(compression ? [`compression ${compression}`] : []),
     ...kafkaNamesIn(topic.settings)

@@ -46,6 +46,8 @@ test("tables show each topic, and each partition of one", () => {
     "0          1000          35490       34,490",
     "1          0             0           0",
   ]);
+  const compacted = { ...topic, settings: { ...settings, cleanup: "compact" }, partitions: [] };
+  expect(drawTopic(compacted as never)[0]).toContain("cleanup compact, retention 7d (no effect)");
   expect(drawTopics([{ ...topic, partitions: [bounds, bounds] }])).toEqual([
     "topic   partitions  offsets",
     "orders  2           68,980",

@@ -47,7 +47,7 @@ test(
     await stop();
 
     await startNode("outage", 0);
-    expect(await doctor()).toMatch(/: clicks, for up to 24 hours more \[retention-held]/);
+    expect(await doctor()).toMatch(/: clicks, for up to 24 hours more of uptime \[retention-held]/);
     expect(await ask("admin trim 3 --topic clicks --partition 0")).toMatchObject({ code: 0 });
     const trimmed = await doctor();
     expect(trimmed).toMatch(/: billing \[offsets-expired]/);

@@ -261,7 +261,12 @@ function* ofTopics({
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
   yield* naming("no-retention", unlimitedTopics, maySee, "", EXAMPLES_MAX);
   const { topics, leftMs } = heldRetention;
-  yield* naming("retention-held", topics, maySee, `, for up to ${describeSpan(leftMs)} more`);
+  yield* naming(
+    "retention-held",
+    topics,
+    maySee,
+    `, for up to ${describeSpan(leftMs)} more of uptime`,
+  );
   yield* naming("topics-missing", missingTopics, maySee);
 }
 

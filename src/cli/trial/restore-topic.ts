@@ -122,7 +122,7 @@ async function restoreWith(
   } catch (error) {
     if (!(error instanceof OlderBackupExists)) throw error;
     older = error.older;
-    printNote(`${until} cannot be restored: ${error.lines[0]}`);
+    printNote(`only an older backup can serve for ${until}: ${error.lines[0]}`);
   }
   printNote(`warning: this takes the last backup before that time, ${older}`);
   return trial.restore(older, undefined);

@@ -203,7 +203,7 @@ export const AGENT_PROBLEMS = {
     "set the cluster's topic-retention-ms, or the retention of each topic (for `default`, the agents' retention-ms); that deletes older records at once",
   ),
   "retention-held": warning(
-    "records stay longer, because retention does not yet count over a day in which the cluster was down or its clocks jumped",
+    "records stay longer: the cluster was down for over a day, or its clocks jumped, and retention does not count that time yet",
     "check the clock; to free space now, use `cairn topics configure NAME --retention-bytes SIZE` or `cairn admin trim`",
   ),
   "retention-only-default": warning(
