@@ -12,6 +12,7 @@ export const RELEASES = [
   { commit: "35002eb1", featureLevel: 4, hasTopics: true, hasTransactions: true },
   { commit: "1cfd309e", featureLevel: 4, hasTopics: true, hasTransactions: true },
   { commit: "7cf93b03", featureLevel: 4, hasTopics: true, hasTransactions: true },
+  { commit: "653f20d8", featureLevel: 5, hasTopics: true, hasTransactions: true },
 ] as const;
 
 const LACKS_COMMIT = 2;
