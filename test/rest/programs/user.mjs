@@ -193,9 +193,12 @@ const READERS = {
 
   async "kafkajs-consumer"() {
     const consumer = (await kafka()).consumer({ groupId: topic, retry, ...SHORT_SESSION });
-    consumer.on(consumer.events.CRASH, ({ payload }) => {
-      console.error(payload.error);
-      if (!payload.restart) process.exit(1);
+    consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
+      console.error(error);
+      if (restart) return;
+      // kafkajs gives up if one request to each broker fails, as when a jump times out all of them.
+      if (error.cause?.name !== "KafkaJSGroupCoordinatorNotFound") process.exit(1);
+      void READERS["kafkajs-consumer"]();
     });
     await begin(() => consumer.connect());
     await begin(() => consumer.subscribe({ topic, fromBeginning: true }));
