@@ -53,6 +53,8 @@ const options = z
     workBytes: z.int().min(1).optional(),
     /** Absent: 0. */
     featureLevelMax: count.max(FEATURE_LEVEL_MAX).optional(),
+    /** Leaders announce uncommitted trims to full members, as those of 0.6 do. */
+    announcesEarly: z.boolean().optional(),
     autoReplaceWiped: z.boolean().default(true),
     /** 0: sealed segments are not scrubbed. */
     scrubBytesPerSecond: count.default(0),

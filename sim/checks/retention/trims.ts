@@ -1,7 +1,7 @@
 // Checks that records are removed only for a reason: a disk drops only what a trim covers or its
 // archive has, also when it installs a snapshot. And a
-// trim was requested by a client or follows from a limit. A leader may announce a trim to members
-// with full disks before it is committed, and other members may get their logs from those.
+// trim was requested by a client or follows from a limit. A leader announces only committed trims to
+// members with full disks. COMPAT 0.6: it announces others, too, so plans that imitate it allow those.
 
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/core/base/ids.ts";
@@ -109,13 +109,29 @@ export class Trims extends Checker {
   ): void {
     if (message?.kind !== "append-request") return;
     const { startOffset, keptFrom = NO_INDEX, entries } = message;
-    if (keptFrom > this.#announced) this.#announced = keptFrom;
     for (const { control } of entries)
       if (control?.kind === "trim" && control.partition !== undefined)
         this.#request(control.partition.id, control.startOffset);
     if (startOffset === undefined) return;
     this.#checkRequested(from, startOffset);
+    if (this.stage.plan.options.announcesEarly !== true)
+      this.#checkCommitted(from, startOffset, keptFrom);
+    if (keptFrom > this.#announced) this.#announced = keptFrom;
     this.#truth.state.reported(startOffset);
+  }
+
+  #checkCommitted(leader: Computer, startOffset: Offset, keptFrom: LogIndex): void {
+    const { state } = this.#truth;
+    if (!state.isDefined) return;
+    const what =
+      startOffset > state.startOffset
+        ? `the records before ${startOffset}`
+        : keptFrom > (state.keptFrom ?? Infinity)
+          ? `the entries before ${keptFrom}`
+          : null;
+    if (what === null) return;
+    const first = `${leader.name} lets a full member delete ${what}`;
+    this.fail("trim-agreed", leader, first, "no committed entry trims them");
   }
 
   atEnd(): void {

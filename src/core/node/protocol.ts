@@ -132,6 +132,11 @@ export interface NodeOptions
   readonly autoReplaceWiped: boolean;
   /** The cluster does not go beyond this feature level while this node is a member; absent: 0. */
   readonly featureLevelMax?: number | undefined;
+  /**
+   * COMPAT 0.6: it announces uncommitted trims to full peers. The simulator sets this to lead in the same
+   * way, which keeps repair/lost-trims.ts tested.
+   */
+  readonly announcesEarly?: boolean | undefined;
   /** The address of the object store, for messages and backups; absent if the node has none. */
   readonly offloadTo?: string | undefined;
 }

@@ -532,8 +532,7 @@ export class Replica implements Storage {
       self,
       diskPatience: diskTimeoutOf(this.#options),
       uncommittedBytesMax: uncommittedBytesMaxOf(this.#options),
-      startOffset: (index) => this.#state.startOffsetAt(index),
-      keptFrom: (index) => this.#state.keptFromAt(index),
+      committedTrims: () => this.trims.forFullPeer(this.#options.announcesEarly === true),
       prng: this.#prng,
       seal: (head, bytes) => sealFrame(head, this.#frames.adopt(bytes)),
     };

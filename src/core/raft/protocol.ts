@@ -34,6 +34,17 @@ import type { RecoveryTarget } from "./lost-entries.ts";
 
 // Messages between servers ------------------------------------------------------------------------
 
+/**
+ * What a follower with a full disk may delete. The trim itself may be in an entry that it has no room to
+ * write. Raft only passes these numbers on.
+ */
+export interface AnnouncedTrims {
+  /** The records of the default topic before this offset. */
+  readonly startOffset?: Offset;
+  /** Entries before this one have no records that topics keep. Absent if the log never had topics. */
+  readonly keptFrom?: LogIndex;
+}
+
 /** Messages may be lost, repeated, delayed and reordered; they must not be changed. */
 export type RaftMessage =
   /** RequestVote (paper, 5.2), or with `preVote` the question that precedes it (thesis, 9.6). */
@@ -62,7 +73,7 @@ export type RaftMessage =
       readonly preVote: boolean;
     }
   /** AppendEntries (paper, 5.3). Without entries it is a heartbeat. */
-  | {
+  | (AnnouncedTrims & {
       readonly kind: "append-request";
       readonly term: Term;
       readonly prevIndex: LogIndex;
@@ -76,17 +87,7 @@ export type RaftMessage =
       readonly entries: readonly Entry[];
       /** For a follower that lost entries: what it needs to have recovered (lost-entries.ts). */
       readonly mend?: RecoveryTarget;
-      /**
-       * For a follower whose disk is full: it may delete the records before this offset. The trim
-       * itself may be in an entry that the follower has no room to write.
-       */
-      readonly startOffset?: Offset;
-      /**
-       * Sent with `startOffset` if the log has or had topics. Entries before this one have no
-       * records of topics that must be kept.
-       */
-      readonly keptFrom?: LogIndex;
-    }
+    })
   | {
       readonly kind: "append-reply";
       readonly term: Term;
@@ -440,16 +441,10 @@ export interface RaftOptions {
    */
   readonly isNew?: boolean;
   /**
-   * The offset before which records are trimmed, according to the entries up to `index`. The leader
-   * sends it to peers with full disks, which may have no room for the entry that says so. Default:
-   * it is not sent.
+   * What the committed entries have trimmed. The leader passes it on to peers with full disks, which
+   * may have no room for the entries that say so. Default: nothing is sent.
    */
-  readonly startOffset?: (index: LogIndex) => Offset;
-  /**
-   * Likewise the first entry that topics need; null for a log without topics. Sent with
-   * `startOffset`.
-   */
-  readonly keptFrom?: (index: LogIndex) => LogIndex | null;
+  readonly committedTrims?: () => AnnouncedTrims;
   readonly prng: Prng;
   readonly seal: Seal;
 }

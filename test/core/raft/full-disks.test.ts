@@ -175,64 +175,17 @@ describe("a leader", () => {
   });
 
   test("tells only peers without room which records are trimmed", () => {
-    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
-    const keptFrom = (index: number) => (index > 1 ? (2 as LogIndex) : null);
-    const leader = new Subject("a", { options: { startOffset, keptFrom } }).lead("b", "c");
+    const committedTrims = () => ({ startOffset: 7 as Offset, keptFrom: 2 as LogIndex });
+    const leader = new Subject("a", { options: { committedTrims } }).lead("b", "c");
     leader.ack("b", 1).ack("c", 1);
     ackFull(leader, "b", 1, 1).forget().elapse(ms(60));
     const reported = leader
       .sent("append-request")
       .map(({ to, startOffset: reported, keptFrom: kept }) => [to, reported, kept]);
     expect(reported).toEqual([
-      ["b", 7, undefined],
+      ["b", 7, 2],
       ["c", undefined, undefined],
     ]);
-    // Nothing can be committed without b now, and so neither can the trim that makes room there.
-    leader.propose(1).elapse(ms(200)).forget();
-    ackFull(leader, "b", 1, 1).elapse(ms(60));
-    const sent = leader.sent("append-request").find(({ to }) => to === "b");
-    expect(sent).toMatchObject({ startOffset: 9, keptFrom: 2 });
-  });
-
-  test("tells a peer without room of an uncommitted trim if its own disk is full, too", () => {
-    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
-    const leader = new Subject("a", { options: { startOffset } }).lead("b", "c").step(FULL);
-    leader.ack("c", 1).propose(1).forget();
-    ackFull(leader, "b", 1, 1).elapse(ms(60));
-    const sent = leader.sent("append-request").filter(({ to }) => to === "b");
-    expect(sent.at(-1)).toMatchObject({ startOffset: 9 });
-  });
-
-  test("tells it of an uncommitted trim if the peer with room answers but writes nothing", () => {
-    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
-    const options = { startOffset, diskPatience: ms(600) };
-    const leader = new Subject("a", { options }).lead("b", "c").ack("c", 1);
-    const toldAfter = (rounds: number) => {
-      for (let round = 0; round < rounds; round++) {
-        ackFull(leader.forget().ack("c", 1), "b", 1, 1).elapse(ms(60));
-      }
-      return leader.sent("append-request").findLast(({ to }) => to === "b")?.startOffset;
-    };
-    // The time in which there was nothing to commit does not count.
-    expect(toldAfter(20)).toBe(7);
-    leader.propose(1);
-    expect([toldAfter(8), toldAfter(4)]).toEqual([7, 9]);
-  });
-
-  test.each([
-    [500, 7],
-    [600, 9],
-  ])("counts the %i ms that a trim has waited before there was any peer", (waited, told) => {
-    const startOffset = (index: number) => (index > 1 ? 9 : 7) as Offset;
-    const options = { startOffset, diskPatience: ms(600) };
-    const leader = new Subject("a", { options, voters: ["a"] }).lead();
-    leader.autoPersist = false;
-    leader.propose(1);
-    // Without peers there is no alarm, so the next event is the change.
-    leader.now = after(leader.now, ms(waited));
-    leader.change(2, ["a"], ["b"]);
-    ackFull(leader, "b", 0, 3).forget().elapse(ms(60));
-    expect(leader.sent("append-request").at(-1)).toMatchObject({ to: "b", startOffset: told });
   });
 
   test("hands over to a peer with room rather than to one with a longer log", () => {

@@ -1,6 +1,6 @@
-// Members with full disks remove records for a trim whose entry never reaches them. Then the leader
-// crashes, and nobody repeats the trim. The checkers require that no member lacks a record that the
-// cluster keeps, and that no other records are trimmed.
+// Members with full disks never get the entry of a trim. Then the leader crashes, and nobody repeats
+// the trim. Under a leader like that of 0.6, they have removed its records by then. The checkers require
+// that no member lacks a record that the cluster keeps, and that no other records are trimmed.
 
 import { expect, test } from "vitest";
 
@@ -39,6 +39,7 @@ function run(
   operations: Operations,
   mishaps: InjectedFaults,
   seed = "lost trims",
+  announcesEarly = true,
 ): { own: number; other: number } {
   const repeated = { own: 0, other: 0 };
   const observer: Observer = {
@@ -50,7 +51,7 @@ function run(
     format: 1,
     seed,
     nodes: 3,
-    options: { segmentBytesMax: 4096, indexEntriesMax: 64, preallocateBytes: 0 },
+    options: { segmentBytesMax: 4096, indexEntriesMax: 64, preallocateBytes: 0, announcesEarly },
     operations: [{ kind: "transfer", client: 201, atMs: 600, to: 0 }, ...operations],
     mishaps: [...mishaps, ...UNDELIVERED],
     healAtMs: 8000,
@@ -75,6 +76,14 @@ const CASES = [
   ["the default topic", OF_DEFAULT],
   ["two partitions", OF_TOPIC],
 ] as const;
+
+test.each(CASES)("nothing is deleted for a trim of %s that is not committed", async (_, operations) => {
+  await trySeeds("lost trims", (seed) => {
+    const mishaps = [full(1), full(2)];
+    situation(() => expect(run(operations, mishaps, seed).own).toBe(1));
+    expect(run(operations, mishaps, seed, false)).toEqual({ own: 0, other: 0 });
+  });
+});
 
 test.each(CASES)("a leader completes a trim of %s for a follower", async (_, operations) => {
   // The node with room is down at first. It is elected, because its log is longer.

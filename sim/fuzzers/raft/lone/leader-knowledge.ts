@@ -61,11 +61,6 @@ export class LeaderKnowledge {
     return contactAt + this.options.electionTimeoutMax;
   }
 
-  hasQuorumWithRoom(membership: Membership): boolean {
-    const roomOf = (peer: KnownPeer) => Number(!peer.isFull && this.answers(peer));
-    return this.#byQuorum(membership, Number(!this.isFull), roomOf) > 0;
-  }
-
   answers({ contactAt }: KnownPeer): boolean {
     return this.now < contactAt + this.options.electionTimeoutMin;
   }

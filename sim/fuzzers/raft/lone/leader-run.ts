@@ -91,8 +91,7 @@ class LedTerm {
       appendsInFlightMax: prng.pick([1, 4]),
       uncommittedBytesMax: 2000,
       readsWaitingMax: 2,
-      startOffset: (index) => index as number as Offset,
-      keptFrom: (index) => index,
+      committedTrims: () => ({ startOffset: 0 as Offset }),
       prng: prng.fork("raft"),
       seal: (_, bytes) => freeze(bytes),
     };

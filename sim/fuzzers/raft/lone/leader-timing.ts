@@ -8,15 +8,12 @@ import type { Draft } from "../../../../src/core/entries/entry.ts";
 import type {
   MembershipTarget,
   RaftEvent,
-  RaftMessage,
   RaftOutput,
   RaftStatus,
   Send,
 } from "../../../../src/core/raft/protocol.ts";
 import { demand, demandSame } from "../../expectations.ts";
-import type { KnownPeer, LeaderKnowledge } from "./leader-knowledge.ts";
-
-type Heartbeat = Extract<RaftMessage, { kind: "append-request" }>;
+import type { LeaderKnowledge } from "./leader-knowledge.ts";
 
 /** A follower without readers may learn of a commit so many times later. */
 const NO_READERS_DELAY_FACTOR = 25;
@@ -27,7 +24,6 @@ const [TRIM_EXCESS, TRIM_EXCESS_BYTES] = [1 / 8, 1024];
 
 export class LeaderTiming {
   readonly #known: LeaderKnowledge;
-  #round = 0;
   /** The successor that was asked to stand for election. */
   #told: MemberId | null = null;
 
@@ -55,8 +51,7 @@ export class LeaderTiming {
   ): void {
     this.#checkRefusal(event, before, output);
     if (raft.transferTo !== before.transferTo) this.#checkSuccessor(event, before, raft);
-    const round = this.#round;
-    for (const send of output?.sends ?? []) this.#sent(send, raft, round);
+    for (const send of output?.sends ?? []) this.#sent(send, raft);
     const { transferTo, commitIndex, lastIndex } = raft;
     const successor = transferTo === null ? undefined : this.#known.peers.get(transferTo);
     if (successor?.matchIndex === lastIndex && commitIndex === lastIndex)
@@ -83,7 +78,7 @@ export class LeaderTiming {
     demand(isNamed || better === undefined, "the best voter takes over", transferTo, better);
   }
 
-  #sent(send: Send, raft: RaftStatus, lastRound: number): void {
+  #sent(send: Send, raft: RaftStatus): void {
     const peer = this.#known.peers.get(send.to);
     demand(peer !== undefined, "a leader sends only to its peers", send.to);
     if (send.kind === "entries")
@@ -95,33 +90,10 @@ export class LeaderTiming {
       demand(isReady, "only a successor with the whole log is asked to take over", send.to);
       this.#told = send.to;
     } else if (message.kind === "append-request") {
-      this.#round = message.round;
       peer.heartbeatAt = this.#known.now;
       peer.toldCommit = Math.max(peer.toldCommit, Math.min(message.commitIndex, message.prevIndex));
-      this.#checkTrims(message, peer, raft, message.round > lastRound);
+      demandSame("whether the message has trims", message.startOffset !== undefined, peer.isFull);
     }
-  }
-
-  /**
-   * The leader sends the committed trims to a full peer. It also sends uncommitted ones if they
-   * cannot be committed without that peer. In this run, a trim's offset is its log index.
-   */
-  #checkTrims(message: Heartbeat, peer: KnownPeer, raft: RaftStatus, beginsRound: boolean): void {
-    const { now, waitingSince, options } = this.#known;
-    const { startOffset, keptFrom } = message;
-    const { commitIndex, lastIndex, membership } = raft;
-    demandSame("whether the message has trims", startOffset !== undefined, peer.isFull);
-    if (!peer.isFull) return;
-    const hasRoom = this.#known.hasQuorumWithRoom(membership);
-    const stalledAt = waitingSince + options.diskPatience;
-    // A leader looks at the time once in each round.
-    const isStuck = beginsRound && (!hasRoom || now >= stalledAt + options.heartbeatInterval);
-    const mayBeStuck = !hasRoom || now >= stalledAt;
-    const index = startOffset as number;
-    demandSame("the index of the trims of topics", keptFrom, index);
-    if (index === lastIndex && mayBeStuck) return;
-    demand(!isStuck, "a full peer gets all trims when nothing can be committed", index, lastIndex);
-    demandSame("the index of the trims while a majority has room", index, commitIndex);
   }
 
   /** A duty that the alarm does not fulfil stays due, and the run finds that it rings for ever. */

@@ -106,7 +106,7 @@ export class Reception {
     } catch (thrown) {
       if (!isFull(thrown)) throw thrown;
       const at = this.#snapshotPointOf(event);
-      // The log now counts as full, so the leader tells it of trims that are not committed yet.
+      // The log now counts as full, so the leader tells it of the trims that it lacks.
       if (at !== null && !bounds.isInstalling) space.stalledSnapshot = at.index;
       yield* this.#abandon();
       answer = { code: "disk-full" };
@@ -163,7 +163,7 @@ export class Reception {
     const sent = cluster === undefined ? summary : { ...summary, asOf: at.index };
     const plan = { at, cluster, summary: sent, packer: archive.packer(packPolicy), ...range };
     if (isKept) return plan;
-    // The sender keeps records until their trim is committed. They would fill this disk again.
+    // The sender may still have records that this member has deleted. They would fill this disk again.
     const isAhead = origin.index > summary.origin.index && mayDrop(bounds.trimmed, origin);
     if (space.stalledSnapshot === null || !isAhead) return { ...plan, after: NO_INDEX };
     return { ...plan, after: NO_INDEX, summary: { ...sent, origin }, trimmedTo: origin.index };

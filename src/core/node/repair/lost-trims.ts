@@ -1,6 +1,8 @@
-// Completes trims that were lost after a member had removed their records. A member with a full
-// disk may do that before the trim is committed (src/core/raft/leader/replication.ts), and the next leader may
-// not have the trim. The cluster would then offer records of which it has fewer copies, or none.
+// Completes trims that were lost after a member had removed their records. The cluster would otherwise
+// offer records of which it has fewer copies, or none. There are two causes:
+//
+// - COMPAT 0.6: as leader, it lets full members delete for a trim that is not committed yet.
+// - `cairn recover` or a restore begins with a member that deleted for a trim whose entry it never got.
 //
 // They are not fetched again: no member may have them, and they would fill the same disk. Instead
 // the member tells the leader where its log begins, and the leader trims all records before that.

@@ -1,11 +1,12 @@
-// Tells the log which files it may delete. Normally that follows from committed trims. A full disk
-// cannot wait for those, so this also tracks the entries and announcements that get it unstuck.
+// Tells the log which files it may delete, which follows from committed trims. A full disk may have
+// no room for their entries, so this also tracks the entries and announcements that get it unstuck.
 
 import { type LogIndex, NO_INDEX, type Offset, type Term } from "../../base/ids.ts";
 import { makesRoom } from "../../entries/control.ts";
 import type { Entry } from "../../entries/entry.ts";
 import { further, NO_TOPICS, type Trimmed, UNTRIMMED } from "../../log/retention/trimmed.ts";
 import type { AppendRequest } from "../../raft/follower.ts";
+import type { AnnouncedTrims } from "../../raft/protocol.ts";
 import { NOTHING_KEPT } from "../../state/topic.ts";
 import type { Storage } from "./storage.ts";
 
@@ -26,7 +27,7 @@ export class Trims {
    * entries.
    */
   #notifiedFrom = NO_INDEX;
-  /** The term whose leader has told the log of trims that may not be committed; or null. */
+  /** The term whose leader has announced trims to this node; or null. */
   #announcedIn: Term | null = null;
   #announced = UNTRIMMED;
 
@@ -77,10 +78,15 @@ export class Trims {
 
   // ---- a full disk ----
 
-  /**
-   * The furthest trims that the leader announced to this node while its disk was full. Some may be
-   * lost.
-   */
+  /** What this leader announces to a peer with a full disk. `isEarly`: see NodeOptions.announcesEarly. */
+  forFullPeer(isEarly: boolean): AnnouncedTrims {
+    const { state } = this.#replica;
+    const { index } = isEarly ? state.end : state.committed;
+    const keptFrom = state.keptFromAt(index);
+    return { startOffset: state.startOffsetAt(index), ...(keptFrom === null ? {} : { keptFrom }) };
+  }
+
+  /** The furthest trims that a leader announced to this node. COMPAT 0.6: some of its trims may be lost. */
   get announced(): Trimmed {
     return further(this.#announced, this.#replica.log.notedTrim);
   }
@@ -127,7 +133,7 @@ export class Trims {
   }
 
   /**
-   * The next leader may not have the trims that the last one has announced. The log must not remove
+   * COMPAT 0.6: the next leader may not have the trims that it has announced. The log must not remove
    * more for them, perhaps much later; lost-trims.ts handles what it has removed already.
    */
   followTerm(term: Term): void {

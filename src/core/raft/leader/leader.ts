@@ -94,7 +94,7 @@ export class Leader {
     this.#nextHeartbeat = now;
     this.#nextStallCheck = after(now, server.options.heartbeatInterval);
     this.#peers = new PeerTable(server, this.#firstIndex, now);
-    this.#replication = new Replication(server, this.#peers, now);
+    this.#replication = new Replication(server, this.#peers);
     this.#handover = new LeadershipTransfer(server, this.#peers);
     server.stalls.reset();
     this.#append(NOOP);
@@ -339,7 +339,7 @@ export class Leader {
       this.#nextHeartbeat = after(now, options.heartbeatInterval);
       // Beats and reads move the next heartbeat, so no "deadline" event may ever come for it.
       if (now >= this.#nextStallCheck && this.isStuck(now)) this.#stuckAt = now;
-      this.#replication.beginRound(now);
+      this.#replication.beginRound();
       // Before our first entry is committed we may not know all that earlier leaders committed.
       const readIndex = Math.max(commitIndex, this.#firstIndex) as LogIndex;
       this.#reads.roundBegan(this.#replication.round, readIndex);

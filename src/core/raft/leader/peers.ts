@@ -139,13 +139,6 @@ export class PeerTable {
     return this.#server.configuration.otherVoters.flatMap((id) => this.#progress.get(id) ?? []);
   }
 
-  /** Whether a majority is responsive and has room on its disks. */
-  haveQuorumWithRoom(now: Instant): boolean {
-    const own = this.#server.disk.isFull ? 0 : 1;
-    const isReady = (peer: Progress) => !peer.isFull && this.#isResponsive(now, peer);
-    return this.reachedByQuorum(own, (peer) => (isReady(peer) ? 1 : 0)) > 0;
-  }
-
   /**
    * What a peer needs to recover from lost entries. Null until a majority without it has all of
    * that (lost-entries.ts), or if it has lost nothing.

@@ -12,7 +12,6 @@ import {
   NEVER,
   NO_INDEX,
   NO_TERM,
-  type Offset,
   type Term,
 } from "../../base/ids.ts";
 import type { RecoveryTarget } from "../lost-entries.ts";
@@ -37,12 +36,8 @@ export class Replication {
   /** Since when a peer has needed a commit notice; NEVER if none does. */
   #uninformedSince: Instant = NEVER;
   #deadline: Instant = NEVER;
-  #now: Instant;
-  /** Since when entries after this commit index have waited; null if all are committed. */
-  #uncommitted: { readonly after: LogIndex; readonly since: Instant } | null = null;
 
-  constructor(server: Server, peers: PeerTable, now: Instant) {
-    this.#now = now;
+  constructor(server: Server, peers: PeerTable) {
     this.#server = server;
     this.#peers = peers;
     this.#term = server.term;
@@ -58,19 +53,9 @@ export class Replication {
   }
 
   /** Sends a heartbeat to every peer. */
-  beginRound(now: Instant): void {
-    this.#now = now;
+  beginRound(): void {
     this.#round += 1;
-    this.#noteUncommitted(now);
     for (const peer of this.#peers) this.#sendHeartbeat(peer);
-  }
-
-  #noteUncommitted(now: Instant): void {
-    const { log, commitIndex } = this.#server;
-    if (log.lastIndex === commitIndex) this.#uncommitted = null;
-    else if (this.#uncommitted?.after !== commitIndex) {
-      this.#uncommitted = { after: commitIndex, since: now };
-    }
   }
 
   /**
@@ -78,8 +63,6 @@ export class Replication {
    * enough.
    */
   flush(now: Instant): void {
-    // A leader without peers has no regular rounds that would notice waiting entries.
-    if (this.#peers.size === 0) this.#noteUncommitted(now);
     this.#deadline = NEVER;
     for (const peer of this.#peers) {
       this.#replicate(now, peer);
@@ -172,7 +155,7 @@ export class Replication {
     commitIndex: LogIndex,
     mend: RecoveryTarget | null = null,
   ): void {
-    const { log, outbox } = this.#server;
+    const { log, outbox, options } = this.#server;
     const prevTerm = log.termAt(prevIndex);
     const message: RaftMessage = {
       kind: "append-request",
@@ -185,38 +168,7 @@ export class Replication {
       entries: [],
     };
     const withTarget = mend === null ? message : { ...message, mend };
-    const complete = isFull ? { ...withTarget, ...this.#trimmed } : withTarget;
+    const complete = isFull ? { ...withTarget, ...options.committedTrims?.() } : withTarget;
     outbox.send({ kind: "message", to: peer, message: complete });
-  }
-
-  /** What a peer with a full disk may delete. */
-  get #trimmed(): { readonly startOffset?: Offset; readonly keptFrom?: LogIndex } {
-    const { startOffset, keptFrom } = this.#server.options;
-    if (startOffset === undefined) return {};
-    const index = this.#trimIndex;
-    const kept = keptFrom?.(index) ?? null;
-    return { startOffset: startOffset(index), ...(kept === null ? {} : { keptFrom: kept }) };
-  }
-
-  /**
-   * Peers with full disks get the trims up to this index: normally the committed ones. If
-   * nothing can be committed without those peers, the trim that would make room for them cannot be
-   * committed either, so uncommitted trims are sent, too. If such a trim is lost, the host
-   * proposes it again (src/core/node/repair/lost-trims.ts).
-   */
-  get #trimIndex(): LogIndex {
-    const { log, commitIndex } = this.#server;
-    const mayCommit = this.#peers.haveQuorumWithRoom(this.#now) && !this.#isStalled;
-    return mayCommit ? commitIndex : log.lastIndex;
-  }
-
-  /**
-   * Whether nothing was committed for as long as a disk may take. A peer with room may answer every
-   * heartbeat and still write nothing, because its disk hangs or the entries do not reach it.
-   */
-  get #isStalled(): boolean {
-    const { commitIndex, disk } = this.#server;
-    const waiting = this.#uncommitted;
-    return waiting?.after === commitIndex && this.#now >= after(waiting.since, disk.timeout);
   }
 }
