@@ -136,7 +136,7 @@ export class DiskFaults {
   /**
    * After healing, an operator adds space where no trim helps: for large checkpoints; for a node that does
    * not start, or stays full, because other programs have taken the room of its reserve; and for a member
-   * that has fallen behind, if no trim can be committed without it.
+   * that cannot write a trim, if none can be committed without it.
    */
   #addSpaceWhenNeeded(computer: SimComputer): void {
     const { plan, timeline } = this.#parts;
@@ -150,20 +150,25 @@ export class DiskFaults {
       computer.wasFilledWithoutReserve = false;
     }
     if (!isFull) return;
-    if (isLate && this.#isBehindAndNeeded(computer)) disk.free();
+    if (isLate && this.#blocksTrims(computer)) disk.free();
     for (const [file, { length }] of disk.writtenImage()) {
       if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(plan.options, length));
     }
   }
 
-  /** A full member has a reserve for uncommitted entries, but none for the committed ones that it lacks. */
-  #isBehindAndNeeded(computer: SimComputer): boolean {
+  /** A reserve has room for the uncommitted entries before a trim, unless it is used up, and for no others. */
+  #blocksTrims(computer: SimComputer): boolean {
     const { computers, quorums } = this.#parts.clusterOf(computer);
     const commitIndex = Math.max(...computers.map(({ raft }) => raft?.commitIndex ?? 0));
-    const isBehind = ({ host, raft }: SimComputer): boolean =>
-      host?.status().disk.room === "full" && (raft?.durableIndex ?? 0) < commitIndex;
-    const takesTrims = (each: SimComputer): boolean => each.raft !== null && !isBehind(each);
-    return isBehind(computer) && !quorums.hasQuorum(takesTrims);
+    const takesTrims = ({ host, raft, disk, isOutside }: SimComputer): boolean => {
+      if (raft === null || isOutside) return false;
+      if (host?.status().disk.room !== "full") return true;
+      const reserveBytes = disk.writtenImage().get(RESERVE_FILE)?.length ?? 0;
+      const hasReserve = reserveBytes >= this.#parts.plan.options.reserveEntriesBytes;
+      return raft.durableIndex >= commitIndex && hasReserve;
+    };
+    const isAlone = computer.raft?.membership.voters.length === 1;
+    return !isAlone && !takesTrims(computer) && !quorums.hasQuorum(takesTrims);
   }
 
   #rot({ file, bits }: Planned<"bit-rot">, computer: SimComputer): void {

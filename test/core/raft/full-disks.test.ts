@@ -3,13 +3,7 @@
 // test/core/log/full-disk.test.ts tests the log's part.
 
 import { describe, expect, test } from "vitest";
-import {
-  after,
-  type LogIndex,
-  type Offset,
-  type WallMs,
-  type WriteId,
-} from "../../../src/core/base/ids.ts";
+import type { LogIndex, Offset, WallMs, WriteId } from "../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { appendRequest, at, id, logOf, ms, Subject, term, voteRequest } from "./subject.ts";

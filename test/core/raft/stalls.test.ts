@@ -84,3 +84,10 @@ test("stays while the entries wait for room, because only it can commit a trim",
   const reply = () => server.receive("b", { kind: "append-reply", round: server.round, ...full });
   expect(ledMs(server, reply)).toBe(Infinity);
 });
+
+test("steps down if the entries for a full disk do not arrive, because a trim would not either", () => {
+  const server = leading().propose(7);
+  const full = { term: term(1), matchIndex: at(1), waitingIndex: at(1), conflict: null };
+  const reply = () => server.receive("b", { kind: "append-reply", round: server.round, ...full });
+  expect(ledMs(server, reply)).toBeLessThan(Infinity);
+});

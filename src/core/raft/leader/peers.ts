@@ -114,7 +114,7 @@ export class PeerTable {
   needsFullDisk(index: LogIndex): boolean {
     const { disk, journal } = this.#server;
     if (disk.isFull && journal.durableIndex < index) return true;
-    return this.#voters.some(({ isFull, matchIndex }) => isFull && matchIndex < index);
+    return this.#voters.some(({ lacksOnlyRoom, matchIndex }) => lacksOnlyRoom && matchIndex < index);
   }
 
   /**

@@ -128,6 +128,11 @@ export class Progress {
     return this.#isFull;
   }
 
+  /** Whether only its disk holds the peer up, and no entries that are still on their way. */
+  get lacksOnlyRoom(): boolean {
+    return this.#isFull && (this.#mode === "snapshot" || this.#appendsInFlight() === 0);
+  }
+
   get isUnread(): boolean {
     return this.#isUnread;
   }
