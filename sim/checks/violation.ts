@@ -68,7 +68,8 @@ export const PROPERTIES = {
   "leader-votes": "Only a voter, or a node that was asked for its vote, becomes leader [6].",
   "transfer-true":
     "A transfer of leadership to a named node is complete only when that node leads.",
-  "trim-agreed": "Only entries that a committed trim covers are removed, and each trim has a reason.",
+  "trim-agreed":
+    "Only entries that a committed trim covers are removed, and each trim has a reason.",
   "records-held": "After healing every member has all records that no committed entry trims.",
   "revocation-holds": "Ten seconds after a right was revoked, no member honours it.",
   "level-agreed": "A new format needs every member, and older releases refuse its directory.",

@@ -17,6 +17,7 @@ import { bodyOf, type Entry, FRAME_HEADER_BYTES } from "../../../src/core/entrie
 import { decodeBatch, draftOf } from "../../../src/core/entries/record-batch.ts";
 import type { LogRead } from "../../../src/core/log/protocol.ts";
 import { type CompactedLog, Compacting } from "../../../src/core/node/duties/compaction.ts";
+import type { Begin } from "../../../src/core/node/task.ts";
 import type { Topic } from "../../../src/core/state/topic.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { MEMBERS, SoloLog } from "../solo-log.ts";
@@ -53,6 +54,7 @@ interface Pass {
   readonly changedIndex: number;
   /** The checkpoint that it reads up to; null before its first read. */
   upTo: LogIndex | null;
+  reads?: Iterator<Begin<number>, void> | undefined;
   /** The partitions that it has read. */
   readonly read: Set<PartitionId>;
   /** Nothing changes while it runs, and all records are old enough. */
@@ -217,8 +219,8 @@ export class CompactionRun {
   /** Peers have sent entries that they had not compacted. */
   #reset(): void {
     this.#compacting.reset();
-    const { latest, progress } = this.#compacting;
-    demand(latest === undefined && progress.length === 0, "a reset forgets all progress");
+    const { pass, progress } = this.#compacting;
+    demand(pass === null && progress.length === 0, "a reset forgets all progress");
     this.#readTo.clear();
     this.#pass = null;
     this.#records.clear();
@@ -236,7 +238,9 @@ export class CompactionRun {
       state.committed.index - (this.#isCalm ? 0 : 1),
     ) as LogIndex;
     pass.upTo ??= checkpoint;
-    if (!this.#compacting.isRead) this.#compacting.read(instant, checkpoint, () => undefined);
+    pass.reads ??= this.#compacting.pass?.reads(pass.upTo);
+    const read = pass.reads?.next().value;
+    if (read) read(instant, () => undefined);
     else
       this.#clean(
         pass,
@@ -262,7 +266,7 @@ export class CompactionRun {
       });
       this.#looks.set(id, looks);
     }
-    if (this.#compacting.begin(instant))
+    if (this.#compacting.begin(instant) !== null)
       this.#pass = {
         topics,
         time: state.committed.timestamp,
@@ -367,7 +371,7 @@ export class CompactionRun {
     }
     this.#compacting.finish(log.instant, cleanedTo as LogIndex);
     this.#pass = null;
-    demand(this.#compacting.latest === undefined, "the keys of a pass are forgotten");
+    demand(this.#compacting.pass === null, "the keys of a pass are forgotten");
     const due = [...pass.read].flatMap((id) => trims.get(id) ?? []);
     if (pass.isCalm && this.#hasRoom) demandSame("the trims after a pass", log.proposed, due);
     for (const [id, through] of this.#compacting.progress) {
@@ -378,7 +382,7 @@ export class CompactionRun {
   }
 
   #shorten(id: PartitionId, entry: Entry): void {
-    const { latest } = this.#compacting;
+    const latest = this.#compacting.pass?.latest;
     const { offset, count } = entry.partition ?? entry;
     const known = this.#remains.get(entry);
     if (

@@ -42,7 +42,7 @@ export const LOG_SIZE_NAMES = [
   // src/core/node/machine/applier.ts and digests.ts
   "applyBytesMax",
   "digestReadBytes",
-  // src/core/node/duties/compaction.ts and latest-records.ts
+  // src/core/node/duties/compaction.ts, compaction-pass.ts and latest-records.ts
   "compactReadBytes",
   "compactRecordsMin",
   "keysBytesMax",

@@ -44,7 +44,8 @@ import { ConsumerGroups } from "./requests/consumer-groups.ts";
 import { Fetches } from "./requests/fetches.ts";
 import { Forwarding } from "./requests/forwarding.ts";
 import { Reads } from "./requests/reads.ts";
-import { Requests, type Standing } from "./requests/requests.ts";
+import { Requests } from "./requests/requests.ts";
+import type { Standing } from "./requests/standing.ts";
 import { FirstSettings } from "./settings/first-settings.ts";
 import { ObjectKeep } from "./settings/object-keep.ts";
 import { VoterSettings } from "./settings/voter-settings.ts";
@@ -78,6 +79,7 @@ export function buildParts(
   const { options, replica, gate, clocks, output } = context;
   const { electionTimeoutMax: timeout } = options;
   const notice = output.notice.bind(output);
+  // The only cycle: hellos say what the parts that read hellos have decided.
   const links: Links = buildLinks(context, {
     instanceId: opened.identity.instanceId,
     awaits: (node) => bootstrap.awaits(node),
@@ -92,7 +94,7 @@ export function buildParts(
   const admin = new Administration(context, links, bootstrap, diskBudget, standing, sentTo);
   const comparison = new LogComparison(context, links);
   const entryRepair = new EntryRepair(replica, links, output, timeout);
-  const diskGuard = new DiskGuard(context, diskBudget, (): boolean => handover.isPending());
+  const diskGuard = new DiskGuard(context, diskBudget);
   const appendSender = new AppendSender(replica, links, output, (index) => {
     // A corrupt entry that the other members have trimmed never comes back.
     if (entryRepair.isTrimmed(index)) diskGuard.entryLost();
@@ -103,22 +105,21 @@ export function buildParts(
   const { settingDuties, setups, retention } = buildSettings(context, links);
   const crowded = (now: Instant): void => limits.poll(now);
   const expiry = new Expiry({ ...context, retention, notice, crowded });
-  const built = buildRequests(context, links, { standing, admin, diskGuard, expiry, retention });
-  const { requests, forwarding, reads, backups, groups, offloading } = built;
-  const handover = buildHandover(context, links, { diskBudget, diskGuard, offloading });
+  const offloading = new Offloading(context, links, retention);
+  const health = buildHealth(context, links, { diskBudget, diskGuard, offloading });
+  const helpers = { standing, admin, diskGuard, handover: health.handover, expiry, offloading };
+  const clients = buildRequests(context, links, helpers);
+  const { requests } = clients;
 
   const duties: Duty[] = [
     clocks,
     links,
     peers,
-    reads,
-    backups,
-    requests,
-    forwarding,
+    ...clients.duties,
     bootstrap,
     level,
     ...settingDuties,
-    built.declared,
+    clients.declared,
     new RecoveryWatch(replica, output, opened),
     comparison,
     new ScrubSchedule(options, replica, context.prng),
@@ -133,7 +134,7 @@ export function buildParts(
     offloading,
     new LogClock(replica, gate, clocks, notice),
     admin,
-    groups,
+    clients.groups,
     new TransactionDuty(context),
     new AbortLists(context),
     expiry,
@@ -141,7 +142,7 @@ export function buildParts(
     new SoleVoterCheckpoints(context),
     new Archiving(context, links),
     new Watches(context, links),
-    ...handover.duties,
+    ...health.duties,
     setups,
   ];
   const named = { links, peers, requests, bootstrap, comparison, entryRepair, offloading };
@@ -175,7 +176,7 @@ interface HealthSources {
   readonly offloading: Offloading;
 }
 
-function buildHandover(context: NodeContext, links: Links, sources: HealthSources) {
+function buildHealth(context: NodeContext, links: Links, sources: HealthSources) {
   const { replica } = context;
   const { diskBudget, diskGuard } = sources;
   const withholding = new Withholding(context);
@@ -187,10 +188,7 @@ function buildHandover(context: NodeContext, links: Links, sources: HealthSource
     "wrong-store": sources.offloading.storeFault !== null,
   }));
   const handover = new Handover(context, health, diskGuard);
-  return {
-    duties: [withholding, health, handover],
-    isPending: () => handover.isPending,
-  };
+  return { duties: [withholding, health, handover], handover };
 }
 
 interface RequestHelpers {
@@ -198,36 +196,33 @@ interface RequestHelpers {
   readonly admin: Administration;
   readonly diskGuard: DiskGuard;
   readonly expiry: Expiry;
-  readonly retention: Retention;
+  readonly handover: Handover;
+  readonly offloading: Offloading;
 }
 
 function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpers) {
   const { options, replica, output } = context;
-  const { standing, admin, diskGuard, expiry, retention } = helpers;
-  const forwarding = new Forwarding(context, links, (now, append) => requests.request(now, append));
-  const offloading = new Offloading(context, {
-    links,
-    retention,
-    loaded: (now, partitions) => fetches.loaded(now, partitions),
-  });
+  const { standing, admin, diskGuard, handover, expiry, offloading } = helpers;
+  const forwarding = new Forwarding(context, links);
   const declared = new DeclaredTopics(context, () => standing.withoutTopics().length > 0);
   const { notLeader } = standing;
-  const admitters = { diskGuard, expiry, offloading, declared };
+  const admitters = { diskGuard, handover, expiry, offloading, declared };
   const appends = new Appends({ ...context, ...admitters, output: forwarding, notLeader });
   const { requestsWaitingMax } = options;
-  const fetches: Fetches = new Fetches(
+  const fetches = new Fetches(
     replica,
     output,
     requestsWaitingMax,
     offloading.objects,
     options.gatheredBytesMax,
   );
+  offloading.onLoaded = (now, partitions) => fetches.loaded(now, partitions);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupTimeout);
   const groups = new ConsumerGroups(context, standing, expiry);
   const handlers = { appends, forwarding, fetches, reads, backups, groups, admin, offloading };
-  const requests: Requests = new Requests({ replica, output, standing, ...handlers });
-  return { requests, declared, ...handlers };
+  const requests = new Requests({ replica, output, standing, ...handlers });
+  return { duties: [reads, backups, requests, forwarding], requests, declared, groups };
 }
 
 function buildLinks(

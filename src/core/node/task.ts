@@ -13,7 +13,7 @@ interface Wait {
 
 export type Task<Value> = Generator<Wait, Value, unknown>;
 
-type Begin<Value> = (now: Instant, then: (value: Value) => void) => void;
+export type Begin<Value> = (now: Instant, then: (value: Value) => void) => void;
 
 export function* resultOf<Value>(begin: Begin<Value>): Task<Value> {
   return (yield { begin }) as Value;

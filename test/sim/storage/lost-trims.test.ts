@@ -77,13 +77,16 @@ const CASES = [
   ["two partitions", OF_TOPIC],
 ] as const;
 
-test.each(CASES)("nothing is deleted for a trim of %s that is not committed", async (_, operations) => {
-  await trySeeds("lost trims", (seed) => {
-    const mishaps = [full(1), full(2)];
-    situation(() => expect(run(operations, mishaps, seed).own).toBe(1));
-    expect(run(operations, mishaps, seed, false)).toEqual({ own: 0, other: 0 });
-  });
-});
+test.each(CASES)(
+  "nothing is deleted for a trim of %s that is not committed",
+  async (_, operations) => {
+    await trySeeds("lost trims", (seed) => {
+      const mishaps = [full(1), full(2)];
+      situation(() => expect(run(operations, mishaps, seed).own).toBe(1));
+      expect(run(operations, mishaps, seed, false)).toEqual({ own: 0, other: 0 });
+    });
+  },
+);
 
 test.each(CASES)("a leader completes a trim of %s for a follower", async (_, operations) => {
   // The node with room is down at first. It is elected, because its log is longer.

@@ -29,6 +29,7 @@ import { pause, resultOf, type Task, TaskRunner } from "../task.ts";
 import { COMPACTED_MAX, encodeCompacted } from "../wire/compaction-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import { Compacting } from "./compaction.ts";
+import type { CompactionPass } from "./compaction-pass.ts";
 
 const ROUND: Micros = millis(60_000);
 /** How often within a round the duty looks whether the log has finished a step. */
@@ -143,8 +144,10 @@ export class Archiving implements Duty {
     }
     this.#adopt(now());
     yield* this.#untilLogIsDone();
-    if (!this.#needsMerge(now())) return this.#rest(now());
-    yield* this.#readKeys();
+    this.#compacting.sealed(replica.log.start.index);
+    const pass = this.#compacting.begin(now(), replica.log.start.index);
+    if (pass !== null) yield* this.#readKeys(pass);
+    else if (!this.#needsMerge(now())) return this.#rest(now());
     yield* this.#untilMergeIsSafe();
     this.#merge(now());
     yield* this.#untilLogIsDone();
@@ -152,14 +155,14 @@ export class Archiving implements Duty {
   }
 
   /** Keys are read only in the archive, so that no record is removed for one that is in the log. */
-  *#readKeys(): Task<void> {
+  *#readKeys(pass: CompactionPass): Task<void> {
     const { replica, now } = this.#context;
-    // Reading keys can take minutes, so that waits until the trimmed records are gone.
-    while (!this.#compacting.isRead && !this.#owesSpace(1)) {
+    for (const read of pass.reads(replica.log.start.index)) {
+      // Reading keys can take minutes, so that waits until the trimmed records are gone.
+      if (this.#owesSpace(1)) this.#compacting.cancel();
+      if (this.#compacting.pass !== pass) return;
       const begunAt = now();
-      const work = yield* resultOf<number>((at, then) => {
-        this.#compacting.read(at, replica.log.start.index, (_, work) => then(work));
-      });
+      const work = yield* resultOf(read);
       const restTime = Math.max(replica.log.periodOf(work), now() - begunAt);
       yield* this.#poll(Math.min(this.#round, restTime) as Micros);
     }
@@ -175,7 +178,7 @@ export class Archiving implements Duty {
     for (const readAt = now(); ; yield* this.#poll()) {
       if (this.#owesSpace(1)) this.#compacting.cancel();
       if (log.merges.isRunning || replica.isPinned) continue;
-      const { decidedBy } = this.#compacting;
+      const decidedBy = this.#compacting.pass?.decidedBy ?? NO_INDEX;
       if (decidedBy <= log.checkpointIndex) return;
       if (checkpoints.index < decidedBy) checkpoints.take();
       if (now() - readAt >= this.#round) this.#compacting.cancel();
@@ -367,11 +370,9 @@ export class Archiving implements Duty {
     return activeSegment.end > workBytes / 4 || activeSegment.hasDead(startOf);
   }
 
-  /** Also chooses the partitions to compact. */
+  /** Whether there is a reason to merge besides compaction. */
   #needsMerge(now: Instant): boolean {
     const { log } = this.#context.replica;
-    this.#compacting.sealed(log.start.index);
-    const isCompacting = this.#compacting.begin(now, log.start.index);
     const hasChanged =
       this.#mergedTo !== log.start.index || log.merges.mergedAt < Math.max(this.#lastTrimIndex, 1);
     // Old fences become dead without any entry.
@@ -381,7 +382,7 @@ export class Archiving implements Duty {
     );
     const isDue = deadMs >= this.#deadMsMax;
     const hasFiles = log.origin.index < log.start.index;
-    return isCompacting || (hasFiles && (hasChanged || isDue || this.#hasFilesToPack(now)));
+    return hasFiles && (hasChanged || isDue || this.#hasFilesToPack(now));
   }
 
   #hasFilesToPack(now: Instant): boolean {
@@ -396,7 +397,7 @@ export class Archiving implements Duty {
 
   #merge(now: Instant): void {
     const { replica, clocks, options } = this.#context;
-    const { latest: compaction, deletionsBefore } = this.#compacting;
+    const { pass } = this.#compacting;
     this.#passAt = now;
     this.#mergedTo = replica.log.start.index;
     const times = { time: clocks.time(now), deadMsMax: this.#deadMsMax };
@@ -407,16 +408,17 @@ export class Archiving implements Duty {
       kind: "merge",
       packs: codecIndex === null ? undefined : { coldMs, codecIndex },
       generation: this.#generation,
-      compaction,
-      deletionsBefore,
+      compaction: pass?.latest,
+      deletionsBefore: pass?.deletionsBefore ?? new Map(),
       isUrgent: this.#pressure !== "plenty",
       ...times,
     });
   }
 
   #finish(now: Instant): void {
-    const isPartial = this.#compacting.isPartial || this.#context.replica.log.merges.hasMoreToPack;
-    this.#compacting.finish(now, this.#context.replica.log.merges.compactedTo);
+    const { merges } = this.#context.replica.log;
+    const isPartial = this.#compacting.pass?.isPartial === true || merges.hasMoreToPack;
+    this.#compacting.finish(now, merges.compactedTo);
     this.#rest(now);
     if (isPartial && !this.#hasFailed) this.#next = after(now, this.#shortRestTime);
   }

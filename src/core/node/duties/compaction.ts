@@ -1,9 +1,8 @@
-// Compacts topics: finds the latest record of each key by reading the partitions that have changed
-// enough, and lets the log remove the others (archiving.ts). Each node does it for itself, so a
-// reader may get a replaced record from one node and not from another.
+// Compacts topics: chooses the partitions that have changed enough for a pass (compaction-pass.ts), and
+// keeps what each pass has found. archiving.ts runs the passes. Each node does it for itself, so a reader
+// may get a replaced record from one node and not from another.
 //
 // A record without a value is a tombstone, which deletes its key. tombstone-waits.ts says when it may go.
-// A pass stops at a partition's first open transaction.
 
 import { assert } from "../../base/assert.ts";
 import {
@@ -19,12 +18,9 @@ import {
 } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
-import type { Entry, EntryHead } from "../../entries/entry.ts";
 import { StepReads } from "../../entries/step-reads.ts";
 import { compactWithinMs } from "../../entries/topics.ts";
 import type { CompactionMark } from "../../log/archive/summary.ts";
-import { workOfRecords } from "../../log/pace.ts";
-import type { LogRead } from "../../log/protocol.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { Gate } from "../gate.ts";
@@ -32,11 +28,16 @@ import { Outcomes } from "../replica/outcomes.ts";
 import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
 import type { ReportNotice } from "./age-guard.ts";
-import { LatestRecords } from "./latest-records.ts";
+import {
+  type ChosenPartition,
+  CompactionPass,
+  isHeld,
+  type Moment,
+  type PassSources,
+  type ReadPartition,
+} from "./compaction-pass.ts";
 import { TombstoneWaits, type WaitingLog } from "./tombstone-waits.ts";
 
-/** Memory for keys. What does not fit is compacted the next time. */
-const KEYS_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** A partition is compacted when it has as many new records as keys, and at least this many. */
 const RECORDS_MIN = 1000;
@@ -70,8 +71,6 @@ interface Known {
   readonly held: Moment | null;
 }
 
-type Moment = Pick<EntryHead, "index" | "timestamp">;
-
 /** What a compaction has found, from the first record on. */
 interface Found {
   readonly keys: number;
@@ -85,36 +84,6 @@ interface Found {
   readonly lastRead: LogIndex;
 }
 
-/** A partition that is being compacted. */
-interface Chosen {
-  readonly id: PartitionId;
-  readonly topic: Topic;
-  readonly from: Offset;
-  readonly deletionsBefore: LogIndex;
-  /** Records before this offset were read. */
-  end: Offset;
-  /** Entries up to this one are read. */
-  lastIndex: LogIndex;
-  /** The last of them with records of this partition. */
-  lastRead: LogIndex;
-  /** "held": the next records may not be compacted yet. "rest": their keys did not fit. */
-  state: "reading" | "whole" | "held" | "rest" | "failed";
-  held: Moment | null;
-}
-
-interface Job {
-  readonly latest: LatestRecords;
-  /** The entry up to which a checkpoint covers the log. */
-  readonly upTo: LogIndex;
-  readonly began: Moment;
-  /** The last entry that had changed a topic. */
-  readonly changedIndex: LogIndex;
-  /** The transactions that were read are decided by this entry; 0 if there were none. */
-  decidedBy: LogIndex;
-  readonly waiting: Chosen[];
-  readonly read: Chosen[];
-}
-
 /** What compaction needs of this node's replica. */
 export interface CompactedLog extends WaitingLog, Pick<Replica, "read"> {
   readonly staleKeys?: Pick<Replica["staleKeys"], "has" | "caughtUp">;
@@ -124,15 +93,12 @@ export interface CompactedLog extends WaitingLog, Pick<Replica, "read"> {
 export class Compacting {
   readonly #replica: CompactedLog;
   readonly #gate: Gate;
-  readonly #outcomes: Outcomes;
+  readonly #sources: PassSources;
   readonly #notice: ReportNotice;
-  readonly #packing: Packing | null;
   readonly #baseInterval: Micros;
-  readonly #sizes: LogSizes;
-  readonly #reads: StepReads;
   #known = new Map<PartitionId, Known>();
   readonly #tombstones: TombstoneWaits;
-  #job: Job | null = null;
+  #pass: CompactionPass | null = null;
   /** The end of the last segment that was sealed and committed. */
   #sealedTo = NO_INDEX;
 
@@ -144,14 +110,12 @@ export class Compacting {
     baseInterval: Micros,
     sizes: LogSizes = {},
   ) {
-    this.#sizes = sizes;
-    this.#reads = new StepReads(sizes.compactReadBytes ?? READ_BYTES);
+    const reads = new StepReads(sizes.compactReadBytes ?? READ_BYTES);
+    this.#sources = { replica, outcomes: new Outcomes(replica), reads, packing, sizes };
     this.#replica = replica;
     this.#gate = gate;
-    this.#outcomes = new Outcomes(replica);
     this.#tombstones = new TombstoneWaits(replica);
     this.#notice = notice;
-    this.#packing = packing;
     this.#baseInterval = baseInterval;
   }
 
@@ -160,42 +124,19 @@ export class Compacting {
     this.#tombstones.start(marks);
   }
 
-  /** What the log may remove; undefined if nothing is being compacted. */
-  get latest(): LatestRecords | undefined {
-    return this.#job?.latest;
-  }
-
-  /** The entries before which `latest` removes tombstones. */
-  get deletionsBefore(): ReadonlyMap<PartitionId, LogIndex> {
-    return new Map(this.#job?.read.map(({ id, deletionsBefore }) => [id, deletionsBefore]));
-  }
-
-  /** Whether all partitions that were chosen have been read. */
-  get isRead(): boolean {
-    return this.#job === null || this.#job.waiting.length === 0;
-  }
-
-  /**
-   * A durable checkpoint must cover this entry before `latest` is used. In an older state, a record
-   * could be replaced by one whose transaction is still open, and a restore would abort that.
-   */
-  get decidedBy(): LogIndex {
-    return this.#job?.decidedBy ?? NO_INDEX;
-  }
-
-  /** Whether this pass has read only a part of a partition, because its keys fill the memory. */
-  get isPartial(): boolean {
-    return this.#job?.read.at(-1)?.state === "rest";
+  /** The pass that has begun, until it is finished or cancelled. */
+  get pass(): CompactionPass | null {
+    return this.#pass;
   }
 
   /** Ends the pass without a result. */
   cancel(): void {
-    this.#job = null;
+    this.#pass = null;
   }
 
   /** The log was replaced, or has older entries than before. */
   reset(): void {
-    this.#job = null;
+    this.#pass = null;
     this.#known.clear();
     this.#tombstones.keep(new Set());
   }
@@ -205,8 +146,8 @@ export class Compacting {
     this.#sealedTo = last;
   }
 
-  /** Chooses the partitions that are worth it; false if there are none. */
-  begin(now: Instant, upTo: LogIndex = NO_LIMIT): boolean {
+  /** Begins a pass over the partitions that are worth it; null if there are none. */
+  begin(now: Instant, upTo: LogIndex = NO_LIMIT): CompactionPass | null {
     const { state } = this.#replica;
     const topics = state.topics.compacted;
     if (topics.length === 0) this.reset();
@@ -216,24 +157,12 @@ export class Compacting {
     const waiting = topics.flatMap((topic) =>
       topic.partitions.flatMap((id) => this.#choose(now, topic, id, upTo) ?? []),
     );
-    if (waiting.length === 0) return false;
+    if (waiting.length === 0) return null;
     // Not all may fit into memory, so those that have waited longest come first.
-    const since = ({ id }: Chosen) => this.#known.get(id)?.at ?? now;
+    const since = ({ id }: ChosenPartition) => this.#known.get(id)?.at ?? now;
     waiting.sort((a, b) => since(a) - since(b));
-    this.#job = {
-      latest: new LatestRecords(
-        this.#packing,
-        (head) => this.#outcomes.abortedRangeOf(head) !== null,
-        this.#sizes.blockRecords,
-      ),
-      decidedBy: NO_INDEX,
-      upTo: NO_INDEX,
-      began: this.#present(now),
-      changedIndex: state.topics.topicsChangedIndex,
-      waiting,
-      read: [],
-    };
-    return true;
+    this.#pass = new CompactionPass(this.#sources, waiting, this.#present(now));
+    return this.#pass;
   }
 
   /** The commit index, and log time plus the time for which it has stood still. */
@@ -243,26 +172,18 @@ export class Compacting {
     return { index, timestamp: (timestamp + Math.floor((now - logTimeSince) / 1000)) as WallMs };
   }
 
-  /** Whether an entry of the partition may not be compacted yet. */
-  #isHeld({ index, timestamp }: Moment, id: PartitionId, topic: Topic, present: Moment): boolean {
-    // After log time was set back, earlier entries have times in the future.
-    const time = index <= present.index ? Math.min(timestamp, present.timestamp) : timestamp;
-    if (time > present.timestamp - topic.settings.compactAfterMs) return true;
-    return index >= (this.#replica.state.topics.ranges.firstOpen(id)?.index ?? NO_LIMIT);
-  }
-
   /**
    * The estimated share of the unread records that a pass could compact now. If all of them counted,
    * a topic with `compactAfterMs` would be read again in every round.
    */
   #shareOfOld(now: Instant, topic: Topic, id: PartitionId, { held, at }: Known): number {
     if (held === null) return 1;
-    if (this.#isHeld(held, id, topic, this.#present(now))) return 0;
+    if (isHeld(held, { id, topic }, this.#replica.state, this.#present(now))) return 0;
     const lag = millis(topic.settings.compactAfterMs);
     return now - at >= lag ? 1 : (now - at) / lag;
   }
 
-  #choose(now: Instant, topic: Topic, id: PartitionId, upTo: LogIndex): Chosen | null {
+  #choose(now: Instant, topic: Topic, id: PartitionId, upTo: LogIndex): ChosenPartition | null {
     const { startOffset, endOffset } = this.#replica.state.topics.committedRecords(id);
     const known = this.#known.get(id) ?? firstSight(now, startOffset);
     this.#known.set(id, known);
@@ -280,7 +201,8 @@ export class Compacting {
       changes > 0 &&
       !isEarly &&
       changes >= changesPerKey(topic) * found.keys * (1 - waited / WAIT_FOR_KEYS) &&
-      changes >= (this.#sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
+      changes >=
+        (this.#sources.sizes.compactRecordsMin ?? RECORDS_MIN) * (1 - waited / WAIT_FOR_RECORDS);
     const mayCatchUp = known.through < upTo || known.end >= endOffset;
     const isUrgent =
       known.retryWait > 0
@@ -293,100 +215,47 @@ export class Compacting {
       (now - known.at) / 1000 >= compactWithinMs(topic.settings) / 2;
     if (!isEnough && !isOverdue && !isUrgent && rest === null) return null;
     const from = Math.max(rest?.from ?? 0, startOffset) as Offset;
-    const unread = { end: from, lastIndex: NO_INDEX, lastRead: NO_INDEX, held: null };
-    return { id, topic, from, deletionsBefore, ...unread, state: "reading" };
-  }
-
-  /**
-   * Reads a little more of the partitions, up to the entry `upTo`, which a checkpoint covers; calls
-   * `then` afterwards, with the work that it has done.
-   */
-  read(now: Instant, upTo: LogIndex, then: (now: Instant, work: number) => void): void {
-    if (this.#job?.upTo === NO_INDEX) this.#job = { ...this.#job, upTo };
-    const job = this.#job;
-    const next = job?.waiting[0];
-    if (job === null || next === undefined) {
-      then(now, 0);
-      return;
-    }
-    const { keptFrom: since, startOffset } = this.#replica.state.topics.committedRecords(next.id);
-    if (next.end === next.from) job.latest.begin(next.id, next.from, next.deletionsBefore);
-    const offset = Math.max(next.end, startOffset) as Offset;
-    const from = { kind: "partition", partition: next.id, offset, since } as const;
-    const place = { from, lastIndex: job.upTo, bytesMax: this.#reads.bytes };
-    this.#outcomes.read(now, place, (read, at) => {
-      const step = read.kind === "entries" ? this.#reads.stepOf(read.entries) : [];
-      if (this.#job === job) this.#hasRead(job, next, read, step);
-      then(
-        at,
-        step.reduce((work, entry) => work + workOfRecords(entry), 0),
-      );
-    });
-  }
-
-  #hasRead(job: Job, chosen: Chosen, read: LogRead, step: readonly Entry[]): void {
-    const { keysBytesMax = KEYS_BYTES_MAX } = this.#sizes;
-    const { committed } = this.#replica.state;
-    const isHeld = (entry: Entry) => this.#isHeld(entry, chosen.id, chosen.topic, job.began);
-    if (
-      read.kind === "entries" &&
-      read.entries.some(({ transaction }) => transaction !== undefined)
-    )
-      job.decidedBy = committed.index;
-    chosen.state =
-      read.kind === "failed" ? "failed" : take(job, chosen, step, isHeld, keysBytesMax);
-    if (chosen.state === "reading") return;
-    job.waiting.shift();
-    job.read.push(chosen);
-    // Memory is full, so the other partitions wait for the next pass.
-    if (chosen.state === "rest") job.waiting.length = 0;
+    return { id, topic, from, deletionsBefore };
   }
 
   /** The log has removed what it could, in all entries up to `cleanedTo`. */
   finish(now: Instant, cleanedTo: LogIndex): void {
-    const job = this.#job;
-    this.#job = null;
-    if (job === null) return;
-    for (const { id, topic, end, lastIndex, lastRead, state, held, deletionsBefore } of job.read) {
-      const before = this.#known.get(id);
-      if (before === undefined) continue;
-      const { rest } = before;
-      // The next part removes what it replaces in this one, too, so a clean part sets no limit.
-      const isCleanPart = state === "rest" && cleanedTo >= lastIndex;
-      const cleanTo = isCleanPart ? NO_LIMIT : earlierOf(cleanedTo, lastIndex);
-      const found: Found = {
-        keys: job.latest.keysOf(id) + (rest?.found.keys ?? 0),
-        deletions: job.latest.deletionsOf(id) + (rest?.found.deletions ?? 0),
-        deletionsBefore: earlierOf(deletionsBefore, rest?.found.deletionsBefore),
-        through: earlierOf(cleanTo, rest?.found.through),
-        lastRead: Math.max(lastRead, rest?.found.lastRead ?? 0) as LogIndex,
-      };
-      const hasFailed = state === "failed" || found.through < lastIndex;
-      const retryWait = hasFailed ? Math.min(2 * before.retryWait + 1, RETRY_WAIT_MAX) : 0;
-      if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
-      else if (state === "failed") {
-        const unread = { ...before.found, lastRead: NO_INDEX };
-        this.#known.set(id, { ...before, at: now, end, found: unread, retryWait, rest: null });
-        const place = this.#replica.state.topics.placeOf(id);
-        const why = "this node cannot read its records; it is tried again later";
-        this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
-      } else {
-        const through = Math.max(before.through, found.through) as LogIndex;
-        this.#known.set(id, { at: now, end, found, through, retryWait, rest: null, held });
-        const { endOffset } = this.#replica.state.topics.committedRecords(id);
-        if (!hasFailed && (state === "held" || end >= endOffset))
-          this.#replica.staleKeys?.caughtUp(id);
-        if (rest === null && topic.settings.cleanup === "compact") this.#trim(now, job, id);
-      }
+    const pass = this.#pass;
+    this.#pass = null;
+    if (pass === null) return;
+    for (const partition of pass.partitions) this.#note(now, pass, partition, cleanedTo);
+  }
+
+  #note(now: Instant, pass: CompactionPass, partition: ReadPartition, cleanedTo: LogIndex): void {
+    const { id, topic, end, lastIndex, state, held } = partition;
+    const before = this.#known.get(id);
+    if (before === undefined) return;
+    const found = foundBy(pass, partition, cleanedTo, before.rest?.found);
+    const hasFailed = state === "failed" || found.through < lastIndex;
+    const retryWait = hasFailed ? Math.min(2 * before.retryWait + 1, RETRY_WAIT_MAX) : 0;
+    if (state === "rest") this.#known.set(id, { ...before, rest: { from: end, found } });
+    else if (state === "failed") {
+      const unread = { ...before.found, lastRead: NO_INDEX };
+      this.#known.set(id, { ...before, at: now, end, found: unread, retryWait, rest: null });
+      const place = this.#replica.state.topics.placeOf(id);
+      const why = "this node cannot read its records; it is tried again later";
+      this.#notice("warn", "compaction-failed", { ...place, offset: end, why });
+    } else {
+      const through = Math.max(before.through, found.through) as LogIndex;
+      this.#known.set(id, { at: now, end, found, through, retryWait, rest: null, held });
+      const { endOffset } = this.#replica.state.topics.committedRecords(id);
+      if (!hasFailed && (state === "held" || end >= endOffset))
+        this.#replica.staleKeys?.caughtUp(id);
+      if (before.rest === null && topic.settings.cleanup === "compact") this.#trim(now, pass, id);
     }
   }
 
   /** The log can begin later if the oldest records are all replaced. The leader proposes it. */
-  #trim(now: Instant, job: Job, id: PartitionId): void {
+  #trim(now: Instant, pass: CompactionPass, id: PartitionId): void {
     const leadership = this.#gate.isLeading ? this.#gate.enter() : null;
     const { state } = this.#replica;
-    if (leadership === null || state.topics.topicsChangedIndex !== job.changedIndex) return;
-    const first = job.latest.firstOf(id);
+    if (leadership === null || state.topics.topicsChangedIndex !== pass.changedIndex) return;
+    const first = pass.latest.firstOf(id);
     const { startOffset } = state.topics.committedRecords(id);
     if (first === null || first.offset <= startOffset) return;
     assert(
@@ -452,32 +321,21 @@ function earlierOf(index: LogIndex, other = index): LogIndex {
   return index < other ? index : other;
 }
 
-/** Takes entries that were read, in order; none if there are no more. */
-function take(
-  job: Job,
-  chosen: Chosen,
-  entries: readonly Entry[],
-  isHeld: (entry: Entry) => boolean,
-  keysBytesMax: number,
-): Chosen["state"] {
-  for (const entry of entries) {
-    if (isHeld(entry)) {
-      chosen.held = { index: entry.index, timestamp: entry.timestamp };
-      chosen.lastIndex = (entry.index - 1) as LogIndex;
-      return "held";
-    }
-    if (!job.latest.add(entry)) return "failed";
-    chosen.end = endOf(entry);
-    chosen.lastIndex = entry.index;
-    chosen.lastRead = entry.index;
-  }
-  // The last batch of a part stays, and the next part would not know that it is aborted.
-  if (job.latest.bytes > keysBytesMax && !job.latest.endsAborted(chosen.id)) return "rest";
-  if (entries.length > 0) return "reading";
-  chosen.lastIndex = job.upTo;
-  return "whole";
-}
-
-function endOf({ partition }: Entry): Offset {
-  return ((partition?.offset ?? 0) + (partition?.count ?? 0)) as Offset;
+/** What a pass has found in a partition, together with its `earlier` parts. */
+function foundBy(
+  { latest }: CompactionPass,
+  { id, lastIndex, lastRead, state, deletionsBefore }: ReadPartition,
+  cleanedTo: LogIndex,
+  earlier: Found | undefined,
+): Found {
+  // The next part removes what it replaces in this one, too, so a clean part sets no limit.
+  const isCleanPart = state === "rest" && cleanedTo >= lastIndex;
+  const cleanTo = isCleanPart ? NO_LIMIT : earlierOf(cleanedTo, lastIndex);
+  return {
+    keys: latest.keysOf(id) + (earlier?.keys ?? 0),
+    deletions: latest.deletionsOf(id) + (earlier?.deletions ?? 0),
+    deletionsBefore: earlierOf(deletionsBefore, earlier?.deletionsBefore),
+    through: earlierOf(cleanTo, earlier?.through),
+    lastRead: Math.max(lastRead, earlier?.lastRead ?? 0) as LogIndex,
+  };
 }

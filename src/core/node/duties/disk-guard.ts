@@ -18,11 +18,15 @@ const FAILED_READS_MAX = 2;
 const SCARCE_TIME = millis(500);
 const RETRY_SOON: Fault = { code: "overloaded", what: "the disk", retryAfterMs: 50 };
 
+/** While a transfer of leadership is pending, a client should retry instead of giving up. */
+export interface PendingHandover {
+  readonly isPending: boolean;
+}
+
 export class DiskGuard implements Duty {
   readonly #replica: Replica;
   readonly #duties: Duties;
   readonly #output: OutputDraft;
-  readonly #isHandingOver: () => boolean;
   readonly #budget: DiskBudget;
   /** The last entry for which the log may use its reserve. */
   #prioritized = NO_INDEX;
@@ -30,16 +34,11 @@ export class DiskGuard implements Duty {
   #failedReads = 0;
   #scarceUntil = 0 as Instant;
 
-  constructor(
-    { replica, output, duties }: NodeContext,
-    budget: DiskBudget,
-    isHandingOver: () => boolean,
-  ) {
+  constructor({ replica, output, duties }: NodeContext, budget: DiskBudget) {
     this.#duties = duties;
     this.#budget = budget;
     this.#replica = replica;
     this.#output = output;
-    this.#isHandingOver = isHandingOver;
   }
 
   /** Whether a peer needs something that this leader cannot read. Another member may still have it. */
@@ -86,7 +85,7 @@ export class DiskGuard implements Duty {
   }
 
   /** Why appends are refused while the disk is full; null while there is room. */
-  refusal(): Fault | null {
+  refusal(handover: PendingHandover): Fault | null {
     const { raft } = this.#replica;
     const { room } = this.#replica.log;
     // No leader could commit the entry, which would wait until an operator makes room.
@@ -96,14 +95,14 @@ export class DiskGuard implements Duty {
       // No disk is full, but the majority needs a member that does not count yet.
       return { code: "overloaded", what: "members that recover lost entries", retryAfterMs: 100 };
     }
-    if (room === "congested" || (room === "full" && this.#isHandingOver())) return RETRY_SOON;
+    if (room === "congested" || (room === "full" && handover.isPending)) return RETRY_SOON;
     return room === "full" ? { code: "disk-full" } : null;
   }
 
   /** Counts a new batch of records; or says why it is refused although other entries pass. */
-  admitRecords(now: Instant, bytes: number): Fault | null {
+  admitRecords(now: Instant, bytes: number, handover: PendingHandover): Fault | null {
     const refusal = this.#budget.admit(now, bytes);
-    return refusal !== null && this.#isHandingOver() ? RETRY_SOON : refusal;
+    return refusal !== null && handover.isPending ? RETRY_SOON : refusal;
   }
 
   /**

@@ -54,15 +54,13 @@ const LOG_BUSY: Fault = { code: "overloaded", what: "uncommitted entries", retry
 
 export type OffloadRequest = Extract<ClientRequest, { kind: "adopt-objects" | "find-unlisted" }>;
 
-export interface OffloadingParts {
-  readonly links: Links;
-  readonly retention: Pick<Retention, "ageLimitOf">;
-  /** Readers of these partitions can go on. */
-  loaded(now: Instant, partitions: Iterable<PartitionId>): void;
-}
+/** Readers of these partitions can go on. */
+type Loaded = (now: Instant, partitions: Iterable<PartitionId>) => void;
 
 export class Offloading implements Duty {
   readonly objects: ObjectReader;
+  /** Whoever reads from `objects` sets this. */
+  onLoaded: Loaded = () => undefined;
   readonly #context: NodeContext;
   readonly #steps: Steps;
   readonly #check: StoreCheck;
@@ -79,8 +77,9 @@ export class Offloading implements Duty {
   /** A failed download is logged first, and must not suppress the offsets that a reader then lacks. */
   readonly #warnAt = { download: 0, reader: 0 };
 
-  constructor(context: NodeContext, { links, retention, loaded }: OffloadingParts) {
+  constructor(context: NodeContext, links: Links, retention: Pick<Retention, "ageLimitOf">) {
     this.#context = context;
+    const loaded: Loaded = (now, partitions) => this.onLoaded(now, partitions);
     const failed = (now: Instant, fault: Fault) => this.#readFailed(now, fault);
     this.objects = new ObjectReader(context.store, { loaded, failed }, context.options.logSizes);
     this.#steps = new Steps(context);

@@ -25,12 +25,11 @@ const TIMEOUT = millis(5000);
 const SENT_MAX = 1024;
 const LEVELS = { topic: KAFKA_LEVEL, settings: AGEING_LEVEL, access: ACCESS_LEVEL };
 
-type Append = (now: Instant, request: AppendRequest) => void;
+type ForwardRequest = Extract<ForwardMessage, { kind: "forward-request" }>;
 
 export class Forwarding implements Duty {
   readonly #context: NodeContext;
   readonly #links: Links;
-  readonly #append: Append;
   /** On a follower, by the id of the message. */
   readonly #sent = new Map<string, { readonly requestId: RequestId; readonly due: Instant }>();
   /** On the leader. Their request ids are negative, unlike those of its own clients. */
@@ -41,10 +40,9 @@ export class Forwarding implements Duty {
   #leader: MemberId | null = null;
   #lastId = 0;
 
-  constructor(context: NodeContext, links: Links, append: Append) {
+  constructor(context: NodeContext, links: Links) {
     this.#context = context;
     this.#links = links;
-    this.#append = append;
   }
 
   get deadline(): Instant {
@@ -74,13 +72,16 @@ export class Forwarding implements Duty {
     return true;
   }
 
-  onMessage(now: Instant, from: MemberId, { message }: PeerPayload): void {
+  onMessage(_now: Instant, _from: MemberId, { message }: PeerPayload): void {
     if (message.kind === "forward-reply") this.#settle(message.id, message.answer);
-    if (message.kind !== "forward-request") return;
+  }
+
+  /** The request that a follower has passed on; null if it is a duplicate, or is not from a member. */
+  accept(now: Instant, from: MemberId, message: ForwardRequest): AppendRequest | null {
     const { replica, clocks } = this.#context;
-    if (!replica.state.membership.members.some(({ id }) => id === from)) return;
+    if (!replica.state.membership.members.some(({ id }) => id === from)) return null;
     const key = `${from}/${message.id}`;
-    if (this.#seen.includes(key)) return;
+    if (this.#seen.includes(key)) return null;
     if (this.#seen.push(key) > SENT_MAX) this.#seen.shift();
     const requestId = --this.#lastId as RequestId;
     this.#received.set(requestId, { from, id: message.id });
@@ -90,7 +91,7 @@ export class Forwarding implements Duty {
       change.kind === "settings" || change.kind === "access" ? change : { kind: "topic", change },
       wall,
     );
-    this.#append(now, { kind: "append", requestId, draft, expectedEndOffset: null });
+    return { kind: "append", requestId, draft, expectedEndOffset: null };
   }
 
   /** Takes the answer to every append, and passes it to the client or to the follower. */

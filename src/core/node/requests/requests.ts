@@ -2,25 +2,13 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
-import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
-import {
-  after,
-  type Instant,
-  type MemberId,
-  millis,
-  type NodeId,
-  type RequestId,
-} from "../../base/ids.ts";
-import { withDefaults } from "../../entries/cluster-settings.ts";
-import { controlDraft } from "../../entries/control.ts";
-import type { Draft, EntryHead } from "../../entries/entry.ts";
-import { startsOffloading } from "../../entries/offload-settings.ts";
-import { hasKafkaSettings } from "../../entries/topics.ts";
+import { AGEING_LEVEL } from "../../base/features.ts";
+import { after, type Instant, type MemberId, millis, type RequestId } from "../../base/ids.ts";
+import type { EntryHead } from "../../entries/entry.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duty.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
-import { keepingBacklog, validateSwitchingOff } from "../offload/switching-off.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import { hasCompactedEntry } from "../wire/compacted-entries.ts";
@@ -29,11 +17,13 @@ import type { AppendRequest } from "./appends/admission.ts";
 import type { Appends } from "./appends/appends.ts";
 import type { Backups } from "./backups.ts";
 import type { ConsumerGroups } from "./consumer-groups.ts";
+import { validateDraft, withTopicDefaults } from "./draft-checks.ts";
 import type { Fetches, FetchRequest } from "./fetches.ts";
 import type { Forwarding } from "./forwarding.ts";
 import { groupsAnswer, partitionsAnswer, topicsAnswer } from "./group-reads.ts";
 import type { ReadIndexRequest, Reads } from "./reads.ts";
 import { Sizes } from "./sizes.ts";
+import type { Standing } from "./standing.ts";
 import { transactionsAnswer } from "./transaction-reads.ts";
 
 /**
@@ -54,21 +44,6 @@ export interface RequestParts {
   readonly offloading: Offloading;
   readonly output: OutputDraft;
   readonly standing: Standing;
-}
-
-/** What the node can do when a request comes. */
-export interface Standing {
-  /** Why the node refuses requests now; null while it serves. */
-  notServing(): Fault | null;
-  /** Like `notServing`, for reads of committed records, which a node with a failed disk still serves. */
-  notReading(): Fault | null;
-  notLeader(): Fault;
-  /** COMPAT 0.1a: before the first topic, other members that have no link, or do not know topics. */
-  withoutTopics(): readonly NodeId[];
-  /** Why the leader cannot append an entry that needs this feature level; null if it can. */
-  featureFault(level: number): Fault | null;
-  /** Why the leader cannot raise the feature level to this one; null if it can. */
-  raisingFault(level: number): Fault | null;
 }
 
 export class Requests implements Duty {
@@ -156,7 +131,11 @@ export class Requests implements Duty {
     for (const id of reads.takeConfirmed()) backups.begin(now, id);
   }
 
-  onMessage(_now: Instant, _from: MemberId, payload: PeerPayload): void {
+  onMessage(now: Instant, from: MemberId, payload: PeerPayload): void {
+    if (payload.message.kind === "forward-request") {
+      const forwarded = this.#parts.forwarding.accept(now, from, payload.message);
+      if (forwarded !== null) this.#append(now, forwarded);
+    }
     if (!hasCompactedEntry(payload)) return;
     this.#parts.reads.refuseBackups();
     if (payload.kind === "frame") this.#parts.backups.giveUp("entry-repaired");
@@ -202,62 +181,14 @@ export class Requests implements Duty {
   }
 
   #append(now: Instant, given: AppendRequest): void {
-    const { appends, forwarding, standing } = this.#parts;
-    const fault = standing.notServing() ?? this.#refusalOf(now, given.draft);
+    const { replica, appends, forwarding, standing } = this.#parts;
+    const fault = standing.notServing() ?? validateDraft(this.#parts, now, given.draft);
     if (fault !== null) {
       appends.answers.refuse(given.requestId, fault);
       return;
     }
-    const request = given.draft.kind === "topic" ? this.#withDefaults(given) : given;
+    const request = withTopicDefaults(replica, given);
     if (!forwarding.maybeForward(now, request)) appends.request(now, request);
-  }
-
-  /**
-   * The leader fills in the partitions of a new topic. COMPAT 0.1c: below feature level 3 every
-   * member fills in all defaults, because that build cannot read CLUSTER_DEFAULT.
-   */
-  #withDefaults(request: AppendRequest): AppendRequest {
-    const { replica } = this.#parts;
-    const { control, timestamp } = request.draft;
-    if (control?.kind !== "topic") return request;
-    replica.settleEvents();
-    const isOld = replica.state.latestFeatureLevel < AGEING_LEVEL;
-    if (!isOld && replica.raft?.role !== "leader") return request;
-    const change = withDefaults(
-      keepingBacklog(control.change, replica.state),
-      replica.state.settings.latest,
-      isOld,
-    );
-    return { ...request, draft: controlDraft({ kind: "topic", change }, timestamp) };
-  }
-
-  /** Why the leader refuses a newer format, or a change of topics or groups, before the log is asked. */
-  #refusalOf(now: Instant, { control, featureLevel }: Draft): Fault | null {
-    const { standing, replica, groups, offloading } = this.#parts;
-    // COMPAT 0.1c: a follower checks this too, because a leader with that build would not.
-    if (startsOffloading(control)) {
-      const fault = standing.featureFault(AGEING_LEVEL) ?? offloading.storeFailureToFault;
-      if (fault !== null) return fault;
-    }
-    if (replica.raft?.role !== "leader") return null;
-    if (featureLevel !== undefined) return standing.featureFault(featureLevel);
-    if (control?.kind === "feature-level") return standing.raisingFault(control.level);
-    if (control?.kind === "settings")
-      return (
-        standing.featureFault(AGEING_LEVEL) ?? validateSwitchingOff(control.changes, replica.state)
-      );
-    if (control?.kind === "access") return standing.featureFault(ACCESS_LEVEL);
-    if (control?.kind === "transaction") return standing.featureFault(KAFKA_LEVEL);
-    if (control?.kind !== "topic" && control?.kind !== "group") return null;
-    // COMPAT 0.1a: it refuses a log with topics. So the first topic is refused until every member
-    // has reported that it can read one.
-    const nodes = standing.withoutTopics();
-    if (nodes.length > 0) return { code: "topics-unsupported", nodes: nodes.join(", ") };
-    if (control.kind === "topic" && hasKafkaSettings(control.change))
-      return standing.featureFault(KAFKA_LEVEL);
-    // A member that commits offsets is alive, and a member that was removed is refused at once.
-    const commits = control.kind === "group" && control.change.kind === "commit";
-    return commits ? groups.refusalOf(now, control.change) : null;
   }
 
   #fetch(now: Instant, fetch: FetchRequest): void {

@@ -121,15 +121,13 @@ class OnePartition {
 
   /** What stays after one compaction, as letters; null if there was none. */
   compact(now: Instant, cleanedTo = this.entries.length): string | null {
-    if (!this.compacting.begin(now)) return null;
+    const pass = this.compacting.begin(now);
+    if (pass === null) return null;
     // Other partitions may have later entries.
     const upTo = Math.max(cleanedTo, this.entries.length) as LogIndex;
-    for (let n = 0; !this.compacting.isRead && n < 1000; n++) {
-      this.compacting.read(now, upTo, () => undefined);
-    }
-    const { latest } = this.compacting;
+    for (const read of pass.reads(upTo)) read(now, () => undefined);
     const kept = this.entries.filter((entry) => {
-      return latest?.remainsOf(entry, entry.frame.subarray(FRAME_HEADER_BYTES)) === "all";
+      return pass.latest.remainsOf(entry, entry.frame.subarray(FRAME_HEADER_BYTES)) === "all";
     });
     this.compacting.finish(now, cleanedTo as LogIndex);
     return kept.map(({ partition }) => partition?.offset).join();

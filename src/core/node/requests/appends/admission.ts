@@ -10,7 +10,7 @@ import { type ClientRequest, DEFAULT_PLACE } from "../../../ports/client-request
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Clocks } from "../../clocks.ts";
 import type { DeclaredTopics } from "../../duties/declared-topics.ts";
-import type { DiskGuard } from "../../duties/disk-guard.ts";
+import type { DiskGuard, PendingHandover } from "../../duties/disk-guard.ts";
 import type { Expiry } from "../../duties/expiry.ts";
 import type { Gate, Leadership } from "../../gate.ts";
 import type { Offloading } from "../../offload/offloading.ts";
@@ -32,6 +32,7 @@ export interface AppendParts {
   readonly clocks: Pick<Clocks, "stamp" | "mustWait" | "leadershipChangedAt">;
   readonly output: AnswerOutput;
   readonly diskGuard: Pick<DiskGuard, "refusal" | "trimRefusal" | "admitRecords">;
+  readonly handover: PendingHandover;
   readonly expiry: Pick<Expiry, "makeRoom">;
   readonly offloading: Pick<Offloading, "refusalFor">;
   readonly declared: Pick<DeclaredTopics, "makeWay">;
@@ -49,9 +50,9 @@ export class Admission {
 
   /** Null unless this node leads, and its disk takes the entry. */
   enter({ requestId, draft }: AppendRequest): Leadership | null {
-    const { gate, diskGuard, notLeader } = this.#parts;
+    const { gate, diskGuard, handover, notLeader } = this.#parts;
     const leadership = gate.enter();
-    const full = makesRoom(draft) ? diskGuard.trimRefusal() : diskGuard.refusal();
+    const full = makesRoom(draft) ? diskGuard.trimRefusal() : diskGuard.refusal(handover);
     const fault = leadership === null ? notLeader() : full;
     if (fault === null) return leadership;
     this.#answers.refuse(requestId, fault);

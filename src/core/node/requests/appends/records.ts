@@ -43,7 +43,7 @@ export class RecordAdmission {
   }
 
   #admit(now: Instant, leadership: Leadership, request: AppendRequest): void {
-    const { offloading, diskGuard } = this.#parts;
+    const { offloading, diskGuard, handover } = this.#parts;
     const { requestId } = request;
     const stamped = this.#admission.stamped(now, request.draft);
     const found = this.#admission.partitionOf(now, request);
@@ -55,7 +55,8 @@ export class RecordAdmission {
     }
     if (!this.#admission.isNew(now, request, draft, found)) return;
     const noRoom =
-      offloading.refusalFor(found.topicId) ?? diskGuard.admitRecords(now, draft.bytes.length);
+      offloading.refusalFor(found.topicId) ??
+      diskGuard.admitRecords(now, draft.bytes.length, handover);
     if (noRoom !== null) this.#answers.refuse(requestId, noRoom);
     else this.#answers.propose(now, leadership, requestId, draft, found);
   }
