@@ -135,7 +135,10 @@ export class Headroom {
     // The active segment gets a table in the archive, and so does its copy.
     const tableBytes = 2 * SLOT_BYTES * segments.active.count;
     const segmentBytes = options.indexEntriesMax * INDEX_SLOT_BYTES + options.preallocateBytes;
-    const filesBytes = largestBytes + tableBytes + segmentBytes + 2 * this.checkpointBytes;
+    // With small segments, the entries of `workBytes` begin further ones, each with its checkpoint.
+    const rolls = Math.floor(workBytes / options.segmentBytesMax);
+    const checkpointsBytes = (2 + rolls) * this.checkpointBytes;
+    const filesBytes = largestBytes + tableBytes + segmentBytes + checkpointsBytes;
     const headroomBytes = filesBytes + workBytes + Math.floor(storedBytes / GROWTH_DIVISOR);
     return { headroomBytes, workBytes, largestBytes, storedBytes };
   }
