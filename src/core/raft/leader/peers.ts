@@ -114,7 +114,9 @@ export class PeerTable {
   needsFullDisk(index: LogIndex): boolean {
     const { disk, journal } = this.#server;
     if (disk.isFull && journal.durableIndex < index) return true;
-    return this.#voters.some(({ lacksOnlyRoom, matchIndex }) => lacksOnlyRoom && matchIndex < index);
+    return this.#voters.some(
+      ({ lacksOnlyRoom, matchIndex }) => lacksOnlyRoom && matchIndex < index,
+    );
   }
 
   /**
