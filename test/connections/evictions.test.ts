@@ -19,10 +19,10 @@ function sendPart({ stream }: Call, bytes: number): Promise<unknown> {
 }
 
 test.concurrent.for([
-  ["Cairn", {}],
-  ["grpc-js", GZIP],
+  ["plain", {}],
+  ["compressed", GZIP],
 ] as const)(
-  "a stopped reader that %s serves is refused, and then evicted",
+  "a stopped reader with %s requests is refused, and then evicted",
   async ([, headers], context) => {
     const [stage, port] = [new Stage(context, "plaintext"), await freePort()];
     const agent = await loneAgent(stage, port, [

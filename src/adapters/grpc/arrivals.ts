@@ -3,6 +3,7 @@
 // retry those.
 
 import type { ServerHttp2Stream } from "node:http2";
+import { status as Status } from "@grpc/grpc-js";
 import { BUSY_RETRY_MS } from "../../api/service/in-flight.ts";
 import { assertSum } from "../../api/service/memory/budget.ts";
 import { Pace } from "../../api/service/memory/pace.ts";
@@ -15,6 +16,12 @@ export const TOO_MUCH_ARRIVES: Fault = {
   code: "overloaded",
   what: "bytes of arriving requests (grpc-arriving-bytes)",
   retryAfterMs: BUSY_RETRY_MS,
+};
+
+/** For a call whose method has run already, where "nothing happened" would be wrong. */
+export const STREAM_REFUSED: { readonly code: Status; readonly details: string } = {
+  code: Status.UNAVAILABLE,
+  details: "too many bytes of requests are arriving (grpc-arriving-bytes)",
 };
 
 export interface ArrivingCall {

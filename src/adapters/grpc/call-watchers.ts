@@ -1,5 +1,5 @@
 // What is recorded about each gRPC call: metrics, an OpenTelemetry span, and a line in the debug
-// log. grpc-interceptor.ts calls the watchers.
+// log. served-call.ts calls the watchers.
 
 import { type Metadata, status as Status } from "@grpc/grpc-js";
 import {

@@ -1,6 +1,5 @@
-// Messages of a gRPC stream as HTTP/2 carries them, one after another in one buffer. grpc-js takes
-// several turns of the event loop, a copy and a write for each message; these take one for all.
-// grpc-interceptor.ts sends them.
+// Messages of a gRPC stream as HTTP/2 carries them, one after another in one buffer. A write for
+// each small message would cost more than the message.
 
 /** In front of each message: whether it is compressed, and its length. */
 export const MESSAGE_HEADER_BYTES = 5;
@@ -50,4 +49,33 @@ export function frameAll(messages: readonly Buffer[]): Buffer {
     at += message.length;
   }
   return bytes;
+}
+
+/** Longer messages are not copied to join them with others. */
+const LONG_MESSAGE_BYTES = 16 * 1024;
+
+/** The buffers to write for these messages, in order. */
+export function partsOf(messages: readonly (Buffer | FramedMessages)[]): Buffer[] {
+  const parts: Buffer[] = [];
+  const short: Buffer[] = [];
+  const join = (): void => {
+    if (short.length > 0) parts.push(frameAll(short.splice(0)));
+  };
+  for (const message of messages) {
+    if (message instanceof FramedMessages) {
+      join();
+      parts.push(message.bytes);
+    } else if (message.length >= LONG_MESSAGE_BYTES) {
+      join();
+      parts.push(headerOf(message), message);
+    } else short.push(message);
+  }
+  join();
+  return parts;
+}
+
+function headerOf(message: Buffer): Buffer {
+  const header = Buffer.allocUnsafe(MESSAGE_HEADER_BYTES);
+  putMessageHeader(header, 0, message.length);
+  return header;
 }

@@ -44,7 +44,13 @@ import type {
   MembershipChange,
 } from "../../core/ports/client-requests.ts";
 import { FramedMessages, MESSAGE_HEADER_BYTES, putMessageHeader } from "./framed-messages.ts";
-import type { DuplexCall, DuplexListener, ServedMethod, ServedMethods } from "./grpc-gate.ts";
+import {
+  abortCall,
+  type DuplexCall,
+  type DuplexListener,
+  type ServedMethod,
+  type ServedMethods,
+} from "./grpc-gate.ts";
 import { failureOf, grpcStatusOf } from "./grpc-status.ts";
 import {
   charged,
@@ -254,7 +260,7 @@ function* decodeAppends(appends: readonly Uint8Array[]): Iterable<AppendRequest 
 
 function serveFetch(service: LogService, caller: Caller, call: DuplexCall): DuplexListener {
   let isFull = false;
-  const responses = new Responses(service.node.memory, "batches", () => call.abort());
+  const responses = new Responses(service.node.memory, "batches", () => abortCall(call));
   caller.responses = responses;
   const stream = service.fetchStream(caller, {
     write: (results) => {

@@ -1,5 +1,5 @@
-// The gRPC status of a fault as grpc-js sends it, with google.rpc details and the leader in
-// trailers. src/api/service/fault-status.ts decides what each fault looks like.
+// The gRPC status of a fault, with google.rpc details and the leader in trailers.
+// src/api/service/fault-status.ts decides what each fault looks like.
 
 import { Metadata, type ServerInterceptingCallInterface, type StatusObject } from "@grpc/grpc-js";
 import { Malformed } from "../../api/proto/fields.ts";
@@ -39,7 +39,7 @@ export function failureOf(fault: Fault): Failure {
   return { reason, message, facts, retryAfterMs: Math.ceil(retryAfterMs ?? 0) };
 }
 
-/** A status as it is passed to grpc-js. */
+/** A status whose metadata may be missing. */
 export type SentStatus = Parameters<ServerInterceptingCallInterface["sendStatus"]>[0];
 
 /** gRPC for these languages reports any number. For all others 404 becomes UNKNOWN. */

@@ -1,5 +1,5 @@
-// Checks the password of a gRPC call before either path of direct-calls.ts reads its body, and ends
-// the streams of users whose password has changed.
+// Checks the password of a gRPC call before its body is read, and ends the streams of users whose
+// password has changed.
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { type Metadata, status as Status } from "@grpc/grpc-js";
@@ -38,7 +38,7 @@ export class PasswordGate {
   check(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, begin: () => void): void {
     const verdict =
       stream.session && this.logins.check(stream.session.socket, headers.authorization);
-    // Watchers and grpc-js's own traces see the headers.
+    // Watchers see the headers.
     headers.authorization = undefined;
     if (verdict instanceof Promise) {
       this.#wait(stream, verdict, begin);
@@ -65,7 +65,6 @@ export class PasswordGate {
       },
       refuse: () => decide(TOO_MUCH_ARRIVES),
     };
-    stream.on("error", () => undefined);
     afterEachChunk(stream, () => isWaiting && this.#arrivals.update(arriving));
     void later.then(decide);
   }

@@ -23,8 +23,7 @@ test("a node refuses to start if calls would bypass the check of passwords", asy
   );
 });
 
-test("a grpc-js that keeps waiting messages elsewhere is refused", () => {
-  const { BaseServerInterceptingCall } = require("@grpc/grpc-js/build/src/server-interceptors.js");
-  replace(BaseServerInterceptingCall.prototype, "handleDataFrame", () => undefined);
-  expect(checkGrpcLibrary).toThrow("readQueue.0.compressedMessage is missing");
+test("a grpc-js that counts the calls of a connection in another way is refused", () => {
+  replace(Server.prototype, "_streamHandler", () => undefined);
+  expect(checkGrpcLibrary).toThrow("server.onStreamOpened is not called");
 });

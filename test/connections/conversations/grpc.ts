@@ -1,5 +1,5 @@
-// Every kind of gRPC call on one connection, both those that Cairn serves directly and those that it
-// leaves to grpc-js. The streams stay open to the end, and two of them are never read.
+// Every kind of gRPC call on one connection, with plain and compressed requests. The streams stay
+// open to the end, and two of them are never read.
 
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
@@ -18,7 +18,7 @@ import {
   withSocket,
 } from "./client-port.ts";
 
-/** grpc-js serves the calls that have this header. */
+/** Calls with this header compress their requests. */
 export const GZIP = { "grpc-encoding": "gzip" } as const;
 export const FETCH_BACKLOG = {
   add: [{ id: 1, topic: "backlog" }],

@@ -1,5 +1,5 @@
 // One gRPC call on its HTTP/2 stream: its deadline, access check, watchers, headers and status.
-// direct-unary-call.ts and direct-duplex-call.ts add the messages.
+// request-reader.ts reads its requests. unary-call.ts and streaming-call.ts run its method.
 
 import type {
   Http2Session,
@@ -11,30 +11,22 @@ import { TLSSocket } from "node:tls";
 import { Metadata, status as Status } from "@grpc/grpc-js";
 import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import type { Caller } from "../../api/service/caller.ts";
-import type { LogService } from "../../api/service/log-service.ts";
-import type { Arrivals, ArrivingCall } from "./arrivals.ts";
-import { showProgress } from "./gathered-writes.ts";
-import { callerOf } from "./grpc-gate.ts";
+import { callerOf, type ServedMethod } from "./grpc-gate.ts";
 import {
   beginWatches,
   type CallGuard,
   type CallWatch,
   type CallWatcher,
   type Connection,
+  within,
 } from "./grpc-interceptor.ts";
 import { grpcStatusOf, type SentStatus, statusForClient } from "./grpc-status.ts";
-import { MessageDecoder } from "./message-decoder.ts";
 import type { PasswordGate } from "./password-gate.ts";
+import { type ReaderParts, type ReadingCall, RequestReader } from "./request-reader.ts";
 
-/** The methods whose messages may be as large as a topic allows. */
-const APPENDS = /\.Log\/(Append|Produce)/;
-
-export interface CallParts {
-  readonly service: LogService;
+export interface CallParts extends ReaderParts {
   readonly guard: CallGuard;
   readonly watchers: readonly CallWatcher[];
-  readonly messageBytesMax: number;
-  readonly arrivals: Arrivals;
   readonly passwords?: PasswordGate | undefined;
 }
 
@@ -43,124 +35,94 @@ export interface OpenedStream {
   readonly stream: ServerHttp2Stream;
   readonly session: Http2Session;
   readonly headers: IncomingHttpHeaders;
-  /** Infinite if the client has set none. */
-  readonly timeoutMs: number;
 }
 
 const WITH_TRAILERS = { waitForTrailers: true };
 const WITHOUT_BODY = { endStream: true };
 const OK = { "grpc-status": "0", "grpc-message": "OK" };
+const LATE = { code: Status.DEADLINE_EXCEEDED, details: "Deadline exceeded" };
 
-export abstract class DirectCall implements ArrivingCall {
-  protected readonly stream: ServerHttp2Stream;
-  protected readonly path: string;
-  protected readonly decoder: MessageDecoder = new MessageDecoder();
-  protected watches: readonly CallWatch[] = [];
+export abstract class ServedCall implements ReadingCall {
+  readonly stream: ServerHttp2Stream;
+  readonly path: string;
+  watches: readonly CallWatch[] = [];
+  protected readonly reader: RequestReader;
+  /** Null until the guard has passed the call. No request is received before that. */
+  protected caller: Caller | null = null;
   readonly #parts: CallParts;
+  readonly #kind: ServedMethod["kind"];
   readonly #metadata: Metadata;
   readonly #connection: Connection;
-  readonly #timeoutMs: number;
-  #deadline = Number.POSITIVE_INFINITY;
+  readonly #timeoutHeader: string | undefined;
   #timer: NodeJS.Timeout | undefined = undefined;
-  #caller: Caller | null = null;
-  #raisedBytesMax = 0;
-  #isDiscarding = false;
   #hasEnded = false;
 
-  constructor(parts: CallParts, { stream, session, headers, timeoutMs }: OpenedStream) {
+  constructor(
+    parts: CallParts,
+    { stream, session, headers }: OpenedStream,
+    kind: ServedMethod["kind"],
+  ) {
     this.#parts = parts;
+    this.#kind = kind;
     this.stream = stream;
     this.path = headers[":path"] ?? "";
+    this.reader = new RequestReader(parts, this, headers, kind === "duplex");
     this.#metadata = Metadata.fromHttp2Headers(headers);
     this.#connection = connectionOf(session);
-    this.#timeoutMs = timeoutMs;
+    this.#timeoutHeader = headers["grpc-timeout"]?.toString();
   }
 
-  /** The decoder has got more bytes. */
-  protected abstract received(): void;
+  abstract received(request: Buffer, room: number): void;
 
-  /** The client has sent its last byte. */
-  protected abstract requestsEnded(): void;
+  abstract refused(): void;
 
-  abstract refuse(): void;
+  /** The client may call the method. */
+  protected admitted?(caller: Caller): void;
 
-  get heldBytes(): number {
-    return this.#isDiscarding ? 0 : this.decoder.bytes + this.stream.readableLength;
-  }
-
-  /** Call it when `heldBytes` may have changed. */
-  protected charge(): void {
-    this.#parts.arrivals.update(this);
-  }
-
-  /** Drops all request bytes from now on. Unread ones would keep the stream open. */
-  protected discard(): void {
-    this.#isDiscarding = true;
-    this.decoder.clear();
-    this.#parts.arrivals.remove(this);
-    this.stream.resume();
-  }
-
-  /** `endStream` is as in BegunCall. */
-  begin(endStream?: (status: SentStatus) => void): void {
+  begin(): void {
     const { stream } = this;
-    // "close" follows every error.
-    stream.on("error", ignore);
     stream.on("close", () => this.#end(Status.CANCELLED));
-    stream.on("data", (chunk: Buffer) => {
-      if (this.#isDiscarding) return;
-      this.decoder.push(chunk);
-      this.received();
-      if (this.decoder.bytes < (this.decoder.length ?? 0)) showProgress(stream.session);
-    });
-    // A stream that the client resets ends, too.
-    stream.on("end", () => this.isOver || this.requestsEnded());
+    this.reader.start();
     const begun = {
       path: this.path,
       metadata: this.#metadata,
       call: this.#connection,
       stream,
-      endStream,
+      endStream: this.#kind === "unary" ? undefined : (status: SentStatus) => this.finish(status),
     };
     const refusal = this.#parts.guard(begun);
     this.watches = beginWatches(this.#parts.watchers, begun);
     if (refusal !== null) this.finish(refusal);
-    else if (Number.isFinite(this.#timeoutMs)) {
-      this.#deadline = Date.now() + this.#timeoutMs;
-      const late = { code: Status.DEADLINE_EXCEEDED, details: "Deadline exceeded" };
-      this.#timer = setTimeout(() => this.finish(late), this.#timeoutMs);
-    }
+    else if (!this.isOver) within(this.watches, () => this.#admit());
   }
 
   /** A stream may be destroyed some time before it reports "close". */
-  protected get isOver(): boolean {
+  get isOver(): boolean {
     return this.#hasEnded || this.stream.destroyed || this.stream.closed;
   }
 
-  /** Null if the client may not call the method; the call has ended then. */
-  protected admit(): Caller | null {
-    const caller = callerOf(this.#connection, this.#metadata, this.path, this.#deadline);
-    this.#caller = caller;
-    const refused = this.#parts.service.refusal(caller, this.path);
-    if (refused === null) return caller;
-    this.finish(grpcStatusOf(refused, caller.origin.requestId));
-    return null;
+  getPeer(): string {
+    return this.#connection.getPeer();
   }
 
-  /** Ends the call if the next message is too large, before its bytes have arrived. */
-  protected refuseLargeMessage(): boolean {
-    const length = this.decoder.length ?? 0;
-    let { messageBytesMax } = this.#parts;
-    if (length > messageBytesMax && APPENDS.test(this.path)) {
-      // PERF: this runs for each chunk of the message.
-      if (length > this.#raisedBytesMax)
-        this.#raisedBytesMax = this.#parts.service.limits.largestBatch();
-      messageBytesMax = Math.max(messageBytesMax, this.#raisedBytesMax);
+  #admit(): void {
+    const timeoutMs = timeoutMsOf(this.#timeoutHeader);
+    const deadline = Date.now() + (timeoutMs ?? 0);
+    const caller = callerOf(this.#connection, this.#metadata, this.path, deadline);
+    this.caller = caller;
+    const refused = this.#parts.service.refusal(caller, this.path);
+    if (refused !== null) this.finish(grpcStatusOf(refused, caller.origin.requestId));
+    else if (timeoutMs === null) {
+      const details = `Invalid grpc-timeout value "${this.#timeoutHeader}"`;
+      this.finish({ code: Status.INTERNAL, details });
+    } else {
+      if (Number.isFinite(timeoutMs)) this.#timer = setTimeout(() => this.finish(LATE), timeoutMs);
+      this.admitted?.(caller);
     }
-    if (length <= messageBytesMax) return false;
-    const details = `Received message larger than max (${length} vs ${messageBytesMax})`;
-    this.finish({ code: Status.RESOURCE_EXHAUSTED, details });
-    return true;
+  }
+
+  protected endDeadline(): void {
+    clearTimeout(this.#timer);
   }
 
   /** Call it before a message is written. */
@@ -169,7 +131,7 @@ export abstract class DirectCall implements ArrivingCall {
   }
 
   /** Ends the call with a status, or with null for OK. `last` is written before it. */
-  protected finish(status: SentStatus | null, last?: Buffer): void {
+  finish(status: SentStatus | null, last?: Buffer): void {
     if (this.isOver) return;
     const { stream } = this;
     const trailers = status === null ? OK : this.#trailers(status);
@@ -206,14 +168,27 @@ export abstract class DirectCall implements ArrivingCall {
   #end(code: number): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.discard();
-    clearTimeout(this.#timer);
+    this.reader.discard();
+    this.endDeadline();
     for (const watch of this.watches) watch.ended(code);
-    this.#caller?.leave();
+    this.caller?.leave();
   }
 }
 
-function ignore(): void {}
+/** As lenient as grpc-js's servers. Its clients can round a timeout up to nine digits. */
+const TIMEOUT = /(\d{1,16})\s*([HMSmun])/;
+const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 } as const;
+/** setTimeout turns a longer delay into 1 ms. The client still keeps its own deadline. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+
+/** Infinite without a timeout; null if the header is invalid. */
+function timeoutMsOf(header: string | undefined): number | null {
+  if (header === undefined) return Number.POSITIVE_INFINITY;
+  const parts = TIMEOUT.exec(header);
+  if (parts === null) return null;
+  const ms = Math.floor(Number(parts[1]) * UNIT_MS[parts[2] as keyof typeof UNIT_MS]);
+  return ms > TIMEOUT_MS_MAX ? Number.POSITIVE_INFINITY : ms;
+}
 
 const connections = new WeakMap<Http2Session, Connection>();
 
