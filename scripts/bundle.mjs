@@ -33,7 +33,13 @@ const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/mutants\//;
  * The modules that are started as threads or processes. Each becomes an entry of the library, and
  * finds itself or is found by `new URL("NAME.js", import.meta.url)` in the same folder.
  */
-const PROGRAMS = ["check-thread", "watchdog-thread", "seed-worker", "determinism-main"];
+const PROGRAMS = [
+  "check-thread",
+  "watchdog-thread",
+  "hang-thread",
+  "seed-worker",
+  "determinism-main",
+];
 
 /** Does nothing if the bundles are up to date. Needs the dev dependencies and a finished dist/. */
 export async function writeBundles() {

@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 import { Command, Option } from "commander";
 import { quoted } from "../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../src/terminal/help.ts";
-import { printRows, profileOf, runSeeds } from "./commands/batch-main.ts";
+import { printRows, runSeeds } from "./commands/batch-main.ts";
 import {
   type Print,
   parseCount,
@@ -20,36 +20,16 @@ import {
   UsageError,
 } from "./commands/command-line.ts";
 import { checkPlan, ENVIRONMENTS, EXIT_DIFFERENT } from "./commands/determinism-main.ts";
-import {
-  diffWithout,
-  runInspection,
-  withTraceFile,
-  writeDrawing,
-} from "./commands/inspect-main.ts";
+import { type NamedRun, SHRINK_SECONDS, seedRun, unlessItHangs } from "./commands/failure.ts";
+import { diffWithout } from "./commands/inspect-main.ts";
 import { importMutants } from "./commands/mutants.ts";
+import { type RunOptions, runOne } from "./commands/one-run.ts";
 import { writePage } from "./commands/page.ts";
 import { replay } from "./commands/replay.ts";
 import { shrinkMain } from "./commands/shrink-main.ts";
-import { drawingOf } from "./observe/drawing.ts";
-import { DrawingRecorder } from "./observe/drawing-recorder.ts";
-import type { Observer } from "./observe/observer.ts";
-import {
-  describeLosses,
-  describeOutcome,
-  describePlan,
-  describeViolation,
-} from "./observe/report.ts";
-import { RunSummary, summarizePlan } from "./observe/summary.ts";
-import { Trace } from "./observe/trace.ts";
-import type { Plan, PlannedFault } from "./plan/plan.ts";
 import { DEFAULT_PROFILE, PROFILE_NOTES, PROFILES, type Profile } from "./plan/profiles.ts";
-import { drawSeed } from "./plan/swarm.ts";
-import { EXIT_CODES, EXIT_USAGE, type RunReport } from "./run.ts";
-import { runPlanAsync } from "./run-async.ts";
-import type { RunPlan } from "./shrink/shrink-failure.ts";
-import { BegunFaults, isProven } from "./tools/plan-proof.ts";
 
-interface Options {
+interface Options extends RunOptions {
   readonly seed?: string;
   readonly seeds?: number;
   readonly from: number;
@@ -58,16 +38,11 @@ interface Options {
   readonly plan?: string;
   readonly mutant?: string;
   readonly replay?: string;
-  readonly until?: number;
   readonly diff?: string;
   readonly without?: string;
-  readonly trace?: string;
-  readonly draw?: string;
   readonly page?: string;
   readonly rows?: boolean;
   readonly check?: boolean;
-  readonly verbose?: boolean;
-  readonly json?: boolean;
 }
 
 /** Runs the command and returns its exit code. */
@@ -76,7 +51,11 @@ export async function main(args: readonly string[], print: Print = printLine): P
   const command = makeCommand();
   return runCommand(command, args, print, () => {
     refuseIgnoredFlags(command);
-    return run(command.opts<Options>(), print);
+    const options = command.opts<Options>();
+    // A plan file is explained as it is, so the replay of a shrunk plan shows the same failure.
+    const { shrink = options.plan === undefined ? SHRINK_SECONDS : 0 } =
+      command.opts<Partial<Options>>();
+    return run({ ...options, shrink }, print);
   });
 }
 
@@ -89,6 +68,7 @@ function refuseIgnoredFlags(command: Command): void {
     json: ownOutput,
     verbose: [...ownOutput, "rows", "until", "json", ...(has("seeds") ? [] : ["check"])],
     page: ["check"],
+    shrink: ["replay", "without", "rows", "until", "json"],
     rows: ["check", "json", "jobs"],
     profile: ["plan", "replay"],
   };
@@ -131,6 +111,12 @@ export function makeCommand(): Command {
     )
     .option("--draw <file>", "draw the run as SVG: leaders, faults and logs")
     .option("--page <file>", "write an HTML page that plays the run, step by step")
+    .addOption(
+      rare(
+        "--shrink <seconds>",
+        `shrink a failure for this time (default: ${SHRINK_SECONDS}; 0 with --plan)`,
+      ).argParser(parseWhole),
+    )
     .addOption(rare("--check", "run several times, and find the first event that differs"))
     .addOption(
       rare(
@@ -138,7 +124,7 @@ export function makeCommand(): Command {
         "only draw the plans of --seeds; print each row's share, and rows that never met",
       ),
     )
-    .option("--verbose", "also print every event and option, or a batch's counters")
+    .option("--verbose", "print the whole story and options, or a batch's counters")
     .addOption(rare("--json", "print one line of JSON"))
     .addHelpText("after", `\n${EXAMPLE}\n\nExit: ${EXITS}`);
   return addHelpAll(command, `\nProfiles:\n${describeProfiles()}`);
@@ -147,8 +133,6 @@ export function makeCommand(): Command {
 const EXAMPLE = `Example:
   ${SIM_COMMAND} --seed 42
   ${SIM_COMMAND} shrink --seed 42    # make a failing plan small`;
-
-const MORE = "more:   add --verbose for all events and options";
 
 const EXITS =
   "0 pass, 1 safety, 2 liveness, 3 crash, 4 unknown (the run proves nothing),\n" +
@@ -177,27 +161,25 @@ async function run(options: Options, print: Print): Promise<number> {
     throw new UsageError("--profile works only with --seed, --seeds and --diff");
   checkSingleRunOptions(options, modes);
   if (options.check === true && options.seeds === undefined) return check(options, modes, print);
-  if (options.without !== undefined)
-    return diffWithout(planToDiff(options), options.without, print);
   if (options.replay !== undefined) return replay(options.replay);
-  if (options.mutant !== undefined && options.plan !== undefined)
-    return runBrokenPlan(options.mutant, options.plan, options, print);
-  if (options.mutant !== undefined) {
-    const { runMutant } = await importMutants();
-    return runMutant(options.mutant, print, options.seed ?? null);
-  }
   if (options.seeds !== undefined)
     return (options.rows ? printRows : runSeeds)(options.seeds, options, print);
-  if (options.plan !== undefined) {
-    const plan = readPlan(options.plan);
-    if (options.page !== undefined) await writePage(options.page, { plan });
-    return runOne(plan, `plan ${options.plan}`, `--plan ${quoted(options.plan)}`, options, print);
+  const { mutant, without, page, profile } = options;
+  const given = options.plan === undefined ? null : planRun(options.plan);
+  if (mutant !== undefined) {
+    const { runMutant } = await importMutants();
+    return runMutant(mutant, given ?? options.seed ?? null, options, print);
   }
-  const seed = options.seed ?? randomSeed();
-  const { page, profile } = options;
-  if (page !== undefined) await writePage(page, { seed, profile });
-  const again = `--seed ${seed}${profileOf(options)}`;
-  return runOne(drawSeed(seed, options.profile), `seed ${seed}`, again, options, print);
+  if (without !== undefined && given === null && options.diff === undefined)
+    throw new UsageError("--without works only with --diff or --plan");
+  const seed = options.diff ?? options.seed ?? randomSeed();
+  const named = given ?? seedRun(seed, profile);
+  return unlessItHangs(named, print, async () => {
+    if (without !== undefined) return diffWithout(named.plan, without, print);
+    if (page !== undefined)
+      await writePage(page, given === null ? { seed, profile } : { plan: given.plan });
+    return runOne(named, options, print);
+  });
 }
 
 /** Checks that one seed or plan is deterministic. */
@@ -233,92 +215,8 @@ function checkSingleRunOptions(options: Options, modes: readonly string[]): void
     throw new UsageError("--without works only with --diff or --plan");
 }
 
-function planToDiff({ plan, diff, profile }: Options): Plan {
-  if (plan !== undefined) return readPlan(plan);
-  if (diff === undefined) throw new UsageError("--without works only with --diff or --plan");
-  return drawSeed(diff, profile);
-}
-
-async function runBrokenPlan(
-  wanted: string,
-  file: string,
-  options: Options,
-  print: Print,
-): Promise<number> {
-  const plan = readPlan(file);
-  const { findMutant, loadBroken } = await importMutants();
-  const mutant = findMutant(wanted, print);
-  if (mutant === null) return EXIT_USAGE;
-  const broken = await loadBroken(mutant);
-  try {
-    const again = `--plan ${quoted(file)} --mutant ${wanted}`;
-    return await runOne(plan, `plan ${file}`, again, options, print, broken.runPlanAsync);
-  } finally {
-    broken.remove();
-  }
-}
-
-async function runOne(
-  plan: Plan,
-  name: string,
-  again: string,
-  options: Options,
-  print: Print,
-  run: RunPlan = runPlanAsync,
-): Promise<number> {
-  const { trace: file, until } = options;
-  const look = (observers: readonly Observer[]) =>
-    until === undefined
-      ? runAndPrint(plan, name, again, options, print, run, observers)
-      : runInspection(plan, until, observers, print);
-  return file === undefined ? look([]) : withTraceFile(file, (observer) => look([observer]));
-}
-
-async function runAndPrint(
-  plan: Plan,
-  name: string,
-  again: string,
-  options: Options,
-  print: Print,
-  run: RunPlan,
-  observers: readonly Observer[],
-): Promise<number> {
-  const isVerbose = options.verbose === true;
-  const describe = isVerbose ? describePlan : summarizePlan;
-  if (options.json !== true) for (const line of describe(plan)) print(line);
-  const [trace, summary, begun] = [new Trace(), new RunSummary(), new BegunFaults()];
-  const sketch = options.draw === undefined ? null : new DrawingRecorder();
-  const began = performance.now();
-  const ran = await run(plan, [trace, summary, begun, ...(sketch?.observers ?? []), ...observers]);
-  const wallMs = performance.now() - began;
-  const gaps: string[] = [];
-  const hasStruck = (fault: PlannedFault) => begun.hasStruck(fault, ran.counts);
-  const provesNothing =
-    ran.verdict === "pass" && !isProven(plan, hasStruck, (text) => gaps.push(`warning: ${text}`));
-  const report: RunReport = provesNothing ? { ...ran, verdict: "unknown" } : ran;
-  if (options.draw !== undefined && sketch !== null)
-    writeDrawing(options.draw, drawingOf(sketch, report, name));
-  if (options.json === true) {
-    print(JSON.stringify({ ...report, wallMs: Math.round(wallMs) }));
-    return EXIT_CODES[report.verdict];
-  }
-  const more = options.draw === undefined ? `${MORE}, or --draw run.svg for a picture` : MORE;
-  const lines = [
-    "",
-    ...(isVerbose ? trace.lines(true) : trace.story()),
-    "",
-    ...summary.lines(plan, report),
-    "",
-    ...describeLosses(report),
-    ...gaps,
-    ...describeViolation(report),
-    ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),
-    isVerbose ? `digest ${report.digest}, ${report.events} events` : more,
-    `replay: ${SIM_COMMAND} ${again}`,
-    describeOutcome(report, name, wallMs),
-  ];
-  for (const line of lines) print(line);
-  return EXIT_CODES[report.verdict];
+function planRun(file: string): NamedRun {
+  return { plan: readPlan(file), name: `plan ${file}`, flags: `--plan ${quoted(file)}` };
 }
 
 function randomSeed(): string {

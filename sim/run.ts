@@ -32,6 +32,12 @@ export const EXIT_CODES: Readonly<Record<VerdictName, number>> = {
 /** Wrong usage of a command line, as in sysexits.h. */
 export const EXIT_USAGE = 64;
 
+/**
+ * The global observer of all runs, if they are watched for endless loops (sim/explain/hang-watch.ts).
+ * It is global so that another thread can call it, and the builds of mutants find it.
+ */
+export const RUN_WATCH: unique symbol = Symbol.for("cairn.sim.watch");
+
 /** The result of a run. Equal plans give equal reports. */
 export interface RunReport {
   readonly seed: string;
@@ -94,17 +100,20 @@ export function prepareRun<M extends StateMachine>(
   const values = own?.values ?? PLAIN_VALUES;
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
+  const watch = Reflect.get(globalThis, RUN_WATCH) as Observer | undefined;
   const watchers = [
     tally,
     marks,
     marks.subjects,
     { excused },
     ...observers,
+    ...(watch === undefined ? [] : [watch]),
     ...(machines === null ? [] : [machines]),
   ];
+  const fuzzerStepped = (): void => world.observers.notify("fuzzerStepped");
   // The fuzzers come last, so that a violation in the cluster is the one that is reported.
-  const all = [...watchers, ...checkersOf(plan, values), new SoloRuns()];
-  const world = new World(plan, all, machineOf, values, tape);
+  const all = [...watchers, ...checkersOf(plan, values), new SoloRuns(fuzzerStepped)];
+  const world: World = new World(plan, all, machineOf, values, tape);
   const reportOf = (verdict: Verdict): RunReport => {
     const { counts } = tally;
     const isVacuous = verdict.kind === "pass" && whyEmpty(counts) !== null;

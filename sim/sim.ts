@@ -54,6 +54,7 @@ export {
 } from "./tools/app/search/explore-app.ts";
 export { type AppReport, simulateApp } from "./tools/app/simulate-app.ts";
 export { AppFailure } from "./tools/app/story/app-failure.ts";
+export { assertPlan } from "./tools/assert-plan.ts";
 export { runPlan, runPlanAsync } from "./tools/plan-runs.ts";
 export type {
   Process,

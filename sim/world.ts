@@ -24,6 +24,7 @@ import { Losses } from "./cluster/losses.ts";
 import { recoverySteps } from "./cluster/recovery.ts";
 import { explainsStop } from "./cluster/supervisor.ts";
 import type { DigestTape } from "./observe/digest-tape.ts";
+import { framesOf } from "./observe/format.ts";
 import type { Computer, Observer, Stage, Violation } from "./observe/observer.ts";
 import type { Observers } from "./observe/observers.ts";
 import type { Plan, PlannedFault } from "./plan/plan.ts";
@@ -221,7 +222,7 @@ export class World implements Stage {
   /** No fault excuses a failed assertion. */
   #threw(thrown: unknown): void {
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
-    const frames = error.stack?.match(/(?<=^ {4})at .*/gm)?.slice(0, 6) ?? [];
+    const frames = framesOf(error);
     const node = this.#datacenter.computers.find(({ isInTurn }) => isInTurn)?.name ?? null;
     this.#fail("crash", "keeps-running", node, [`${error.name}: ${error.message}`, ...frames]);
   }

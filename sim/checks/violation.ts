@@ -177,6 +177,7 @@ export const PROPERTIES = {
   "removal-holds": "A member that an operator removed is not added by discovery until it restarts.",
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",
+  "run-ends": "No code loops for ever, and every run ends.",
   "records-unaltered": "Reads return the bytes that a client appended.",
   "recovers-after-healing":
     "After healing, the cluster elects a leader, clients finish their work, and all logs agree.",
@@ -199,6 +200,12 @@ export const PROPERTIES = {
 } as const;
 
 export type Property = keyof typeof PROPERTIES;
+
+/** The sentence of a property; null for one that a user's observer has reported. */
+export function ruleOf(property: string): string | null {
+  if (!Object.hasOwn(PROPERTIES, property)) return null;
+  return PROPERTIES[property as Property].replace(/\[([\d.]+)\]/, "(Raft paper, section $1)");
+}
 
 /** A violation without its time, which the run adds. */
 export interface Finding {

@@ -131,7 +131,7 @@ export class MemberWalk {
     const { voters, learners } = namesOf(membership);
     this.#names = after ?? before;
     if (isSame(voters, this.#names.voters) && isSame(learners, this.#names.learners)) then();
-    else this.missing += `, and the members are ${describeMembership(membership)}`;
+    else this.missing += `, and the cluster has ${describeMembership(membership)}`;
   }
 }
 

@@ -257,7 +257,7 @@ export class SimCluster {
       if (own?.isMending === true) return `${name} has not recovered its lost entries`;
       if (own?.isHoled === true) return `${name} has not recovered its corrupt entries`;
       if (own === null || own.commitIndex !== end || own.durableIndex !== end)
-        return `${name} is at commit ${own?.commitIndex}, durable ${own?.durableIndex} of ${end}`;
+        return `${name} has committed up to index ${own?.commitIndex} and is durable up to index ${own?.durableIndex}, but the leader's log ends at ${end}`;
     }
     const full = core.find(({ host }) => host?.status().disk.room === "full");
     if (full !== undefined) return `${full.name} has no room on its disk`;

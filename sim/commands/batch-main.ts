@@ -9,18 +9,20 @@ import {
 } from "../checks/non-vacuity.ts";
 import { plural } from "../observe/format.ts";
 import { describeMarkTable, describeViolation } from "../observe/report.ts";
-import { DEFAULT_PROFILE, type Profile } from "../plan/profiles.ts";
+import type { Profile } from "../plan/profiles.ts";
 import { drawSeed } from "../plan/swarm.ts";
-import { EXIT_CODES } from "../run.ts";
-import { runBatch } from "./batch.ts";
-import { PROGRESS_AFTER_MS, type Print, SIM_COMMAND } from "./command-line.ts";
+import { EXIT_CODES, type RunReport } from "../run.ts";
+import { type BatchResult, type BatchWatcher, runBatch } from "./batch.ts";
+import { BatchProgress } from "./batch-progress.ts";
+import { type Print, SIM_COMMAND } from "./command-line.ts";
 import { checkSample, EXIT_DIFFERENT } from "./determinism-main.ts";
+import { flagOf, labelOf, printFailure, seedRun, unlessItHangs } from "./failure.ts";
 import { EXIT_INTERRUPTED } from "./fuzz-report.ts";
 import { describeRows, rowsOf } from "./row-shares.ts";
 import type { TimedReport } from "./seed-worker.ts";
 
 interface Options {
-  readonly seeds?: number;
+  readonly shrink: number;
   readonly from: number;
   readonly jobs: number;
   readonly profile: Profile;
@@ -32,18 +34,14 @@ interface Options {
 /** A batch begins with one seed of the fuzzers for this many of its own. They find most for their time. */
 const SEEDS_PER_FUZZER_SEED = 5;
 
-/** The flag that repeats the profile of this command. */
-export function profileOf({ profile }: Options): string {
-  return profile === DEFAULT_PROFILE ? "" : ` --profile ${profile}`;
-}
-
-export function printRows(count: number, { from, profile }: Options, print: Print): number {
-  const showProgress = makeProgress(count);
-  const plans = Array.from({ length: count }, (_, at) => {
-    showProgress(at + 1);
-    return rowsOf(drawSeed(String(from + at), profile));
+export function printRows(count: number, options: Options, print: Print): number {
+  const progress = new BatchProgress(count, "plan");
+  const plans = seedsOf(count, options).map((seed) => {
+    progress.ended(seed);
+    return rowsOf(drawSeed(seed, options.profile));
   });
-  for (const line of describeRows(plans, profile)) print(line);
+  progress.stop();
+  for (const line of describeRows(plans, options.profile)) print(line);
   return 0;
 }
 
@@ -53,40 +51,49 @@ export async function runSeeds(count: number, options: Options, print: Print): P
   process.once("SIGINT", interrupt);
   // It comes twice if npm passes on what the whole group has got.
   process.on("SIGTERM", interrupt);
-  let code: number;
-  try {
-    code = await runFuzzersAndSeeds(count, options, interrupted.signal, print);
-  } finally {
-    process.off("SIGINT", interrupt);
-    process.off("SIGTERM", interrupt);
-  }
+  const [batch, used] = await runFuzzersAndSeeds(count, options, interrupted.signal, print).finally(
+    () => {
+      process.off("SIGINT", interrupt);
+      process.off("SIGTERM", interrupt);
+    },
+  );
+  const code = await summarize(
+    batch,
+    { ...used, ...(interrupted.signal.aborted && { shrink: 0 }) },
+    print,
+  );
   if (options.check !== true || (code !== 0 && code !== EXIT_CODES.unknown)) return code;
   return (await checkSample(seedsOf(count, options), options.profile, print))
     ? code
     : EXIT_DIFFERENT;
 }
 
+/** Returns the last batch that ran, and its options. */
 async function runFuzzersAndSeeds(
   count: number,
   options: Options,
   signal: AbortSignal,
   print: Print,
-): Promise<number> {
+): Promise<[Batch, Options]> {
   if (options.profile !== "fuzzers") {
     const fuzzing = { ...options, profile: "fuzzers" } as const;
     const fuzzed = await runTimed(Math.ceil(count / SEEDS_PER_FUZZER_SEED), fuzzing, signal, print);
-    if (fuzzed.timed.some(isFailure)) return summarize(fuzzed, fuzzing, print);
+    if (failuresOf(fuzzed).length > 0 || fuzzed.left > 0) return [fuzzed, fuzzing];
     const seconds = (fuzzed.wallMs / 1000).toFixed(1);
     if (options.json !== true)
       print(`fuzzers: ${plural(fuzzed.timed.length, "seed")} in ${seconds} s, no failure`);
   }
-  return summarize(await runTimed(count, options, signal, print), options, print);
+  return [await runTimed(count, options, signal, print), options];
 }
 
-interface Batch {
-  readonly timed: readonly TimedReport[];
+interface Batch extends BatchResult {
   readonly wallMs: number;
+  /** The number of seeds without a result. */
+  readonly left: number;
 }
+
+/** A failing seed, with or without a report. */
+type Failure = Pick<RunReport, "seed" | "verdict" | "violation">;
 
 function seedsOf(count: number, { from }: Options): string[] {
   return Array.from({ length: count }, (_, at) => String(from + at));
@@ -99,46 +106,87 @@ async function runTimed(
   print: Print,
 ): Promise<Batch> {
   const began = performance.now();
-  const showProgress = makeProgress(count);
-  const ended = (done: number, last: TimedReport) => {
-    if (isFailure(last)) announce(last, options, print);
-    showProgress(done);
+  const progress = new BatchProgress(count, options.profile === "fuzzers" ? "fuzzer seed" : "seed");
+  const watcher: BatchWatcher = {
+    began: (seed) => progress.began(seed),
+    ended: ({ report }) => {
+      progress.ended(report.seed);
+      if (report.violation === null) return;
+      // The batch may run for hours or be killed.
+      progress.clear();
+      remark(`FAILED seed ${describeFailures([report])}${flagOf(options.profile)}`, options, print);
+    },
   };
-  const timed = await runBatch(
-    seedsOf(count, options),
-    options.jobs,
-    ended,
-    options.profile,
-    signal,
+  const seeds = seedsOf(count, options);
+  const result = await runBatch(seeds, options.jobs, watcher, options.profile, signal).finally(() =>
+    progress.stop(),
   );
-  return { timed, wallMs: performance.now() - began };
+  const left = count - result.timed.length - (result.unfinished === null ? 0 : 1);
+  return { ...result, wallMs: performance.now() - began, left };
 }
 
 /** Prints the result, and returns the exit code. */
-function summarize({ timed, wallMs }: Batch, options: Options, print: Print): number {
+async function summarize(batch: Batch, options: Options, print: Print): Promise<number> {
+  const { timed, running, left } = batch;
+  const { profile, json } = options;
   const excusedShare = countExcused(timed) / timed.length;
-  if (options.json === true)
-    for (const { report, wallMs: seedMs } of timed)
-      print(
-        JSON.stringify({
-          ...report,
-          profile: options.profile,
-          wallMs: Math.round(seedMs),
-          excusedShare,
-        }),
-      );
-  else for (const line of describeBatch(timed, wallMs, options)) print(line);
-  const failed = firstFailure(timed);
-  if (failed !== undefined) return EXIT_CODES[failed.report.verdict];
-  if (timed.length < (options.seeds ?? 0)) return EXIT_INTERRUPTED;
-  return whyTooWeak(timed, options) === null ? 0 : EXIT_CODES.unknown;
+  if (json === true)
+    for (const { report, wallMs } of timed)
+      print(JSON.stringify({ ...report, profile, wallMs: Math.round(wallMs), excusedShare }));
+  else if (timed.length > 0) for (const line of describeBatch(batch, options)) print(line);
+  for (const seed of running)
+    remark(
+      `seed ${seed} was running: ${SIM_COMMAND} --seed ${seed}${flagOf(profile)}`,
+      options,
+      print,
+    );
+  const rest = left > 0 ? `; ${plural(left, "seed")} left` : "";
+  const failures = failuresOf(batch);
+  const [first] = failures;
+  if (first !== undefined) {
+    await explain(first, batch, options, print);
+    if (json !== true) {
+      print(`failing seeds: ${describeFailures(failures)}`);
+      print(`replay: ${SIM_COMMAND} --seed ${first.seed}${flagOf(profile)}`);
+      const ended = timed.length + (batch.unfinished === null ? 0 : 1);
+      print(`FAIL ${plural(failures.length, "seed")} of ${ended}${rest}`);
+    }
+    return EXIT_CODES[first.verdict];
+  }
+  const [seeds, weakness] = [plural(timed.length, "seed"), whyTooWeak(timed, options)];
+  const [code, verdict] =
+    left > 0
+      ? [EXIT_INTERRUPTED, `INTERRUPTED after ${seeds} without a failure${rest}`]
+      : weakness !== null
+        ? [EXIT_CODES.unknown, `UNKNOWN ${seeds}: ${weakness}`]
+        : [0, `PASS ${seeds}, no failing seed`];
+  if (json !== true) print(verdict);
+  return code;
 }
 
-/** Names a failing seed at once, because the batch may run for hours or be killed. */
-function announce(failed: TimedReport, options: Options, print: Print): void {
-  const line = `FAILED seed ${describeFailures([failed])}${profileOf(options)}`;
-  if (process.stderr.isTTY) process.stderr.write("\r\u001b[K");
-  if (options.json === true) process.stderr.write(`${line}\n`);
+async function explain(
+  failure: Failure,
+  batch: Batch,
+  options: Options,
+  print: Print,
+): Promise<void> {
+  const { profile, json } = options;
+  const report = batch.timed.find((each) => each.report === failure)?.report;
+  const { unfinished } = batch;
+  if (json === true) {
+    if (unfinished !== null) print(JSON.stringify({ ...unfinished, verdict: "crash", profile }));
+    return;
+  }
+  if (report === undefined) for (const line of ["", ...describeViolation(failure), ""]) print(line);
+  else {
+    const run = seedRun(failure.seed, profile);
+    await unlessItHangs(run, print, () => printFailure(run, report, options.shrink, print));
+  }
+}
+
+/** With `--json`, standard output has only JSON. */
+function remark(line: string, { json }: Options, print: Print): void {
+  if (json === true) process.stderr.write(`${line}\n`);
   else print(line);
 }
 
@@ -161,7 +209,7 @@ function whyTooWeak(timed: readonly TimedReport[], { profile }: Options): string
   );
 }
 
-function describeBatch(timed: readonly TimedReport[], wallMs: number, options: Options): string[] {
+function describeBatch({ timed, wallMs }: Batch, options: Options): string[] {
   const seconds = wallMs / 1000;
   let events = 0;
   let simulatedMs = 0;
@@ -179,20 +227,6 @@ function describeBatch(timed: readonly TimedReport[], wallMs: number, options: O
   ];
   if (options.profile !== "fuzzers")
     lines.push(describeWorkloads(timed), describeExcuses(timed), ...describeMarks(timed, options));
-  const failures = timed.filter(isFailure);
-  const failed = firstFailure(timed);
-  const weakness = whyTooWeak(timed, options);
-  const left = (options.seeds ?? 0) - timed.length;
-  const interruption = left > 0 ? `; ${plural(left, "seed")} left` : "";
-  if (failed !== undefined) {
-    lines.push(...describeViolation(failed.report));
-    lines.push(`failing seeds: ${describeFailures(failures)}`);
-    lines.push(`replay: ${SIM_COMMAND} --seed ${failed.report.seed}${profileOf(options)}`);
-    lines.push(`FAIL ${plural(failures.length, "seed")} of ${timed.length}${interruption}`);
-  } else if (interruption !== "") {
-    lines.push(`INTERRUPTED ${plural(timed.length, "seed")}, no failing seed${interruption}`);
-  } else if (weakness !== null) lines.push(`UNKNOWN ${plural(timed.length, "seed")}: ${weakness}`);
-  else lines.push(`PASS ${plural(timed.length, "seed")}, no failing seed`);
   return lines;
 }
 
@@ -204,9 +238,9 @@ function describeMarks(timed: readonly TimedReport[], { verbose }: Options): str
 }
 
 /** For example `17 (lost-write), 40 (crash)`. */
-function describeFailures(failures: readonly TimedReport[]): string {
-  const named = failures.slice(0, FAILURES_NAMED_MAX).map(({ report }) => {
-    return `${report.seed} (${report.violation?.property ?? report.verdict})`;
+function describeFailures(failures: readonly Failure[]): string {
+  const named = failures.slice(0, FAILURES_NAMED_MAX).map(({ seed, verdict, violation }) => {
+    return `${seed} (${violation === null ? verdict : labelOf(violation)})`;
   });
   const more = failures.length - named.length;
   return more === 0 ? named.join(", ") : `${named.join(", ")} and ${more} more`;
@@ -235,25 +269,8 @@ function describeWorkloads(timed: readonly TimedReport[]): string {
   return `workloads: the client library in ${share("hasLibrary")} % of the runs, topics in ${share("hasTopics")} %`;
 }
 
-function firstFailure(timed: readonly TimedReport[]): TimedReport | undefined {
-  return timed.find(isFailure);
-}
-
 /** A run that proves nothing is no failure; see `whyTooWeak`. */
-function isFailure({ report: { verdict } }: TimedReport): boolean {
-  return verdict !== "pass" && verdict !== "unknown";
-}
-
-/** Shows progress on a terminal, once a batch has taken two seconds. */
-function makeProgress(count: number): (done: number) => void {
-  const began = performance.now();
-  if (!process.stderr.isTTY) return () => undefined;
-  return (done) => {
-    const spent = performance.now() - began;
-    if (spent < PROGRESS_AFTER_MS) return;
-    const rate = ((done * 1000) / spent).toFixed(1);
-    process.stderr.write(
-      `\r\u001b[K${done === count ? "" : `${done} of ${count} seeds, ${rate}/s`}`,
-    );
-  };
+function failuresOf({ timed, unfinished }: Batch): Failure[] {
+  const reports = timed.map(({ report }) => report).filter(({ violation }) => violation !== null);
+  return unfinished === null ? reports : [{ ...unfinished, verdict: "crash" }, ...reports];
 }

@@ -1,9 +1,10 @@
 // Adds up the results of a fuzzing run: totals, rare situations, and failures grouped by their
 // fingerprint.
 
+import { withSourceLines } from "../explain/stacks.ts";
 import { MARKS, type Mark } from "../observe/coverage-marks.ts";
 import { fingerprintOf } from "../shrink/shrink-failure.ts";
-import type { SeedOutcome } from "./seed-pool.ts";
+import { type SeedOutcome, violationOf } from "./seed-pool.ts";
 
 /** All seeds that failed in the same way. */
 export interface FailureGroup {
@@ -75,18 +76,16 @@ export class FuzzResults {
 }
 
 function tell(outcome: SeedOutcome): Omit<FailureGroup, "seeds"> | null {
-  if (outcome.kind === "died") {
-    const fingerprint = `died ${outcome.why.replace(/\d+/g, "#")}`;
-    const facts = [`the process that ran it died: ${outcome.why}`];
-    return { fingerprint, verdict: "crash", property: "simulator-stands", facts };
-  }
-  if (outcome.kind === "late") {
-    const facts = [`it did not end within ${Math.round(outcome.wallMs / 1000)} s and was killed`];
-    return { fingerprint: "late", verdict: "crash", property: "ends", facts };
-  }
-  const { verdict, violation } = outcome.report;
-  const fingerprint = fingerprintOf(outcome.report);
-  if (violation !== null && fingerprint !== null)
-    return { fingerprint, verdict, property: violation.property, facts: violation.facts };
-  return null;
+  const failure =
+    outcome.kind === "report"
+      ? outcome.report
+      : ({ verdict: "crash", violation: violationOf(outcome) } as const);
+  const [{ verdict, violation }, fingerprint] = [failure, fingerprintOf(failure)];
+  if (violation === null || fingerprint === null) return null;
+  return {
+    fingerprint,
+    verdict,
+    property: violation.property,
+    facts: withSourceLines(violation.facts),
+  };
 }

@@ -3,9 +3,11 @@
 
 import { closeSync, mkdirSync, openSync, writeFileSync, writeSync } from "node:fs";
 import path from "node:path";
+import { withSourceLines } from "../explain/stacks.ts";
 import { describeDivergence, diffRuns, NoSuchFault, withoutFault } from "../observe/diff.ts";
 import { describeInspection, inspectRun } from "../observe/inspect.ts";
 import type { Observer } from "../observe/observer.ts";
+import { describeViolation } from "../observe/report.ts";
 import { formOf, traceInto } from "../observe/trace-file.ts";
 import type { Plan } from "../plan/plan.ts";
 import { EXIT_CODES } from "../run.ts";
@@ -25,10 +27,8 @@ export async function runInspection(
   for (const line of describeInspection(picture)) print(line);
   const { verdict } = picture;
   if (verdict === null || verdict.kind === "pass") return 0;
-  const { property, facts } = verdict.violation;
-  print("");
-  print(`${verdict.kind}: ${property}`);
-  for (const [at, fact] of facts.entries()) print(`  ${at + 1}. ${fact}`);
+  const violation = { ...verdict.violation, facts: withSourceLines(verdict.violation.facts) };
+  for (const line of ["", ...describeViolation({ verdict: verdict.kind, violation })]) print(line);
   return EXIT_CODES[verdict.kind];
 }
 

@@ -3,13 +3,21 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 
-import type { SeedOfProfile, TimedReport } from "./seed-worker.ts";
+import type { Instant } from "../../src/core/base/ids.ts";
+import type { Violation } from "../observe/observer.ts";
+import { HANG_MARK, type SeedOfProfile, type TimedReport } from "./seed-worker.ts";
 
 /** How a seed ended. */
 export type SeedOutcome =
   | ({ readonly kind: "report" } & SeedOfProfile & TimedReport)
   /** The worker died; `why` is its last message. */
   | ({ readonly kind: "died"; readonly why: string; readonly wallMs: number } & SeedOfProfile)
+  /** The worker has noticed that its run does not end. */
+  | ({
+      readonly kind: "hung";
+      readonly violation: Violation;
+      readonly wallMs: number;
+    } & SeedOfProfile)
   /** The worker took too long and was killed. */
   | ({ readonly kind: "late"; readonly wallMs: number } & SeedOfProfile);
 
@@ -17,8 +25,8 @@ export interface PoolOptions {
   /** The compiled worker, possibly of a broken build. */
   readonly program: string;
   readonly jobs: number;
-  /** The limit for one seed; null: none. */
-  readonly timeoutMs: number | null;
+  /** The limit for one seed. A worker notices an endless loop by itself, and much sooner. */
+  readonly timeoutMs: number;
   /** The heap limit of a worker, in megabytes. */
   readonly heapMbMax: number;
   /** Ends all workers at once. Their seeds are not reported. */
@@ -36,7 +44,21 @@ export const ENGINE_OPTIONS: readonly string[] = [
   "--no-lazy-feedback-allocation",
 ];
 /** The size of the output that is kept to explain the death of a worker. */
-const LAST_LINES = 4000;
+const LAST_LINES = 16_000;
+
+/** Why a seed has no report. */
+export function violationOf(outcome: Exclude<SeedOutcome, { kind: "report" }>): Violation {
+  if (outcome.kind === "hung") return outcome.violation;
+  const unknown = { at: 0 as Instant, node: null };
+  if (outcome.kind === "died")
+    return {
+      property: "simulator-stands",
+      facts: [`the process that ran it died: ${outcome.why}`],
+      ...unknown,
+    };
+  const facts = [`it did not end within ${Math.round(outcome.wallMs / 1000)} s and was killed`];
+  return { property: "ends", facts, ...unknown };
+}
 
 /**
  * Runs the seeds that `next` returns until it returns null. Calls `onOutcome` for each seed when it
@@ -91,16 +113,12 @@ class Worker {
       const listen = (text: Buffer) => {
         output = `${output}${text}`.slice(-LAST_LINES);
       };
-      const { timeoutMs } = this.#options;
-      const alarm =
-        timeoutMs === null
-          ? null
-          : setTimeout(() => {
-              isLate = true;
-              this.kill();
-            }, timeoutMs);
+      const alarm = setTimeout(() => {
+        isLate = true;
+        this.kill();
+      }, this.#options.timeoutMs);
       const settle = () => {
-        if (alarm !== null) clearTimeout(alarm);
+        clearTimeout(alarm);
         child.off("close", closed);
         child.off("message", report);
         child.stderr?.off("data", listen);
@@ -109,7 +127,10 @@ class Worker {
         settle();
         this.#child = null;
         const wallMs = spent();
+        const [, hang] = output.split(HANG_MARK);
         if (isLate) resolve({ kind: "late", ...planned, wallMs });
+        else if (hang !== undefined)
+          resolve({ kind: "hung", ...planned, violation: JSON.parse(hang), wallMs });
         else resolve({ kind: "died", ...planned, why: whyOf(output, code, signal), wallMs });
       };
       const report = (message: unknown) => {

@@ -2,6 +2,7 @@
 // its parent sends, and returns the reports.
 
 import { fileURLToPath } from "node:url";
+import { watchForHangs } from "../explain/hang-watch.ts";
 import type { Profile } from "../plan/profiles.ts";
 import { hasPrograms } from "../plan/programs.ts";
 import { drawSeed } from "../plan/swarm.ts";
@@ -10,6 +11,9 @@ import { runPlanAsync } from "../run-async.ts";
 
 /** The path of this file in its compiled form. */
 export const SEED_WORKER = fileURLToPath(import.meta.url);
+
+/** Precedes the violation, as JSON, in the last output of a worker whose run hangs. */
+export const HANG_MARK = "the run hangs: ";
 
 /** A report, how long the run took, and what its plan had. */
 export interface TimedReport {
@@ -34,6 +38,7 @@ async function runSeed({ seed, profile }: SeedOfProfile): Promise<TimedReport> {
 }
 
 function serve(): void {
+  watchForHangs(({ violation }) => [HANG_MARK + JSON.stringify(violation)], 2);
   process.on("message", async (planned: SeedOfProfile) => {
     process.send?.(await runSeed(planned));
   });

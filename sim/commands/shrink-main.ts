@@ -5,6 +5,7 @@ import path from "node:path";
 import { Command } from "commander";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { addHelpAll } from "../../src/terminal/help.ts";
+import { withSourceLines } from "../explain/stacks.ts";
 import { plural } from "../observe/format.ts";
 import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
@@ -26,6 +27,7 @@ import {
   SIM_COMMAND,
   UsageError,
 } from "./command-line.ts";
+import { flagOf, unlessItHangs } from "./failure.ts";
 import { importMutants } from "./mutants.ts";
 
 interface Options {
@@ -68,7 +70,7 @@ export function makeCommand(): Command {
     .option("--runs <count>", "stop after this number of runs", parseCount, 5000)
     .addHelpText(
       "after",
-      `\nExample:\n  ${SIM_COMMAND} shrink --seed 42\n\nExit: 0 shrunk, 4 nothing failed, 64 usage`,
+      `\nExample:\n  ${SIM_COMMAND} shrink --seed 42\n\nExit: 0 shrunk, 4 nothing failed or no time to shrink, 64 usage`,
     );
   return addHelpAll(command);
 }
@@ -122,13 +124,27 @@ async function shrinkOne(
   options: Options,
   print: Print,
 ): Promise<number> {
-  const shrinking = await shrinkInTime(plan, run, options, makeProgress(name));
+  const flags =
+    options.plan === undefined
+      ? `--seed ${plan.seed}${options.profile === undefined ? "" : flagOf(options.profile)}`
+      : `--plan ${quoted(options.plan)}`;
+  const shrinking = await unlessItHangs({ plan, name, flags, mutant: options.mutant }, print, () =>
+    shrinkInTime(plan, run, options, makeProgress(name)),
+  );
   clearProgress();
   if (shrinking === null) {
     print(`PASS ${name}: it does not fail, so there is nothing to shrink`);
     return EXIT_CODES.unknown;
   }
   const { shrunk } = shrinking;
+  const limit = shrunk.runs >= options.runs ? "--runs" : "--seconds";
+  const end = shrunk.isMinimal
+    ? ""
+    : `; it ran out of ${limit === "--runs" ? "runs" : "time"} (${limit})`;
+  if (!shrunk.isSmaller && !shrunk.isMinimal) {
+    print(`UNCHANGED ${name}: ${describeSteps(shrinking)}${end}`);
+    return EXIT_CODES.unknown;
+  }
   const file = options.out ?? defaultFile(plan, options);
   mkdirSync(path.dirname(file), { recursive: true });
   writeFileSync(file, encodeBriefly(shrunk.plan));
@@ -137,17 +153,21 @@ async function shrinkOne(
     print(
       `unbroken ${(await runPlanAsync(shrunk.plan)).verdict}: the same plan without the mutant`,
     );
-  print("");
-  for (const line of describeViolation(shrunk.report)) print(line);
+  const { violation } = shrunk.report;
+  const shown = violation && { ...violation, facts: withSourceLines(violation.facts) };
+  for (const line of ["", ...describeViolation({ ...shrunk.report, violation: shown })])
+    print(line);
   const mutant = options.mutant === undefined ? "" : ` --mutant ${options.mutant}`;
+  if (!shrunk.isMinimal)
+    print(`go on:  ${SIM_COMMAND} shrink --plan ${quoted(file)}${mutant} --out ${quoted(file)}`);
   print(`replay: ${SIM_COMMAND} --plan ${quoted(file)}${mutant}`);
-  print(`SHRUNK ${name}: ${describeSteps(shrinking)}`);
+  print(`${shrunk.isSmaller ? "SHRUNK" : "MINIMAL"} ${name}: ${describeSteps(shrinking)}${end}`);
   return 0;
 }
 
 function describeSizes({ original, shrunk }: Shrinking): string[] {
   const { plan, before, report, cutOff, isMinimal } = shrunk;
-  const end = isMinimal ? "nothing more can be removed" : "the time was over";
+  const end = isMinimal ? "nothing more can be removed" : "more may be removable";
   return [
     `plan     ${original.operations.length} -> ${plural(plan.operations.length, "operation")}, ` +
       (original.programs === undefined

@@ -1,18 +1,36 @@
 // How a solo run ends when its part breaks a promise.
 
 import { difference } from "../checks/state/replayed-state.ts";
+import { describeValue, framesOf } from "../observe/format.ts";
 
+/** Enough to find the check and its caller. */
+const CHECK_FRAMES = 3;
+
+/** The first line of the message is the broken rule, and each further line is a fact. */
 export class BrokenPromise extends Error {}
 
-/** `promise` is what should be true, in a sentence. */
-export function demand(isKept: boolean, promise: string, ...facts: unknown[]): asserts isKept {
+/** `promise` is what should be true, in a sentence. A failure prints `facts` with their names. */
+export function demand(isKept: boolean, promise: string, facts?: object): asserts isKept {
   if (isKept) return;
-  const known = facts.map((fact) => JSON.stringify(fact)).join(", ");
-  throw new BrokenPromise(`it is not true that ${promise}${known === "" ? "" : `: ${known}`}`);
+  const known = Object.entries(facts ?? {}).map(([name, value]) => {
+    return `\`${name}\` is ${describeValue(value)}`;
+  });
+  throw new BrokenPromise([promise, ...known].join("\n"));
 }
 
 /** Fields that `expected` does not have are not compared. */
 export function demandSame(what: string, own: unknown, expected: unknown): void {
   const wrong = difference(own, expected, what);
-  if (wrong !== null) throw new BrokenPromise(wrong.replace("by the entries", "should be"));
+  if (wrong === null) return;
+  const fact = wrong.replace("by the entries", "should be");
+  throw new BrokenPromise(`${what} must be as in the fuzzer's model\n${fact}`);
+}
+
+/** The facts of a violation: the headline, the details, and the stack. */
+export function factsOfFailure(subject: string, error: Error): string[] {
+  const [first, ...details] = error.message.split("\n");
+  if (!(error instanceof BrokenPromise))
+    return [`${subject} fails with ${error.name}: ${first}`, ...details, ...framesOf(error)];
+  const checks = framesOf(error).filter((frame) => !/^at (\w+\.)?demand(Same)? /.test(frame));
+  return [`${subject} breaks a rule: ${first}`, ...details, ...checks.slice(0, CHECK_FRAMES)];
 }

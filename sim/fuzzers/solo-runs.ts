@@ -3,10 +3,10 @@
 // in one. They reach limits and coincidences that a cluster would need hours for.
 
 import { Prng } from "../../src/core/base/prng.ts";
-import type { Finding } from "../checks/violation.ts";
-import type { Observer, Stage } from "../observe/observer.ts";
-import { type FuzzerName, fuzzersOf } from "../plan/plan.ts";
+import type { Observer, Stage, Violation } from "../observe/observer.ts";
+import { type FuzzerName, fuzzersOf, type Plan } from "../plan/plan.ts";
 import { ArchiveRun } from "./archive/archive-run.ts";
+import { factsOfFailure } from "./expectations.ts";
 import { SerfRun } from "./gossip/serf-run.ts";
 import { GroupsRun } from "./groups/groups-run.ts";
 import { LogRun } from "./log/log-run.ts";
@@ -36,8 +36,15 @@ export interface SoloRun {
   end(): void;
 }
 
-/** What a fuzzer tests, and how it begins. The words also seed its random numbers. */
-export type Fuzzer = readonly [subject: string, begin: (prng: Prng) => SoloRun];
+/** What a fuzzer tests, and how its runs begin. The words also seed its random numbers. */
+export type Fuzzer = readonly [subject: string, begin: (prng: Prng) => SoloRun | SoloRun[]];
+
+interface Failure {
+  readonly error: Error;
+  readonly step: number;
+  /** Which of the fuzzer's runs has failed. */
+  readonly nth: number;
+}
 
 const STEPS = 400;
 
@@ -67,38 +74,73 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
 };
 
 /** Independent runs of a part whose steps are cheap. */
-function several(count: number, Run: new (prng: Prng) => SoloRun): (prng: Prng) => SoloRun {
-  return (prng) => {
-    const runs = Array.from({ length: count }, (_, nth) => new Run(prng.fork(`${nth}`)));
-    return {
-      step: () => {
-        for (const run of runs) run.step();
-      },
-      end: () => {
-        for (const run of runs) run.end();
-      },
-    };
-  };
+function several(count: number, Run: new (prng: Prng) => SoloRun): Fuzzer[1] {
+  return (prng) => Array.from({ length: count }, (_, nth) => new Run(prng.fork(`${nth}`)));
 }
 
-/** The first promise that a part breaks, or null. */
-export function runSolo(seed: string, steps: number, fuzzers: readonly Fuzzer[]): Finding | null {
-  for (const [name, begin] of fuzzers) {
-    let step = 0;
-    try {
-      const run = begin(new Prng(seed).fork(`solo ${name}`));
-      for (; step < steps; step++) run.step();
-      run.end();
-    } catch (error) {
-      const facts = [`${name} has run alone for ${step} steps`, (error as Error).message] as const;
-      return { property: "solo-run", facts, node: null };
-    }
+export function stepsOf({ soloSteps }: Plan): number {
+  return soloSteps ?? STEPS;
+}
+
+/** The first promise that a part breaks, and in which step; null if there is none. */
+export function runSolo(
+  seed: string,
+  steps: number,
+  fuzzers: readonly Fuzzer[],
+  beforeStep: () => void = () => undefined,
+): (Omit<Violation, "at"> & { readonly step: number }) | null {
+  for (const fuzzer of fuzzers) {
+    const failure = play(seed, steps, fuzzer, null, beforeStep);
+    if (failure === null) continue;
+    const facts = factsOfFailure(fuzzer[0], failure.error);
+    return { property: "solo-run", facts, node: null, step: failure.step };
   }
   return null;
 }
 
+/** Repeats the one run of the fuzzer that fails, and calls `beforeStep` only for that. */
+export function replaySolo(
+  seed: string,
+  steps: number,
+  fuzzer: Fuzzer,
+  beforeStep: (step: number) => void,
+): void {
+  const failure = play(seed, steps, fuzzer, null, () => undefined);
+  if (failure !== null) play(seed, steps, fuzzer, failure.nth, beforeStep);
+}
+
+/** Runs all runs of a fuzzer in turns, or `only` one. The step after the last ends them. */
+function play(
+  seed: string,
+  steps: number,
+  [subject, begin]: Fuzzer,
+  only: number | null,
+  beforeStep: (step: number) => void,
+): Failure | null {
+  let [step, nth] = [0, 0];
+  try {
+    beforeStep(step);
+    const runs = [begin(new Prng(seed).fork(`solo ${subject}`))].flat();
+    for (; step <= steps; step++) {
+      beforeStep(step);
+      for (nth = only ?? 0; nth <= (only ?? runs.length - 1); nth++) {
+        if (step < steps) runs[nth]?.step();
+        else runs[nth]?.end();
+      }
+    }
+    return null;
+  } catch (error) {
+    return { error: error as Error, step, nth };
+  }
+}
+
 export class SoloRuns implements Observer {
+  readonly #stepped: () => void;
   #stage: Stage | null = null;
+
+  constructor(stepped: () => void) {
+    this.#stepped = stepped;
+  }
 
   attach(stage: Stage): void {
     this.#stage = stage;
@@ -107,11 +149,12 @@ export class SoloRuns implements Observer {
   atEnd(): void {
     if (this.#stage === null) return;
     const { plan, now } = this.#stage;
-    const finding = runSolo(
-      plan.seed,
-      plan.soloSteps ?? STEPS,
-      fuzzersOf(plan).map((name) => FUZZERS[name]),
-    );
-    if (finding !== null) this.#stage.report({ ...finding, at: now });
+    for (const name of fuzzersOf(plan)) {
+      const found = runSolo(plan.seed, stepsOf(plan), [FUZZERS[name]], this.#stepped);
+      if (found === null) continue;
+      const { step, ...violation } = found;
+      this.#stage.report({ ...violation, at: now, fuzzer: { name, step } });
+      return;
+    }
   }
 }

@@ -4,12 +4,18 @@
 import type { DiskOperation, DiskResult } from "../../src/core/base/disk.ts";
 import type { FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
+import type { Notice } from "../../src/core/base/notice.ts";
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../src/core/node/protocol.ts";
+import { decodeMessage } from "../../src/core/node/wire/wire.ts";
 import type { Lane } from "../../src/core/ports/network.ts";
 import { describeMessage } from "../../src/core/raft/describe.ts";
 import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
+import { describeMembership } from "../checks/raft/memberships.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
+import type { PlannedFault } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
+import { describeFields } from "./format.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
 
 /** One event. */
@@ -23,6 +29,10 @@ export interface FormattedEvent {
   /** For a message that was sent or received: the same object at both ends. */
   readonly message?: RaftMessage;
 }
+
+/** These faults show when they strike. */
+const HAS_OWN_EVENTS =
+  /^(crash|partition|one-way|pairs-cut|pause|stop|restart|respite|bit-rot|wipe)/;
 
 export class EventFormatter implements Observer {
   readonly #tell: (formatted: FormattedEvent) => void;
@@ -79,6 +89,15 @@ export class EventFormatter implements Observer {
     this.#say(name, "rot", `${bits} bits flip on its disk`);
   }
 
+  mishapBegan(fault: PlannedFault): void {
+    if (!HAS_OWN_EVENTS.test(fault.kind)) this.#say(null, "fault", describeFields(fault));
+  }
+
+  noticed({ name }: Computer, { level, what, facts }: Notice): void {
+    const kind = level === "warn" || level === "error" ? "warning" : "log";
+    this.#say(name, kind, describeFields({ kind: what, ...facts }));
+  }
+
   pathsCut(from: readonly NodeId[], to: readonly NodeId[], isBothWays: boolean): void {
     this.#say(null, "cut", `${from.join(" ")} ${isBothWays ? "<-x->" : "-x->"} ${to.join(" ")}`);
   }
@@ -88,7 +107,7 @@ export class EventFormatter implements Observer {
   }
 
   healed(): void {
-    this.#say(null, "heal", "all mishaps are over");
+    this.#say(null, "heal", "all faults are over");
   }
 
   afterTurn({ name, raft }: Computer): void {
@@ -115,7 +134,7 @@ export class EventFormatter implements Observer {
     frame: FrozenBytes,
     message: RaftMessage | null,
   ): void {
-    if (message === null) this.#say(name, "send-frame", `${frame.length} bytes to ${to}, ${lane}`);
+    if (message === null) this.#say(name, "send-frame", `to ${to}: ${describeFrame(frame, lane)}`);
     else this.#say(name, "send", `to ${to}: ${describeMessage(message)}`, message);
   }
 
@@ -125,12 +144,11 @@ export class EventFormatter implements Observer {
   }
 
   offered({ name }: Computer, request: ClientRequest): void {
-    this.#say(name, "request", `${request.kind} #${request.requestId}`);
+    this.#say(name, "request", describeCall(request));
   }
 
   answered({ name }: Computer, answer: Answer): void {
-    const what = answer.kind === "fault" ? `fault ${answer.fault.code}` : answer.kind;
-    this.#say(name, "answer", `${what} #${answer.requestId}`);
+    this.#say(name, "answer", describeCall(answer));
   }
 
   #say(node: NodeId | null, kind: string, what: string, message?: RaftMessage): void {
@@ -139,21 +157,42 @@ export class EventFormatter implements Observer {
   }
 }
 
+/** A request or an answer, with its number. */
+function describeCall(call: ClientRequest | Answer): string {
+  const { kind, requestId, joined: _, ...fields } = { joined: null, ...call };
+  return `${kind} #${requestId} ${describeFields(fields, 1)}`.trimEnd();
+}
+
+/** A message that is not one of Raft. */
+function describeFrame(frame: FrozenBytes, lane: Lane): string {
+  const decoded = decodeMessage(frame, frame.length);
+  if ("message" in decoded)
+    return describeFields({ kind: decoded.kind, ...(decoded.message as object) }, 1);
+  return `${decoded.kind}, lane ${lane}`;
+}
+
 /** What a turn changed in the state of Raft. */
-function describeChanges(before: RaftStatus | null, now: RaftStatus): string[] {
+export function describeChanges(before: RaftStatus | null, now: RaftStatus): string[] {
   const changes: string[] = [];
-  const isNew = (name: "term" | "role" | "leader" | "lastIndex" | "durableIndex" | "commitIndex") =>
-    before === null || before[name] !== now[name];
+  const isNew = (name: keyof RaftStatus) => before === null || before[name] !== now[name];
   if (isNew("term")) changes.push(`term ${now.term}`);
-  if (isNew("role")) changes.push(now.role);
-  if (isNew("leader")) changes.push(`leader ${now.leader ?? "unknown"}`);
-  if (isNew("lastIndex")) changes.push(`last ${now.lastIndex}`);
+  if (isNew("role")) changes.push(`becomes ${now.role}`);
+  if (isNew("leader") && now.role !== "leader")
+    changes.push(`leader ${now.leader === null ? "unknown" : nameOf(now.leader)}`);
+  if (now.votedFor !== null && (isNew("term") || isNew("votedFor")))
+    changes.push(`vote for ${nameOf(now.votedFor)}`);
+  if (before !== null && now.lastIndex < before.lastIndex)
+    changes.push(`truncate from ${now.lastIndex + 1}`);
+  if (isNew("lastIndex") || isNew("lastTerm"))
+    changes.push(`last ${now.lastIndex}/t${now.lastTerm}`);
   if (isNew("durableIndex")) changes.push(`durable ${now.durableIndex}`);
   if (isNew("commitIndex")) changes.push(`commit ${now.commitIndex}`);
+  if (before !== null && isNew("membership"))
+    changes.push(`uses ${describeMembership(now.membership)}`);
   return changes;
 }
 
-function describeOperation(operation: DiskOperation): string {
+export function describeOperation(operation: DiskOperation): string {
   const id = `#${operation.opId}`;
   switch (operation.kind) {
     case "write-at": {
@@ -164,6 +203,8 @@ function describeOperation(operation: DiskOperation): string {
       return `read ${id} ${operation.file} at ${operation.position}, ${operation.length} bytes`;
     case "rename":
       return `rename ${id} ${operation.from} to ${operation.to}`;
+    case "shorten":
+      return `shorten ${id} ${operation.file} to ${operation.length} bytes`;
     default:
       return "file" in operation
         ? `${operation.kind} ${id} ${operation.file}`
@@ -172,7 +213,15 @@ function describeOperation(operation: DiskOperation): string {
 }
 
 /** For example `  12.345678 s  n1  take      from n0: append-request ...`. */
-export function describeFormatted({ at, node, kind, what }: FormattedEvent): string {
+export function describeFormatted({
+  at,
+  node,
+  kind,
+  what,
+}: Pick<FormattedEvent, "kind" | "what"> & {
+  readonly at: number;
+  readonly node: string | null;
+}): string {
   const time = (at / 1_000_000).toFixed(6).padStart(11);
   return `${time}  ${(node ?? "-").padEnd(3)} ${kind.padEnd(11)} ${what}`;
 }

@@ -45,3 +45,55 @@ function namesOf(places: readonly number[]): string {
 function nodeOf(target: Target): string {
   return target === "leader" ? "the leader" : `n${target}`;
 }
+
+/** "a, b and c". */
+export function listOf(items: readonly string[]): string {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
+}
+
+/** An instant as the lists of events show it: "1.250000 s". */
+export function describeInstant(micros: number): string {
+  return `${(micros / 1_000_000).toFixed(6)} s`;
+}
+
+/** The lines of the error's stack. A violation has them as its last facts. */
+export function framesOf(error: Error): string[] {
+  return error.stack?.match(/(?<=^ {4})at .*/gm) ?? [];
+}
+
+export function isFrame(fact: string): boolean {
+  return /^at .*(:\d+\)?|<anonymous>\)?)$/.test(fact);
+}
+
+const DEPTH_MAX = 3;
+const ITEMS_MAX = 6;
+const CHARS_MAX = 200;
+
+/** Any value on a part of a line. It counts bytes, and shortens long lists. */
+export function describeValue(value: unknown, depth = 0): string {
+  if (typeof value === "string" && /\s|^$/.test(value)) return JSON.stringify(value);
+  if (typeof value !== "object" || value === null) return String(value);
+  if (value instanceof Uint8Array) return plural(value.length, "byte");
+  if (value instanceof Map || value instanceof Set) return describeValue([...value], depth);
+  if (Array.isArray(value)) {
+    const items = value.map((item) => describeValue(item, depth + 1));
+    const left = items.length - ITEMS_MAX;
+    return `[${(left > 1 ? items.toSpliced(ITEMS_MAX - 1, left, `${left} more`) : items).join(", ")}]`;
+  }
+  if ("index" in value && "term" in value && "bodyCrc" in value && depth > 1)
+    return `entry ${value.index}@${value.term}`;
+  if (value.constructor !== Object && depth > 0) return `a ${value.constructor?.name}`;
+  return depth > DEPTH_MAX ? "{…}" : `{${describeFields(value, depth)}}`;
+}
+
+/** The fields that are not empty, for example `trim, before 7, keptFrom 3`. */
+export function describeFields(value: object, depth = 0): string {
+  if (Array.isArray(value)) return value.length === 0 ? "" : describeValue(value, depth);
+  const fields = Object.entries(value).flatMap(([name, field]) => {
+    const isEmpty = field == null || field.length === 0 || typeof field === "function";
+    if (isEmpty) return [];
+    return name === "kind" ? `${field}` : `${name} ${describeValue(field, depth + 1)}`;
+  });
+  const text = fields.join(", ");
+  return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}…` : text;
+}

@@ -17,7 +17,7 @@ import type { RaftMessage, RaftStatus } from "../../src/core/raft/protocol.ts";
 import type { Call, History } from "../clients/history.ts";
 import type { LostStore } from "../cluster/named-files.ts";
 import type { Answer, ClientRequest } from "../cluster/requests.ts";
-import type { Moment, Plan, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
+import type { FuzzerName, Moment, Plan, PlannedFault, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss, DiskView } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import type { SimStore, StoreSettings } from "../world/sim-store.ts";
@@ -54,6 +54,8 @@ export interface Computer {
   readonly isRolledBack?: boolean;
   /** The node's volume went back to a snapshot, which its node cannot detect. */
   readonly hasOldVolume?: boolean;
+  /** The node is in the middle of a turn. */
+  readonly isInTurn?: boolean;
   /** The process does not run, but is still there. */
   readonly isPaused: boolean;
   /** The node failed for good at the time of healing, and the cluster must recover without it. */
@@ -112,6 +114,8 @@ export interface Violation {
   readonly facts: readonly string[];
   readonly at: Instant;
   readonly node: NodeId | null;
+  /** The fuzzer that has found it. The first fact is then the broken rule. */
+  readonly fuzzer?: { readonly name: FuzzerName; readonly step: number };
 }
 
 /**
@@ -241,6 +245,8 @@ export interface Observer {
    * that changes a run: it goes on for up to `settleMs`, and then fails with this violation.
    */
   outstanding?(): Omit<Violation, "at"> | null;
+  /** A fuzzer takes a step. Fuzzers run after the cluster, within one event. */
+  fuzzerStepped?(): void;
   /** The run is over. This is the last chance to report a violation. */
   atEnd?(): void;
 }

@@ -2,12 +2,12 @@
 // sim/observe/trace.ts formats the events in between.
 
 import { whyEmpty } from "../checks/non-vacuity.ts";
-import { PROPERTIES, type Property } from "../checks/violation.ts";
+import { ruleOf } from "../checks/violation.ts";
 import { isOperatorTask } from "../clients/operator.ts";
 import { fuzzersOf, type NetworkProfile, type Plan, type PlannedFault } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
 import type { Mark } from "./coverage-marks.ts";
-import { describeTask, plural } from "./format.ts";
+import { describeInstant, describeTask, isFrame, plural } from "./format.ts";
 import { LEGEND } from "./trace.ts";
 
 /** The options of the run, one line for each group. */
@@ -64,14 +64,14 @@ function describeRoom({ linkFramesMax, transitFramesMax, overflow }: NetworkProf
 }
 
 function describeNodes({ nodes, founders }: Plan): string {
-  return founders === null ? `${nodes} nodes` : `${nodes} nodes, ${founders} of them founders`;
+  return plural(nodes, "node") + (founders === null ? "" : `, ${founders} of them founders`);
 }
 
 function describeWork(plan: Plan): string {
   const clients = new Set(plan.operations.map(({ client }) => client)).size;
   let appends = 0;
   for (const planned of plan.operations) if (planned.kind === "append") appends += planned.times;
-  return `${clients} clients, ${appends} appends at most`;
+  return `${plural(clients, "client")}, ${plural(appends, "append")} at most`;
 }
 
 function describePlannedFaults(mishaps: readonly PlannedFault[]): string {
@@ -89,12 +89,13 @@ function describePlannedFaults(mishaps: readonly PlannedFault[]): string {
  * lost`. If `wallMs` is null, equal runs give equal lines.
  */
 export function describeOutcome(report: RunReport, name: string, wallMs: number | null): string {
-  const { counts } = report;
+  const { counts, violation } = report;
+  if (violation?.fuzzer !== undefined) return `FAIL ${name}: the fuzzer "${violation.fuzzer.name}"`;
   const pace = wallMs === null ? "" : ` in ${(wallMs / 1000).toFixed(1)} s`;
   const mark =
     report.verdict === "pass" ? "PASS" : report.verdict === "unknown" ? "UNKNOWN" : "FAIL";
   const facts = [
-    `${report.nodes} nodes`,
+    plural(report.nodes, "node"),
     `${Math.round(report.simulatedMs / 1000)} s simulated${pace}`,
     plural(counts.leaders, "leader"),
     plural(counts.crashes, "crash", "crashes"),
@@ -117,21 +118,35 @@ export function describeLosses({ losses, counts }: RunReport): string[] {
   ];
 }
 
-/** The property that was violated, and the facts. */
-export function describeViolation(report: RunReport): string[] {
-  const { violation, verdict } = report;
-  if (verdict === "unknown")
-    return [
-      `unknown: ${whyEmpty(report.counts) ?? "no fault of the plan has struck"}, so the run proves nothing`,
-    ];
+/** The broken rule, the facts, and the stack if there is one. */
+export function describeViolation(
+  report: Pick<RunReport, "verdict" | "violation"> & Partial<RunReport>,
+): string[] {
+  const { violation, verdict, counts } = report;
+  if (verdict === "unknown") {
+    const why = (counts && whyEmpty(counts)) ?? "no fault of the plan has struck";
+    return [`unknown: ${why}, so the run proves nothing`];
+  }
   if (violation === null) return [];
+  const { property, facts, fuzzer } = violation;
+  if (property === "solo-run") {
+    const where =
+      fuzzer === undefined
+        ? []
+        : [`  The fuzzer "${fuzzer.name}" finds this in step ${fuzzer.step}.`];
+    return [`${verdict}: ${facts[0]}`, ...where, ...describeFacts(facts.slice(1))];
+  }
   const where = violation.node === null ? "" : ` on ${violation.node}`;
-  const at = `${(violation.at / 1_000_000).toFixed(6)} s${where}`;
-  const facts = violation.facts.map((fact, place) => `  ${place + 1}. ${fact}`);
-  // A user's observer may report properties of its own.
-  const sentence: string | undefined = PROPERTIES[violation.property as Property];
-  const rule = sentence === undefined ? [] : [`  The rule: ${sentence}`];
-  return [`${verdict}: ${violation.property} does not hold, at ${at}`, ...facts, ...rule];
+  const rule = ruleOf(property);
+  return [
+    `${verdict}: ${property} does not hold, at ${describeInstant(violation.at)}${where}`,
+    ...(rule === null ? [] : [`  The rule: ${rule}`]),
+    ...describeFacts(facts),
+  ];
+}
+
+function describeFacts(facts: readonly string[]): string[] {
+  return facts.map((fact, place) => (isFrame(fact) ? `     ${fact}` : `  ${place + 1}. ${fact}`));
 }
 
 /** How many runs reached each rare situation, three per line. */

@@ -5,7 +5,7 @@ import type { MemberId, NodeId, Term } from "../../src/core/base/ids.ts";
 import { type Membership, NO_MEMBERS, nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { Stopped } from "../../src/core/node/protocol.ts";
 import type { RaftStatus } from "../../src/core/raft/protocol.ts";
-import { describeMembership } from "../checks/raft/memberships.ts";
+import { describeMembership, keyOf } from "../checks/raft/memberships.ts";
 import type { Moment, PlannedOutsider } from "../plan/plan.ts";
 import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
@@ -220,11 +220,13 @@ export class Trace implements Observer {
     const { committedMembership, transferTo } = raft;
     // A node that has just started knows no committed members yet.
     if (committedMembership !== log.members && committedMembership.voters.length > 0) {
-      const [before, now] = [log.members, committedMembership].map(describeMembership);
+      const [before, now] = [log.members, committedMembership].map(keyOf);
       const weight = log.members === NO_MEMBERS ? 1 : 3;
       log.members = committedMembership;
       if (before !== now)
-        this.#add(weight, `${node.name} commits the members ${now}`, "m", [node.name]);
+        this.#add(weight, `${node.name} commits ${describeMembership(committedMembership)}`, "m", [
+          node.name,
+        ]);
     }
     if (transferTo !== null && transferTo !== log.transferTo)
       this.#add(3, `${node.name} transfers its leadership to ${nameOf(transferTo)}`, "*", [

@@ -32,6 +32,13 @@ const HOW = [
   "Without a machine: save it as a file, and run `npx cairn sim --plan FILE`.",
 ];
 
+const failures = new WeakMap<Plan, readonly string[]>();
+
+/** These lines become part of the printed plan, because a property may only return false. */
+export function noteFailure(plan: Plan, lines: readonly string[]): void {
+  failures.set(plan, lines);
+}
+
 /**
  * An arbitrary for the plans with some kinds of faults, for those of a profile, or for those that a
  * function of yours makes of seeds.
@@ -73,7 +80,8 @@ export function plans(
     const named = { ...plan };
     // Shrinking drops the rows, but the plan must not count as a written one whose faults must strike.
     if (plan.rows === undefined) Object.defineProperty(named, "rows", { value: NO_ROWS });
-    Object.defineProperty(named, fc.toStringMethod, { value: () => encodeBriefly(plan, HOW) });
+    const value = () => encodeBriefly(plan, [...(failures.get(named) ?? []), ...HOW]);
+    Object.defineProperty(named, fc.toStringMethod, { value });
     return new fc.Value<Plan>(named, context);
   }
 

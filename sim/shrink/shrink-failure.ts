@@ -1,6 +1,7 @@
 // Shrinks the plan of a failing run, and decides which smaller plans count as the same failure and
 // how long they may run.
 
+import { isFrame } from "../observe/format.ts";
 import type { Observer, Stage } from "../observe/observer.ts";
 import type { Plan } from "../plan/plan.ts";
 import type { RunReport } from "../run.ts";
@@ -19,6 +20,8 @@ export interface ShrunkFailure extends Shrunk {
   readonly before: RunReport;
   /** The report of the smallest plan. */
   readonly report: RunReport;
+  /** False if the plan is as it was. */
+  readonly isSmaller: boolean;
   /** Runs that were stopped because they took much longer than the failure. */
   readonly cutOff: number;
 }
@@ -31,22 +34,24 @@ const OUT_OF_TURNS = "out-of-turns";
 /**
  * Finds the smallest plan that fails like `plan`, with the same verdict and property; null if
  * `plan` does not fail. Asks `budget` before each run, and passes the best result to `progress`
- * after each.
+ * after each. `known` is the report of `plan`, if it has run already.
  */
 export async function shrinkFailure(
   plan: Plan,
   runPlan: RunPlan,
   budget: ShrinkBudget,
   progress: (best: Plan, runs: number) => void = () => undefined,
+  known: RunReport | null = null,
 ): Promise<ShrunkFailure | null> {
   const bound = new TurnBound();
-  const before = await runPlan(plan, [bound]);
+  const before = known ?? (await runPlan(plan, [bound]));
   const wanted = fingerprintOf(before);
   if (wanted === null) return null;
-  let best = { plan, report: before, turns: bound.turns };
+  let best = { plan, report: before, turns: known?.events ?? bound.turns };
   let cutOff = 0;
   let runs = 0;
   const stillFails = async (smaller: Plan): Promise<number | null> => {
+    if (smaller === plan) return (before.violation?.at ?? 0) / 1000;
     if (!isWorthRunning(smaller)) return null;
     const watch = new TurnBound(best.turns * TURNS_TIMES_MAX + TURNS_SPARE);
     const report = await runPlan(smaller, [watch]);
@@ -62,7 +67,15 @@ export async function shrinkFailure(
   while (step.done !== true) step = search.next(await stillFails(step.value));
   const shrunk = step.value;
   const why = whyKept(plan, best.report);
-  return { ...shrunk, plan: { ...shrunk.plan, why }, before, report: best.report, cutOff };
+  const isSmaller = shrunk.plan !== plan;
+  return {
+    ...shrunk,
+    plan: { ...shrunk.plan, why },
+    isSmaller,
+    before,
+    report: best.report,
+    cutOff,
+  };
 }
 
 /** The number of operations, programs and faults. */
@@ -77,11 +90,15 @@ export function sizeOf(plan: Plan): number {
 
 /**
  * Failures are the same if their verdict and property are, on any node and at any time. For nodes
- * that stopped, the texts without their numbers count, too, because they all have one property.
+ * that stopped and for fuzzers, the texts without their numbers count, too, because they all have one property.
  */
-export function fingerprintOf({ verdict, violation }: RunReport): string | null {
+export function fingerprintOf({
+  verdict,
+  violation,
+}: Pick<RunReport, "verdict" | "violation">): string | null {
   if (violation === null) return null;
-  const words = verdict === "crash" ? (violation.facts[0] ?? "").replace(/\d+/g, "#") : "";
+  const hasOneProperty = verdict === "crash" || violation.property === "solo-run";
+  const words = hasOneProperty ? (violation.facts[0] ?? "").replace(/\d+/g, "#") : "";
   return `${verdict} ${violation.property} ${words}`;
 }
 
@@ -98,7 +115,7 @@ function whyKept(plan: Plan, { seed, verdict, violation }: RunReport): string[] 
   const origin =
     plan.why.length === 0 ? `Shrunk from seed ${seed}.` : "Shrunk. It was kept because:";
   // Positions in the stack differ between machines and versions.
-  const facts = (violation?.facts ?? []).filter((fact) => !fact.startsWith("at "));
+  const facts = (violation?.facts ?? []).filter((fact) => !isFrame(fact));
   return [`${verdict}: ${violation?.property}`, ...facts, origin, ...plan.why];
 }
 

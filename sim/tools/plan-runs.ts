@@ -7,7 +7,9 @@ import { whyEmpty } from "../checks/non-vacuity.ts";
 import type { DigestTape } from "../observe/digest-tape.ts";
 import type { OwnMachine } from "../observe/machine-watch.ts";
 import type { Observer } from "../observe/observer.ts";
+import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
+import { noteFailure } from "../plan/plan-arbitrary.ts";
 import { type RunReport, runPlan as run } from "../run.ts";
 import { runPlanAsync as runAsync } from "../run-async.ts";
 import { BegunFaults, checkPlan, isProven, isWritten } from "./plan-proof.ts";
@@ -66,6 +68,11 @@ class Proof extends BegunFaults {
   judge(report: RunReport): RunReport {
     const { verdict, counts, machine } = report;
     if (verdict === "unknown") warnOfWeakTest(`a run proves nothing, because ${whyEmpty(counts)}`);
+    if (report.violation !== null)
+      noteFailure(
+        this.#plan,
+        describeViolation(report).map((line) => line.trim()),
+      );
     if (verdict !== "pass") return report;
     if (machine !== undefined) this.#judgeMachine(machine);
     const isStruck = isProven(this.#plan, (fault) => this.hasStruck(fault, counts));

@@ -84,7 +84,7 @@ describe("a log", () => {
       [
         "foundings-apart",
         `n2 has the log of ${BY_N2}`,
-        expect.stringMatching(/^it writes rec.* 1/),
+        expect.stringMatching(/^it writes entry 2@2 .* founding 1/),
       ],
     ]);
   });

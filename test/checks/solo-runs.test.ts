@@ -43,7 +43,7 @@ test("a stale candidate must not delay the timeout of a server that may stand", 
     mayStand.mockRestore();
   });
   const isFound = (seed: number) =>
-    runSolo(`${seed}`, 400, [FUZZERS.raft])?.facts[1]?.includes("its leader is silent");
+    runSolo(`${seed}`, 400, [FUZZERS.raft])?.facts[0]?.includes("its leader is silent");
   expect([...Array(200).keys()].some(isFound)).toBe(true);
 });
 
@@ -52,7 +52,11 @@ test("a finding names the part, the step and the wrong value", () => {
   const step = () => demandSame("counter", { isSmall: ++count < 3 }, { isSmall: true });
   expect(runSolo("1", 10, [["a counter", () => ({ step, end: step })]])).toMatchObject({
     property: "solo-run",
-    facts: [expect.stringMatching(/a counter.* 2 /), expect.stringContaining("counter.isSmall")],
+    step: 2,
+    facts: expect.arrayContaining([
+      expect.stringMatching(/^a counter breaks a rule/),
+      expect.stringContaining("counter.isSmall"),
+    ]),
   });
 });
 

@@ -75,7 +75,7 @@ async function compile(root: string, folder: string): Promise<void> {
       noResolve: true,
       incremental: false,
       declaration: false,
-      sourceMap: false,
+      sourceMap: true,
       types: [],
       rootDir: ".",
       outDir: "dist",

@@ -1,42 +1,82 @@
 // `npm run sim -- --mutant NAME`: adds a bug to the code and finds a seed that detects it.
 
-import { errorsOf } from "../../sim/commands/command-line.ts";
-import { Trace } from "../../sim/observe/trace.ts";
-import { drawSeed } from "../../sim/plan/swarm.ts";
+import path from "node:path";
+import { pathToFileURL } from "node:url";
+import { errorsOf, type Print } from "../../sim/commands/command-line.ts";
+import { type NamedRun, unlessItHangs } from "../../sim/commands/failure.ts";
+import type { RunOptions } from "../../sim/commands/one-run.ts";
 import { EXIT_CODES, EXIT_USAGE } from "../../sim/run.ts";
-import { buildBroken, loadBroken } from "./build.ts";
+import { type Build, buildBroken } from "./build.ts";
 import { MUTANTS, SEEDS_MAX, seedsFor } from "./catalogue.ts";
 import { isStale, type Mutant } from "./mutant.ts";
+import { planFor } from "./plans.ts";
 import type { Kill } from "./seed-runner.ts";
 import { SeedRunnerProcess } from "./seed-runner-process.ts";
 
 /**
- * Runs the mutant with `seed`, or with several seeds until one fails. Returns the exit code of
- * the failing run, 4 if no seed fails, or 64 if the name is unknown.
+ * Runs the mutant with a plan, with a seed, or with several seeds until one fails. Returns the exit
+ * code of the run, 4 if no seed fails, or 64 if the name is unknown.
  */
 export async function runMutant(
   name: string,
-  print: (line: string) => void,
-  seed: string | null = null,
+  given: NamedRun | string | null,
+  options: RunOptions,
+  print: Print,
 ): Promise<number> {
   const mutant = findMutant(name, print);
   if (mutant === null) return EXIT_USAGE;
+  const broken = await buildBroken(mutant);
+  // An endless loop ends the process.
+  process.once("exit", broken.remove);
+  try {
+    if (given === null || typeof given === "string")
+      return await hunt(mutant, broken, given, options, print);
+    return await runBroken(broken, { ...given, mutant: name }, options, print);
+  } finally {
+    process.off("exit", broken.remove);
+    broken.remove();
+  }
+}
+
+async function hunt(
+  mutant: Mutant,
+  broken: Build,
+  seed: string | null,
+  options: RunOptions,
+  print: Print,
+): Promise<number> {
   print(`mutant   ${mutant.name}: ${mutant.breaks}`);
-  for (const line of describeEdit(mutant)) print(line);
+  for (const line of [...describeEdit(mutant), ""]) print(line);
   const began = performance.now();
-  const kill = await findKill(mutant, seed === null ? seedsFor(mutant) : [seed]);
+  const kill = await findKill(broken, seed === null ? seedsFor(mutant) : [seed]);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   if (kill === null) {
     const where = seed === null ? `${SEEDS_MAX} seeds` : `seed ${seed}`;
     print(`SURVIVED ${mutant.name}: ${where} in ${seconds} s did not notice`);
     return EXIT_CODES.unknown;
   }
-  print("");
-  if (seed !== null) for (const line of [...(await storyOf(mutant, seed)), ""]) print(line);
-  for (const line of describeKill(kill)) print(line);
-  print(`replay: npm run sim -- --mutant ${mutant.name} --seed ${kill.seed}`);
+  await runBroken(broken, { ...runOf(kill.seed), mutant: mutant.name }, options, print);
   print(`KILLED ${mutant.name} by seed ${kill.seed}, ${kill.property}, in ${seconds} s`);
   return EXIT_CODES[kill.verdict];
+}
+
+/** The explanation of a failure runs its plan again, so it has to come from the broken build, too. */
+async function runBroken(
+  broken: Build,
+  run: NamedRun,
+  options: RunOptions,
+  print: Print,
+): Promise<number> {
+  const url = pathToFileURL(path.join(broken.dist, "sim", "commands", "one-run.js")).href;
+  const { runOne }: typeof import("../../sim/commands/one-run.ts") = await import(url);
+  return unlessItHangs(run, print, () => runOne(run, options, print));
+}
+
+function runOf(seed: string): NamedRun {
+  const plan = planFor(seed, "swarm");
+  if (!seed.includes(".json")) return { plan, name: `seed ${seed}`, flags: `--seed ${seed}` };
+  // No flag gives a scenario another seed, but the search finds the same one again.
+  return { plan, name: `plan ${seed}`, flags: "" };
 }
 
 /** Prints an error and returns null if the mutant is unknown or stale. */
@@ -53,8 +93,8 @@ export function findMutant(name: string, print: (line: string) => void): Mutant 
   return null;
 }
 
-async function findKill(mutant: Mutant, seeds: readonly string[]): Promise<Kill | null> {
-  const runner = new SeedRunnerProcess(await buildBroken(mutant), "swarm");
+async function findKill({ dist }: Build, seeds: readonly string[]): Promise<Kill | null> {
+  const runner = new SeedRunnerProcess({ dist, remove: () => undefined }, "swarm");
   try {
     for (const seed of seeds) {
       const kill = await runner.run(seed);
@@ -66,26 +106,8 @@ async function findKill(mutant: Mutant, seeds: readonly string[]): Promise<Kill 
   }
 }
 
-async function storyOf(mutant: Mutant, seed: string): Promise<string[]> {
-  const [broken, trace] = [await loadBroken(mutant), new Trace()];
-  try {
-    await broken.runPlanAsync(drawSeed(seed, "swarm"), [trace]);
-    return trace.story();
-  } finally {
-    broken.remove();
-  }
-}
-
 function describeEdit({ file, find, replace }: Mutant): string[] {
   const rows = (mark: string, text: string) =>
     text.split("\n").flatMap((line) => (line.trim() === "" ? [] : [`  ${mark} ${line.trim()}`]));
   return [`edit     ${file}`, ...rows("-", find), ...rows("+", replace)];
-}
-
-function describeKill(kill: Kill): string[] {
-  const at = (kill.at / 1_000_000).toFixed(6);
-  return [
-    `${kill.verdict}: ${kill.property} does not hold, at ${at} s of seed ${kill.seed}`,
-    ...kill.facts.map((fact, place) => `  ${place + 1}. ${fact}`),
-  ];
 }

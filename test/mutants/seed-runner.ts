@@ -1,7 +1,5 @@
 // The program of the process that runs seeds on an edited build (seed-runner-process.ts).
 
-import { readFileSync } from "node:fs";
-import type { Plan } from "../../sim/plan/plan.ts";
 import type { Profile } from "../../sim/plan/profiles.ts";
 import type { VerdictName } from "../../sim/run.ts";
 
@@ -34,15 +32,11 @@ function switchOn(names: readonly string[]): void {
 // Modules call edited functions while they load, so the switches must exist first.
 switchOn([]);
 const { runPlanAsync } = await import("../../sim/run-async.ts");
-const { drawSeed } = await import("../../sim/plan/swarm.ts");
-const { decodePlan } = await import("../../sim/plan/plan.ts");
+const { planFor } = await import("./plans.ts");
+const { watchForHangs } = await import("../../sim/explain/hang-watch.ts");
 
-function planFor(seed: string, profile: Profile): Plan {
-  const [file = "", nth] = seed.split("#");
-  if (!file.endsWith(".json")) return drawSeed(seed, profile);
-  const plan = decodePlan(readFileSync(file, "utf8"));
-  return nth === undefined ? plan : { ...plan, seed: `${plan.seed}-${nth}` };
-}
+// The parent takes the end of this process for a failure of its seed.
+watchForHangs(() => [], 2);
 
 process.on("message", async ({ seed, profile, on }: Request) => {
   switchOn(on);

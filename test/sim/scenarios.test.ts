@@ -990,9 +990,10 @@ test.each([
 ])("the known failure %s still occurs", async (name, property) => {
   const file = new URL(`known-failures/${name}.json`, import.meta.url);
   const plan = decodePlan(readFileSync(file, "utf8"));
-  await trySeeds(plan.seed, async (seed) => {
-    const { violation } = await runPlanAsync({ ...plan, seed });
-    situation(() => expect(violation).not.toBeNull());
-    expect(violation?.property).toBe(property);
-  });
+  const fails = async (seed: string) => (await runPlanAsync({ ...plan, seed })).violation?.property;
+  const saved = await fails(plan.seed);
+  // Readers replay the file as it is. A change that shifts the run needs another seed in it.
+  for (let nth = 1; saved === undefined && nth <= 40; nth++)
+    expect(await fails(`${nth}`), `write the seed "${nth}" into ${name}.json`).toBeUndefined();
+  expect(saved).toBe(property);
 });

@@ -7,6 +7,7 @@ import { UNKNOWN_NAME } from "../../../src/core/node/membership/change-plan.ts";
 import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { describeMembership } from "../raft/memberships.ts";
@@ -53,8 +54,8 @@ export class CompletedChanges extends Checker {
     const second = findMistake(answer, change, raft, named?.raft.term === raft.term ? named : null);
     if (second === null) return;
     const facts = [
-      `${name} has committed the membership ${describeMembership(raft.committedMembership)}`,
-      `${second}: ${JSON.stringify(change)}`,
+      `${name} has committed ${describeMembership(raft.committedMembership)}`,
+      `${second}: ${describeValue(change)}`,
     ];
     this.stage.report({ property: "change-true", facts, at: this.stage.now, node: name });
   }

@@ -8,6 +8,7 @@ import type { Assigned } from "../../../src/core/groups/group-requests.ts";
 import type { GroupInfo, PartitionPlace } from "../../../src/core/ports/client-requests.ts";
 import type { Call, Question } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeValue } from "../../observe/format.ts";
 import { describeCall } from "../history/client-log.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import type { GroupModel } from "../state/group-model.ts";
@@ -50,7 +51,7 @@ export class GroupAnswers {
       const { control } = request.draft;
       if (control?.kind !== "group") return;
       isTrue = (index) => this.#isReason(answer.fault, control.change, index);
-      says = `${node} refuses a change of a group: ${JSON.stringify(answer.fault)}`;
+      says = `${node} refuses a change of a group: ${describeValue(answer.fault)}`;
     }
     if (isTrue === null) return;
     for (let index = last; index >= own; index--) if (isTrue(index)) return;

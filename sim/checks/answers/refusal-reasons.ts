@@ -12,6 +12,7 @@ import { BACKUP_RUNS, type BackupEnd } from "../../../src/core/node/requests/bac
 import { FETCHES_FULL } from "../../../src/core/node/requests/fetches.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import { BACKUP_TIMEOUT_MS } from "../outcomes/bounded-disk.ts";
@@ -177,7 +178,7 @@ export class RefusalReasons extends Checker {
     if (answer.kind !== "fault") return;
     const second = this.#contradict(answer.fault, open, life, node);
     if (second === null) return;
-    const first = `${node.name} refuses "${open.request.kind}" with ${JSON.stringify(answer.fault)}`;
+    const first = `${node.name} refuses "${open.request.kind}" with ${describeValue(answer.fault)}`;
     this.#report(node, first, second);
   }
 

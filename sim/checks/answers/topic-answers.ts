@@ -12,6 +12,7 @@ import { BACKLOG_FULL } from "../../../src/core/node/offload/offloading.ts";
 import { needsKeys } from "../../../src/core/state/topic-state.ts";
 import type { Call } from "../../clients/history.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import { printOf } from "../raft/lineage.ts";
 import { withoutResets } from "../state/state-model.ts";
@@ -206,7 +207,7 @@ export class TopicAnswers {
         `other records are there: ${printOf(head)}`,
       );
     } else if (version !== null && (isTooLarge(version, request) || lacksKeys(version, request))) {
-      const second = `the settings forbid these records: ${JSON.stringify(version.settings)}`;
+      const second = `the settings forbid these records: ${describeValue(version.settings)}`;
       this.#found("promise-answer", node, says, second);
     }
   }
@@ -347,7 +348,7 @@ export class TopicAnswers {
     const last = isPassedOn ? this.#committed.lastIndex : known;
     const isTrue = this.#reasonOf(request, fault);
     if (isTrue === null || this.#holds(own, last, isTrue)) return;
-    const says = `${node} refuses a request: ${JSON.stringify(fault)}`;
+    const says = `${node} refuses a request: ${describeValue(fault)}`;
     this.#found("refusal-true", node, says, `that did not hold between entry ${own} and ${last}`);
   }
 

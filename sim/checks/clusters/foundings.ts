@@ -166,7 +166,7 @@ export class FoundingTracker extends Checker implements FoundingLookup {
       const heads = headsIn(node.disk);
       const lastIndex = heads.reduce((last, { index }) => Math.max(last, index), 0) as LogIndex;
       // The nodes may have had the logs of several foundings, so the entries say whose this is.
-      const known = heads.map((head) => this.#entries.get(printOf(head)));
+      const known = heads.map((head) => this.#entries.get(keyOf(head)));
       const founding = known.findLast((each) => each !== undefined) ?? before;
       this.#state(node).founding = this.#begin(node, { founding, lastIndex });
     }
@@ -197,13 +197,13 @@ export class FoundingTracker extends Checker implements FoundingLookup {
   wrote(node: Computer, head: EntryHead): void {
     const state = this.#state(node);
     const isOwn = head.kind === "records" || head.control?.kind === "membership";
-    const known = isOwn ? this.#entries.get(printOf(head)) : undefined;
+    const known = isOwn ? this.#entries.get(keyOf(head)) : undefined;
     if (known === undefined) {
       // A new first entry means that the node bootstrapped a cluster.
       const found = () => this.#begin(node, null);
       const others = () => state.lastReceived ?? this.#pointOf(head) ?? found();
       const founding = this.#join(state, head.index === 1 ? found : others);
-      if (isOwn) this.#entries.set(printOf(head), founding);
+      if (isOwn) this.#entries.set(keyOf(head), founding);
       const point = `${head.index}@${head.term}/${head.timestamp}`;
       this.#points.set(point, (this.#points.get(point) ?? new Set<Founding>()).add(founding));
       if (head.control?.kind === "membership") this.#admit(node, head.control.membership);
@@ -359,4 +359,11 @@ function isPromise(message: RaftMessage): boolean {
 /** For example `founding 2 (by n0 at 3.507 s)`. */
 export function describeFounding({ number, founder, at }: Founding): string {
   return `founding ${number} (by ${founder} at ${(at / 1_000_000).toFixed(3)} s)`;
+}
+
+/** Tells the entries of different logs apart. */
+function keyOf(head: EntryHead): string {
+  const { kind, index, term, prevTerm, offset, count, bodyLength, bodyCrc, timestamp } = head;
+  const producer = head.producerId === 0 ? "" : `${head.producerId} ${head.epoch} ${head.sequence}`;
+  return `${kind} ${index} ${term} ${prevTerm} ${offset} ${count} ${bodyLength} ${bodyCrc} ${timestamp} ${producer}`;
 }

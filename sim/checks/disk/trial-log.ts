@@ -13,6 +13,7 @@ import { type Entry, isEmptied, storedSpanOf } from "../../../src/core/entries/e
 import { decodeCopy } from "../../../src/core/log/archive/manifest.ts";
 import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/core/log/format/file-names.ts";
 import type { LogOpened, ReadFrom } from "../../../src/core/log/protocol.ts";
+import { describeValue } from "../../observe/format.ts";
 import { framesIn, isArchiveFile } from "./archived-frames.ts";
 import { QuickLog } from "./quick-log.ts";
 
@@ -25,7 +26,7 @@ export class TrialLog extends QuickLog {
     const outputs = this.run({ kind: "open" });
     const [failure] = outputs.flatMap(({ refused, poisoned }) => refused ?? poisoned ?? []);
     const [opened] = outputs.flatMap((output) => output.opened ?? []);
-    return failure === undefined && opened !== undefined ? opened : JSON.stringify(failure);
+    return failure === undefined && opened !== undefined ? opened : describeValue(failure);
   }
 
   open(): LogOpened {
@@ -47,11 +48,11 @@ export class TrialLog extends QuickLog {
     const bytesMax = prng.pick([1, 2000, 20_000]);
     const outputs = this.run({ kind: "read", readId: 1, from, lastIndex, bytesMax });
     const [read] = outputs.flatMap(({ reads }) => reads);
-    const asked = `a read from ${JSON.stringify(from)} up to entry ${lastIndex}`;
+    const asked = `a read from ${describeValue(from)} up to entry ${lastIndex}`;
     if (read === undefined) throw new Contradiction(`${asked} gets no answer`);
     if (read.kind === "failed") {
       if (mayFail && read.fault.code !== "offset-out-of-range") return;
-      throw new Contradiction(`${asked} fails: ${JSON.stringify(read.fault)}`);
+      throw new Contradiction(`${asked} fails: ${describeValue(read.fault)}`);
     }
     const logged = kept.filter(({ index }) => index <= lastIndex);
     const mayBeArchived = "at" in from && logged.every(({ timestamp }) => timestamp >= from.at);
@@ -67,6 +68,8 @@ export class TrialLog extends QuickLog {
       read.entries.every(({ frame }, nth) => equalBytes(frame, (expected[nth] as Entry).frame));
     if (isRight) return;
     const [got, due] = [read.entries, expected].map((all) => all.map(({ index }) => index).join());
+    if (got === due)
+      throw new Contradiction(`${asked} returns wrong bytes in the entries [${got}]`);
     throw new Contradiction(`${asked} returns the entries [${got}] instead of [${due}]`);
   }
 

@@ -16,6 +16,7 @@ import type { LogOpened, LogOptions } from "../../../src/core/log/protocol.ts";
 import { reserveBytesOf } from "../../../src/core/node/replica/reserve.ts";
 import { keptFromIn, startOffsetIn } from "../../../src/core/state/checkpoint.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -124,7 +125,7 @@ export class TrialStarts extends Checker {
 function checkStart(copy: TrialLog, opened: LogOpened, durableIndex: number): void {
   const { lost, missing, skipped, end } = opened;
   const damage = lost ?? missing ?? skipped[0] ?? copy.log.status().corrupt[0];
-  if (damage !== undefined) throw new Contradiction(`it finds damage: ${JSON.stringify(damage)}`);
+  if (damage !== undefined) throw new Contradiction(`it finds damage: ${describeValue(damage)}`);
   if (end.index < durableIndex)
     throw new Contradiction(`its log ends at entry ${end.index}, but ${durableIndex} was durable`);
   const leftover = copy.disk.files.find((file) => file.endsWith(TEMPORARY_SUFFIX));

@@ -3,6 +3,7 @@
 import type { ReadFrom } from "../../../src/api/proto/rpc-messages.ts";
 import type { Call, RecordId } from "../../clients/history.ts";
 import { describeRecord } from "../../clients/sim-record.ts";
+import { describeInstant } from "../../observe/format.ts";
 import type { PartitionModel, TopicBatch } from "../state/topic-model.ts";
 
 /** The id of a committed record that no disk has any more. */
@@ -39,12 +40,15 @@ export function ackedOffset(call: Call): number | null {
 }
 
 /**
- * For example `call 12 of client 3, an append of records 40..42, [120, 450] us: acknowledged at
- * offset 7`.
+ * For example `call 12 of client 3, an append of records 40..42, from 0.000120 s to
+ * 0.000450 s: acknowledged at offset 7`.
  */
 export function describeCall(call: Call): string {
+  const start = describeInstant(call.start);
   const span =
-    call.outcome === "pending" ? `since ${call.start} us` : `from ${call.start} to ${call.end} us`;
+    call.outcome === "pending"
+      ? `since ${start}`
+      : `from ${start} to ${describeInstant(call.end ?? 0)}`;
   return `call ${call.id} of client ${call.client}, ${describeQuestion(call)}, ${span}: ${describeOutcome(call)}`;
 }
 

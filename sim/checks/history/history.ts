@@ -5,6 +5,7 @@
 
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { Call, Facts, Question, RecordId, SeenRecord } from "../../clients/history.ts";
+import { describeInstant } from "../../observe/format.ts";
 import { WORKERS_PREFIX } from "../../plan/programs.ts";
 import { describePartition, isAborted, valueAt } from "../state/topic-model.ts";
 import { type Finding, firstOf, type Property, violated } from "../violation.ts";
@@ -188,7 +189,7 @@ function checkPoll({ node, from, records, at }: Poll, log: PartitionLog): Findin
   let next = Math.min(from ?? Infinity, records[0]?.offset ?? 0);
   for (const { offset, record } of records) {
     const found = (property: Property, second: string): Finding => {
-      const first = `at ${at} us ${node} returned record ${record} at ${describePlace({ log, offset })}`;
+      const first = `at ${describeInstant(at)} ${node} returned record ${record} at ${describePlace({ log, offset })}`;
       return violated(property, first, second, node);
     };
     if (offset < next) return found("nonmonotonic-poll", `offset ${next} was next`);

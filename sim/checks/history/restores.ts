@@ -35,6 +35,7 @@ import type { StoreOperation } from "../../../src/core/ports/object-store.ts";
 import { State } from "../../../src/core/state/state.ts";
 import type { BackupFacts, Call } from "../../clients/history.ts";
 import { restoredDisk, smallOptions } from "../../cluster/restored-disk.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
 import type { SimObject, SimStore } from "../../world/sim-store.ts";
 import { onQuickDisk } from "../disk/quick-log.ts";
@@ -116,7 +117,7 @@ function validateRestore(
   const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, store, untilMs, earlier };
   try {
     const { image, result } = restoredDisk(backup, as);
-    if (result.damaged.length > 0) return `a restore needs ${JSON.stringify(result.damaged)}`;
+    if (result.damaged.length > 0) return `a restore needs ${describeValue(result.damaged)}`;
     const then = all.filter(({ timestamp }) => timestamp <= untilMs);
     const what = difference(batchesIn(image, producersMax, sim), then, all, result, untilMs);
     return what && `a restore to the time ${untilMs}, after entry ${then.length}, ${what}`;

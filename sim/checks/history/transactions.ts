@@ -3,6 +3,7 @@
 
 import type { History, RecordId, Transaction } from "../../clients/history.ts";
 import { isDeletion, keyOf } from "../../clients/sim-record.ts";
+import { describeInstant } from "../../observe/format.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { describeRecords, MISSING, type PartitionLog } from "./client-log.ts";
 
@@ -48,7 +49,7 @@ function noteReads(
     if (topic !== log.topic || partition !== log.ordinal) continue;
     for (let offset = from; offset < end; offset++) {
       const [got, record] = [records.get(offset), log.records[offset]];
-      const text = `at ${at} us ${reader} ${got === undefined ? "skipped" : "read"} record ${got ?? record} at offset ${offset} of ${topic}/${partition}`;
+      const text = `at ${describeInstant(at)} ${reader} ${got === undefined ? "skipped" : "read"} record ${got ?? record} at offset ${offset} of ${topic}/${partition}`;
       if (record === undefined || (got !== undefined && got !== record && record !== MISSING))
         return violated("inconsistent-offsets", text, `the partition has record ${record} there`);
       if (got !== undefined) seen.set(got, seen.get(got) ?? { at, text });
@@ -87,7 +88,11 @@ function checkAtomic(transaction: Transaction, sightings: Sightings): Finding | 
   if (seen !== undefined && outcome === "aborted")
     return violated("aborted-read", first, seen.text);
   if (seen !== undefined && seen.at < commitAt)
-    return violated("precommitted-read", `${first}, from ${commitAt} us on`, seen.text);
+    return violated(
+      "precommitted-read",
+      `${first}, from ${describeInstant(commitAt)} on`,
+      seen.text,
+    );
   if (hidden !== undefined && outcome === "committed")
     return violated("lost-transaction", first, hidden);
   return null;

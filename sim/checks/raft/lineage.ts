@@ -4,6 +4,8 @@
 
 import { type LogIndex, NO_TERM, type NodeId, type Term } from "../../../src/core/base/ids.ts";
 import type { EntryHead } from "../../../src/core/entries/entry.ts";
+import { plural } from "../../observe/format.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { Report } from "../violation.ts";
 
 /** Where the entries of a term begin, and the entry before them. */
@@ -134,14 +136,24 @@ function isSameLength(a: EntryHead, b: EntryHead): boolean {
   return a.bodyLength === b.bodyLength && a.rawLength === b.rawLength;
 }
 
-/** Formats all fields of a head. */
+/**
+ * For example `entry 7@2 (2 records at offset 24, 90 bytes with checksum 5c1f, after an entry of
+ * term 2, log time 2.339 s)`. Log time counts from the start of the run.
+ */
 export function printOf(head: EntryHead): string {
-  const producer =
-    head.producerId === 0
+  const { kind, count, partition, producerId, bodyLength } = head;
+  const where = partition === undefined ? "" : ` of partition ${partition.id}`;
+  const records = `${plural(partition?.count ?? count, "record")} at offset ${partition?.offset ?? head.offset}${where}`;
+  const parts = [
+    (partition?.count ?? count) > 0 ? records : `of the kind ${kind}, at offset ${head.offset}`,
+    producerId === 0
       ? ""
-      : `, producer ${head.producerId} epoch ${head.epoch} sequence ${head.sequence}`;
-  return (
-    `${head.kind} ${head.index}@${head.term} after term ${head.prevTerm}, offset ${head.offset} x${head.count}` +
-    `, ${head.bodyLength} bytes, crc ${head.bodyCrc.toString(16)}, time ${head.timestamp}${producer}`
-  );
+      : `sequence ${head.sequence} of producer ${producerId} in epoch ${head.epoch}`,
+    bodyLength === 0
+      ? ""
+      : `${plural(bodyLength, "byte")} with checksum ${head.bodyCrc.toString(16)}`,
+    `after an entry of term ${head.prevTerm}`,
+    `log time ${(head.timestamp - WALL_AT_START_MS) / 1000} s`,
+  ];
+  return `entry ${head.index}@${head.term} (${parts.filter((part) => part !== "").join(", ")})`;
 }

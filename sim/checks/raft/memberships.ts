@@ -83,7 +83,7 @@ export class Memberships {
     const before = isFirst ? null : this.#lastIn(last, head.prevTerm);
     this.#placed.push({ index, term, membership });
     if (before === null) return;
-    const [was, is] = [placeOf(before), `${index}@${term} ${describeMembership(membership)}`];
+    const [was, is] = [placeOf(before), `${index}@${term} with ${describeMembership(membership)}`];
     const broken = brokenStep(before.membership, membership);
     if (broken !== null) {
       const first = `the log of term ${term} has the membership ${was}`;
@@ -165,7 +165,7 @@ export class Memberships {
     // An earlier entry may also be unseen, if only later ones were sent.
     if (!this.#isSeen(last.index, lastIndex, lastTerm)) return;
     const first = `the log of ${node} up to ${lastIndex}@${lastTerm} says ${placeOf(last)}`;
-    const facts = [first, `it uses the membership ${describeMembership(raft.membership)}`] as const;
+    const facts = [first, `it uses ${describeMembership(raft.membership)}`] as const;
     this.#report({ property: "membership-in-force", facts, node });
   }
 
@@ -209,7 +209,7 @@ export class Memberships {
     if (isVoterIn(membership, self) || isVoterIn(committedMembership, self)) return;
     if (this.#asked.has(node)) return;
     const inForce = describeMembership(membership);
-    const second = `it is no voter in ${inForce}, and no candidate has asked for its vote`;
+    const second = `it is no voter, since it uses ${inForce}, and no candidate has asked for its vote`;
     this.#report({
       property: "leader-votes",
       facts: [`${node} leads term ${raft.term}`, second],
@@ -235,7 +235,7 @@ export class Memberships {
 }
 
 function isSame(one: Membership, other: Membership): boolean {
-  return one === other || describeMembership(one) === describeMembership(other);
+  return one === other || keyOf(one) === keyOf(other);
 }
 
 /** Whether the member with this name has no vote after the change, or not at once. */
@@ -281,20 +281,34 @@ function haveSame(one: readonly MemberId[], other: readonly MemberId[]): boolean
 }
 
 function placeOf({ index, term, membership }: Placed): string {
-  return `${index}@${term} ${describeMembership(membership)}`;
+  return `${index}@${term} with ${describeMembership(membership)}`;
 }
 
 /**
  * For example `{n0 n1 n2}` or `{n0 n1}&{n0 n2} n3 learns`, with the first digits of each instance.
  */
 export function describeMembership(membership: Membership): string {
-  const { voters, outgoing, learners, learnersNext } = membership;
-  const names = (ids: readonly MemberId[]) => ids.map(shortOf).join(" ");
-  const joint = outgoing.length === 0 ? "" : `&{${names(outgoing)}}`;
+  const { voters, outgoing, learners, learnersNext, members } = membership;
+  const nameIn = (id: MemberId) => {
+    const hasTwin = members.some((other) => other.id !== id && nameOf(other.id) === nameOf(id));
+    return hasTwin ? shortOf(id) : nameOf(id);
+  };
+  const group = (role: string, ids: readonly MemberId[]) =>
+    `the ${role}${ids.length === 1 ? "" : "s"} ${ids.map(nameIn).join(", ")}`;
   const learning = [...learners, ...learnersNext];
-  return `{${names(voters)}}${joint}${learning.length === 0 ? "" : ` ${names(learning)} learns`}`;
+  return [
+    voters.length === 0 ? "no voters" : group("voter", voters),
+    ...(outgoing.length === 0 ? [] : [`jointly with ${group("former voter", outgoing)}`]),
+    ...(learning.length === 0 ? [] : [`and ${group("learner", learning)}`]),
+  ].join(" ");
 }
 
+/** Equal for equal memberships. Unlike their description, it tells the instances of a name apart. */
+export function keyOf({ voters, outgoing, learners, learnersNext }: Membership): string {
+  return [voters, outgoing, [...learners, ...learnersNext]].join(";");
+}
+
+/** A name with the first digits of its instance. */
 function shortOf(id: MemberId): string {
-  return id === (nameOf(id) as string) ? id : id.slice(0, nameOf(id).length + 5);
+  return id.slice(0, nameOf(id).length + 5);
 }

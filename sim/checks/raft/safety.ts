@@ -375,7 +375,7 @@ export class Safety {
     };
     const few = fewest(now.membership, gave);
     if (few === null) return;
-    const first = `${node} leads term ${now.term} of ${describeMembership(now.membership)}`;
+    const first = `${node} leads term ${now.term} with ${describeMembership(now.membership)}`;
     this.#found("elected-by-quorum", node, first, `its votes are ${few}`);
   }
 
@@ -456,7 +456,7 @@ export class Safety {
     this.#electorate = few === null ? membership : former;
     if (wasEnough) return;
     const has = `after a power loss now only ${few} would have that entry`;
-    const whose = `the members are ${describeMembership(membership)}`;
+    const whose = `it uses ${describeMembership(membership)}`;
     this.#found("commit-durable-quorum", node, commits(), `${has}; ${whose}`);
   }
 

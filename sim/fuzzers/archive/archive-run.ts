@@ -87,13 +87,13 @@ export class ArchiveRun {
       const { disk } = copy.host;
       const { archive } = copy.log.status();
       const files = disk.files.filter((file) => idOfArchived(file) !== null);
-      demand(files.length <= 2 * archive.files, "no file is left over", files, archive);
+      demand(files.length <= 2 * archive.files, "no file is left over", { files, archive });
       const startOf = this.history.startsAt(copy.end);
       const live = bytesOf(this.history.entries.filter((entry) => isLive(entry, startOf)));
       const frames = files.filter((file) => file.endsWith(".archive"));
       const bytes = frames.reduce((sum, file) => sum + disk.contentOf(file).read.length, 0);
       // A store may end with zeros that were written ahead.
-      demand(bytes <= 2 * live + 1024 * frames.length, "files follow live frames", bytes, live);
+      demand(bytes <= 2 * live + 1024 * frames.length, "files follow live frames", { bytes, live });
     }
   }
 
@@ -175,7 +175,9 @@ export class ArchiveRun {
         copy.checkAll();
         const { start, summary } = copy.log;
         const isAdmitted = start.index < base.at.index || summary.asOf >= base.at.index;
-        demand(isAdmitted, "a summary admits the trims that a snapshot has applied", summary.asOf);
+        demand(isAdmitted, "a summary admits the trims that a snapshot has applied", {
+          asOf: summary.asOf,
+        });
         this.reached.add("snapshot");
       }
     } else if (offer.kind === "base") this.#catchUp(copy);
@@ -283,7 +285,7 @@ export class ArchiveRun {
       copy.host.drain();
     }
     for (let round = 0; copy.log.archiveGaps.length > 0; round++) {
-      demand(round < REPAIRS_MAX, "an archive is repaired", copy.log.archiveGaps);
+      demand(round < REPAIRS_MAX, "an archive is repaired", { archiveGaps: copy.log.archiveGaps });
       const range = this.#prng.pick(copy.log.archiveGaps);
       if (this.#prng.chance(1, 3)) this.#merge(copy);
       this.#transfer(copy, sender, { kind: "repair", range, commitIndex: copy.end });

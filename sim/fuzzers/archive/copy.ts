@@ -79,7 +79,7 @@ export class Copy {
 
   #stepped(outputs: readonly LogOutput[]): void {
     for (const { refused, poisoned, reads, joinedReads, bases, received, persisted } of outputs) {
-      demand((refused ?? poisoned) === null, "the log keeps working", refused, poisoned);
+      demand((refused ?? poisoned) === null, "the log keeps working", { refused, poisoned });
       for (const answer of [...reads, ...joinedReads, ...bases])
         this.#answers.set(answer.readId, answer);
       if (received.some(({ kind }) => kind === "whole")) this.hasCheckpoint = true;
@@ -93,7 +93,10 @@ export class Copy {
     this.packPolicy = this.#prng.chance(5, 6) ? policy : null;
     this.host.start(this.#prng);
     this.host.drain();
-    demand(this.end >= this.promised, "durable entries survive", this.end, this.promised);
+    demand(this.end >= this.promised, "durable entries survive", {
+      end: this.end,
+      promised: this.promised,
+    });
     if (this.log.status().archive.files === 0) return;
     const stored = decodeHardState(
       this.host.disk.durableImage().get(HARD_STATE_FILE) ?? EMPTY_BYTES,
@@ -117,7 +120,7 @@ export class Copy {
     while (!this.#answers.has(readId) && this.host.disk.isBusy) this.host.work(1);
     if (!this.#answers.has(readId)) this.host.settle();
     const answer = this.#answers.get(readId);
-    demand(answer !== undefined, "every request is answered", question.kind);
+    demand(answer !== undefined, "every request is answered", { questionKind: question.kind });
     this.#answers.delete(readId);
     return answer;
   }
@@ -130,29 +133,27 @@ export class Copy {
     const bytesMax = this.#prng.pick([1, 900, 1e6, 1e6]);
     const joins = from.kind === "partition" ? this.#prng.pick(JOINS) : undefined;
     const answer = this.ask({ kind: "read", from, lastIndex, bytesMax, joins });
-    demand(
-      answer.kind === "entries" || this.isHarmed,
-      "a read of intact files succeeds",
+    demand(answer.kind === "entries" || this.isHarmed, "a read of intact files succeeds", {
       from,
       answer,
-    );
+    });
     if (answer.kind !== "entries") return null;
     for (const batch of answer.entries) {
       if (batch.kind !== "joined") continue;
       const hasCodec = this.packPolicy?.(batch.partition.id) === "codec";
       const wrong = findDifference(batch) ?? findBrokenBound(batch, hasCodec);
-      demand(wrong === null, "a joined batch is like its entries", wrong);
+      demand(wrong === null, "a joined batch is like its entries", { wrong });
     }
     const read = { ...answer, entries: splitJoined(answer.entries) };
     const fits =
       from.kind !== "partition" || read.entries.length < 2 || bytesOf(read.entries) <= bytesMax;
-    demand(fits, "a read keeps its limit", bytesOf(read.entries), bytesMax);
+    demand(fits, "a read keeps its limit", { bytes: bytesOf(read.entries), bytesMax });
     for (const { index, frame } of read.entries) {
-      demand(index <= lastIndex, "a read ends at its last index", index, lastIndex);
+      demand(index <= lastIndex, "a read ends at its last index", { index, lastIndex });
       demand(
         equalBytes(frame, (this.#history.entries[index - 1] as Entry).frame),
         "a frame is unchanged",
-        index,
+        { index },
       );
     }
     return read;
@@ -163,7 +164,9 @@ export class Copy {
     for (let after = NO_INDEX; after < this.end; ) {
       const read = this.read({ kind: "kept", after });
       if (read === null) return;
-      demand(read.through !== undefined && read.through > after, "a read makes progress", after);
+      demand(read.through !== undefined && read.through > after, "a read makes progress", {
+        after,
+      });
       entries.push(...read.entries);
       after = read.through;
     }
@@ -224,6 +227,6 @@ export class Copy {
       const kept = this.#history.keptOf(id, this.end, all);
       return (id === COMPACTED ? valuesIn(kept) : kept.map(({ index }) => index)).join();
     });
-    demand(own === due, "a partition has exactly its records", id, own, due);
+    demand(own === due, "a partition has exactly its records", { id, own, due });
   }
 }

@@ -95,7 +95,10 @@ export class Senders {
     if (received.kind === "user-event") {
       const key = `${node.name}/${node.life}`;
       const reported = this.#reported.get(key) ?? new Set();
-      demand(!reported.has(received.name), "an event is delivered once", key, received.name);
+      demand(!reported.has(received.name), "an event is delivered once", {
+        key,
+        received: received.name,
+      });
       this.#reported.set(key, reported.add(received.name));
     } else if (received.kind === "query") {
       const { queryId } = received;
@@ -116,8 +119,12 @@ export class Senders {
       return;
     }
     const names = received.kind === "query-ack" ? asked.acks : asked.answers;
-    demand(!names.includes(received.from), "a member replies once", received.from);
-    demand(asked.meant.has(received.from), "only members that match reply", received.from);
+    demand(!names.includes(received.from), "a member replies once", {
+      receivedFrom: received.from,
+    });
+    demand(asked.meant.has(received.from), "only members that match reply", {
+      receivedFrom: received.from,
+    });
     names.push(received.from);
   }
 }

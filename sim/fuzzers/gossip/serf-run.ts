@@ -45,14 +45,16 @@ export class SerfRun {
     senders.run(DISSEMINATION);
     for (const node of fleet.nodes) {
       const known = node.gossip.status().members.find((member) => member.node === tagged.name);
-      demand(known?.tags.get("zone") === "west", "every member gets new tags", node.name);
+      demand(known?.tags.get("zone") === "west", "every member gets new tags", { node: node.name });
       const roundTrip = node.gossip.roundTrip(id(node.name), id(tagged.name));
-      demand(Number.isFinite(roundTrip), "every member can estimate a round trip", node.name);
+      demand(Number.isFinite(roundTrip), "every member can estimate a round trip", {
+        node: node.name,
+      });
       const missed = events.filter((one) => !senders.sentTo(node).has(one));
-      demand(missed.length === 0, "every member gets every event", node.name, missed);
+      demand(missed.length === 0, "every member gets every event", { node: node.name, missed });
     }
     for (const { asker, life, ends } of senders.asked)
-      demand(asker.life !== life || ends === 1, "a query ends", asker.name);
+      demand(asker.life !== life || ends === 1, "a query ends", { asker: asker.name });
     this.#contestName();
   }
 
@@ -62,7 +64,9 @@ export class SerfRun {
     const newcomer = fleet.start(owner.name);
     fleet.join(newcomer, contact);
     const hasLost = fleet.runUntil(() => !isRunning(newcomer), DISSEMINATION);
-    demand(hasLost && isRunning(owner), "only the newcomer loses a contested name", owner.name);
+    demand(hasLost && isRunning(owner), "only the newcomer loses a contested name", {
+      owner: owner.name,
+    });
     fleet.kill(newcomer);
     fleet.nodes.pop();
   }

@@ -80,7 +80,9 @@ export class AssignedWatch implements GroupWatch {
     }
     this.#leaving = this.#leaving.filter(({ asked, member }) => {
       const isRight = asked.answer?.kind === "left" && !this.#logged.includes(member);
-      demand(isRight || asked.answer === null, "the log knows of a member that has left", asked);
+      demand(isRight || asked.answer === null, "the log knows of a member that has left", {
+        asked,
+      });
       return !isRight;
     });
     if (proposed !== null) this.#checkProposal(scene, proposed);
@@ -176,7 +178,7 @@ export class AssignedWatch implements GroupWatch {
     demand(
       lost.every((id) => offered.includes(id)),
       "a member loses only what it releases",
-      lost,
+      { lost },
     );
     const { told } = member;
     const next = asked.answer?.kind === "assigned" ? asked.answer.version : version;
@@ -198,7 +200,7 @@ export class AssignedWatch implements GroupWatch {
     demandSame("whether a heartbeat waits", asked.answer === null, mayWait);
     if (!mayWait) this.#checkTold(scene, member, asked);
     else {
-      demand(version === told?.version, "a heartbeat with an old version does not wait", asked);
+      demand(version === told?.version, "a heartbeat with an old version does not wait", { asked });
       member.beat = { asked, until: now + Math.min(waitMs, member.sessionTimeoutMs / 2) };
     }
   }
@@ -211,16 +213,14 @@ export class AssignedWatch implements GroupWatch {
     const { request, answer } = asked;
     if (asked.isCancelled) member.beat = null;
     else if (answer === null) {
-      demand(
-        now < until && request.generation === logged.number,
-        "a heartbeat ends in time",
+      demand(now < until && request.generation === logged.number, "a heartbeat ends in time", {
         asked,
-      );
+      });
       if (member.told?.givesUp.length === 0) member.unaskedAt = now;
     } else {
       const isSame = answer.kind === "assigned" && answer.version === request.version;
       const isRight = kind === "begun" ? isSame : isSame === (now === until);
-      demand(isRight, "a heartbeat ends as soon as there is news, or at its time", asked);
+      demand(isRight, "a heartbeat ends as soon as there is news, or at its time", { asked });
       member.beat = null;
       this.#checkTold(scene, member, asked);
     }
@@ -228,27 +228,30 @@ export class AssignedWatch implements GroupWatch {
 
   #checkTold({ now, logged }: GroupScene, member: Member, { answer }: Asked): void {
     const { id, since, partitions, told } = member;
-    demand(answer?.kind === "assigned", `${id} gets its assignment`, answer);
+    demand(answer?.kind === "assigned", `${id} gets its assignment`, { answer });
     demandSame(`the answer to ${id}`, answer, { generation: logged.number, since, partitions });
     const { version, givesUp } = answer;
     demand(
       givesUp.every((each) => partitions.includes(each)),
       "it gives up what it owns",
-      answer,
+      { answer },
     );
     const isSame = version === told?.version && givesUp.join() === told.givesUp.join();
     const isRepeated =
       version === (told?.version ?? 0) + 1 && givesUp.join() === told?.givesUp.join();
     const isNewer = version > (told?.version ?? this.#formerVersion) && !isRepeated;
-    demand(isSame || isNewer, "each change, and nothing else, has a higher version", told, answer);
-    demand(givesUp.length === 0 || this.#even === null, "an even group stays as it is", answer);
+    demand(isSame || isNewer, "each change, and nothing else, has a higher version", {
+      told,
+      answer,
+    });
+    demand(givesUp.length === 0 || this.#even === null, "an even group stays as it is", { answer });
     this.#version = Math.max(this.#version, version);
     // Between two versions that are further apart, it may have been asked for nothing.
     const isStillAsked = told !== null && version <= told.version + 1;
     member.askedAt = givesUp.length === 0 ? null : ((isStillAsked ? member.askedAt : null) ?? now);
     if (givesUp.length === 0) member.unaskedAt = now;
     const isLate = now > (member.askedAt ?? now) + member.rebalanceTimeoutMs;
-    demand(!isLate, "a member that does not give up a partition in time is removed", id);
+    demand(!isLate, "a member that does not give up a partition in time is removed", { id });
     member.told = answer;
   }
 
@@ -257,11 +260,11 @@ export class AssignedWatch implements GroupWatch {
       const { id, heardAt, sessionTimeoutMs, rebalanceTimeoutMs, unaskedAt, partitions } = member;
       const isSilent = now >= heardAt + sessionTimeoutMs;
       if (view?.members.some((each) => each.id === id) === true) {
-        demand(!isSilent, "a member is removed when its session ends", id);
+        demand(!isSilent, "a member is removed when its session ends", { id });
         continue;
       }
       const mayBeLate = partitions.length > 0 && now >= unaskedAt + rebalanceTimeoutMs;
-      demand(isSilent || mayBeLate, "a member stays until one of its timeouts", id);
+      demand(isSilent || mayBeLate, "a member stays until one of its timeouts", { id });
       this.#remove(now, member, "unknown-member");
     }
   }
@@ -292,7 +295,7 @@ export class AssignedWatch implements GroupWatch {
       demand(
         isWanted && wanted.every((each) => given.includes(each)),
         "members get what they want",
-        listed,
+        { listed },
       );
       if (this.#even !== null)
         demandSame(`the share of ${id}`, listed.partitions, this.#even.get(member));

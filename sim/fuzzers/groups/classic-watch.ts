@@ -75,7 +75,7 @@ export class ClassicWatch implements GroupWatch {
     if (this.#state === "moving" && !this.#isBeginning) this.#checkJoining(scene, proposed);
     else if (proposed !== null) {
       const isRestart = this.#state === "stable" && proposed.number === logged.number;
-      demand(isRestart, "a generation begins only after the members have joined", proposed);
+      demand(isRestart, "a generation begins only after the members have joined", { proposed });
     }
     if (proposed !== null) this.#checkProposal(scene, proposed);
     demandSame("the members", idsOf(view?.members ?? []), idsOf(this.#members.values()));
@@ -288,7 +288,7 @@ export class ClassicWatch implements GroupWatch {
       demand(!mustBegin || mayWait, "a generation begins in time");
       return;
     }
-    demand(mustBegin, "a generation waits for the members", proposed);
+    demand(mustBegin, "a generation waits for the members", { proposed });
     this.#removeAbsent();
     this.#isBeginning = true;
     this.#beginning = proposed;
@@ -308,11 +308,9 @@ export class ClassicWatch implements GroupWatch {
       const { id, instance, sessionTimeoutMs, rebalanceTimeoutMs } = member;
       demandSame(id, listed, { instance, sessionTimeoutMs, rebalanceTimeoutMs });
       const since = logged.members.find((each) => each.id === id)?.since ?? number;
-      demand(
-        instance !== null || listed.since === since,
-        "a member keeps its first generation",
+      demand(instance !== null || listed.since === since, "a member keeps its first generation", {
         listed,
-      );
+      });
       return member;
     });
     if (!this.#isBeginning) {
@@ -326,7 +324,9 @@ export class ClassicWatch implements GroupWatch {
     if (all.length === 0) return;
     demand(all[0]?.join !== null, "the member that assigns is there");
     const isChosen = this.#isPreferred(protocol?.name);
-    demand(isChosen && protocol?.type === this.#type, "most members prefer the protocol", protocol);
+    demand(isChosen && protocol?.type === this.#type, "most members prefer the protocol", {
+      protocol,
+    });
   }
 
   /** A join waits for its generation, and a request for an assignment for the first member. */
@@ -348,21 +348,21 @@ export class ClassicWatch implements GroupWatch {
         equalBytes(answer.assignment, assignment);
       if (isMoving) demandRefusal(sync, REBALANCING);
       else
-        demand(
-          isRight,
-          `${id} gets what the first member has assigned, once it is in the log`,
+        demand(isRight, `${id} gets what the first member has assigned, once it is in the log`, {
           answer,
-        );
+        });
     }
     if (join === null) return;
     if (join.answer === null) {
-      demand(isMoving || pending !== null, "a join is answered when its generation has begun", id);
+      demand(isMoving || pending !== null, "a join is answered when its generation has begun", {
+        id,
+      });
       return;
     }
     member.join = null;
     const { number: generation, protocol, members } = logged;
     const isListed = members.some((each) => each.id === id);
-    demand(!isMoving && isListed, "a member learns only of a generation that has it", id);
+    demand(!isMoving && isListed, "a member learns only of a generation that has it", { id });
     const leader = (pending ?? logged).members[0]?.id;
     const listed = [...(id === leader ? this.#members.values() : [])].map((each) => {
       const offer = each.protocols.find(({ name }) => name === protocol?.name);

@@ -166,7 +166,7 @@ export class GroupsRun {
     const { answers = [], changes = [] } = this.#machine.takeOutput() ?? {};
     for (const { id, answer } of answers) {
       const asked = this.#open.get(id);
-      demand(asked !== undefined, "a request is answered once", answer);
+      demand(asked !== undefined, "a request is answered once", { answer });
       this.#open.delete(id);
       asked.answer = answer;
     }

@@ -34,12 +34,12 @@ export function demandEven(shares: readonly Share[], partitionsOf: PartitionsOf)
     demand(
       shares.every((to) => leadOf(rich, to) < 2),
       "each topic is divided evenly",
-      shares,
+      { shares },
     );
-    demand(rich.partitions.every(wants(rich)), "a member wants what it has", rich);
+    demand(rich.partitions.every(wants(rich)), "a member wants what it has", { rich });
     const reached = new Set([rich]);
     for (const from of reached) {
-      demand(rich.partitions.length < from.partitions.length + 2, "shares are even", shares);
+      demand(rich.partitions.length < from.partitions.length + 2, "shares are even", { shares });
       for (const to of shares) if (leadOf(from, to) > 0) reached.add(to);
     }
   }
@@ -87,5 +87,5 @@ export function checkAssignment(prng: Prng): void {
   if (!isUniform) return;
   const joined = assign(after, [...members, { id: "new", topics: names }]);
   const needless = moved(joined).filter((id) => joined.get(id)?.id !== "new");
-  demand(needless.length < names.length, "a join moves little between the others", needless);
+  demand(needless.length < names.length, "a join moves little between the others", { needless });
 }

@@ -4,7 +4,7 @@ import type { Prng } from "../../../src/core/base/prng.ts";
 import type { KafkaSocket } from "../../programs/kafka/kafka-socket.ts";
 import { type Environment, sleep } from "../../programs/program-host.ts";
 import { report } from "../../programs/schedule.ts";
-import { BrokenPromise } from "../expectations.ts";
+import { BrokenPromise, factsOfFailure } from "../expectations.ts";
 import type { Situation } from "./situations.ts";
 
 export const TIMEOUT_MS = 1000;
@@ -58,6 +58,10 @@ export class Clients {
   fail(error: unknown): void {
     if (!(error instanceof BrokenPromise)) this.#environment.loop.fail(error);
     else
-      report(this.#environment, "solo-run", "one node has served Kafka's clients", error.message);
+      report(
+        this.#environment,
+        "solo-run",
+        ...factsOfFailure("a node with Kafka's clients", error),
+      );
   }
 }

@@ -68,16 +68,18 @@ export class PartitionModel {
   }
 
   stored(batch: SentBatch, offset: number): void {
-    this.#demand(
-      (batch.offset ?? offset) === offset,
-      "a batch has one offset",
-      batch.offset,
+    this.#demand((batch.offset ?? offset) === offset, "a batch has one offset", {
+      before: batch.offset,
       offset,
-    );
+    });
     batch.offset = offset;
     for (const [nth, record] of batch.records.entries()) {
       const known = this.#records[offset + nth] ?? record;
-      this.#demand(known === record, "an offset keeps its record", offset + nth, known, record);
+      this.#demand(known === record, "an offset keeps its record", {
+        offset: offset + nth,
+        known,
+        record,
+      });
       this.#records[offset + nth] = record;
     }
     this.knownEnd = Math.max(this.knownEnd, offset + batch.records.length);
@@ -89,7 +91,11 @@ export class PartitionModel {
     const nth = batch?.records.findIndex((sent) => sent.id === id) ?? -1;
     const sent = batch?.records[nth];
     const isSent = batch !== undefined && sent?.key === key && sent.value === value;
-    this.#demand(isSent, "a record is read as it was sent", offset, { id, key, value }, sent);
+    this.#demand(isSent, "a record is read as it was sent", {
+      offset,
+      read: { id, key, value },
+      sent,
+    });
     this.stored(batch, offset - nth);
     this.#lastReadAtMs[offset] = askedAtMs;
   }
@@ -98,7 +104,7 @@ export class PartitionModel {
   missed(from: number, to: number, absence: Absence): void {
     if (from >= to) return;
     const isAllowed = this.tombstoneMs !== null || to <= this.askedStart;
-    this.#demand(isAllowed, "only a trim or compaction removes records", from, to);
+    this.#demand(isAllowed, "only a trim or compaction removes records", { from, to });
     for (let offset = from; offset < to; offset++) this.#absences[offset] ??= absence;
   }
 
@@ -109,16 +115,20 @@ export class PartitionModel {
 
   /** Checks the whole history, once each batch is acknowledged. Returns the records that are gone. */
   audit(endOffset: number): SentRecord[] {
-    this.#demand(
-      endOffset === this.sentCount,
-      "each record is stored once",
+    this.#demand(endOffset === this.sentCount, "each record is stored once", {
       endOffset,
-      this.sentCount,
-    );
-    this.#demand(endOffset === this.knownEnd, "offsets have no gaps", endOffset, this.knownEnd);
+      sentCount: this.sentCount,
+    });
+    this.#demand(endOffset === this.knownEnd, "offsets have no gaps", {
+      endOffset,
+      knownEnd: this.knownEnd,
+    });
     for (const { offset, previous } of this.#batches) {
       const isOrdered = offset !== null && (previous?.offset ?? -1) < offset;
-      this.#demand(isOrdered, "a producer's batches keep their order", previous?.offset, offset);
+      this.#demand(isOrdered, "a producer's batches keep their order", {
+        previous: previous?.offset,
+        offset,
+      });
     }
     if (this.tombstoneMs === null) return [];
     const byKey = new Map<string, number[]>();
@@ -134,30 +144,26 @@ export class PartitionModel {
       if (record === undefined || absence === undefined) return [];
       const isReplaced = (offsets[nth + 1] ?? Infinity) < absence.endOffset;
       if (isReplaced) return record.value === null ? [] : [record];
-      this.#demand(
-        record.value === null,
-        "the latest value of a key stays",
+      this.#demand(record.value === null, "the latest value of a key stays", {
         offset,
         record,
         absence,
-      );
+      });
       // This also finds a deleted key that comes back, because that read is later still.
       const readAtMs = offsets.slice(0, nth).map((older) => this.#lastReadAtMs[older] ?? 0);
       const sinceMs = Math.max(this.#batches[record.id]?.sentAtMs ?? 0, ...readAtMs);
       const promise = "a tombstone stays for its time after the last read of the deleted value";
-      this.#demand(
-        absence.atMs - sinceMs >= tombstoneMs,
-        promise,
+      this.#demand(absence.atMs - sinceMs >= tombstoneMs, promise, {
         offset,
         record,
         sinceMs,
         absence,
-      );
+      });
       return [record];
     });
   }
 
-  #demand(isKept: boolean, promise: string, ...facts: unknown[]): asserts isKept {
-    if (!isKept) demand(false, `${promise}, in ${this.topic}/${this.index}`, ...facts);
+  #demand(isKept: boolean, promise: string, facts: object): asserts isKept {
+    if (!isKept) demand(false, `${promise}, in ${this.topic}/${this.index}`, facts);
   }
 }

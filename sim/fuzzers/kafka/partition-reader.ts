@@ -55,7 +55,7 @@ export class PartitionReader {
     const response = await socket.send(DeleteRecords, request, TIMEOUT_MS, ANY_VERSION);
     socket.close();
     const errorCode = response?.topics[0]?.partitions[0]?.errorCode;
-    demand(errorCode !== ERROR.offsetOutOfRange, "acknowledged records can be trimmed", offset);
+    demand(errorCode !== ERROR.offsetOutOfRange, "acknowledged records can be trimmed", { offset });
     if (errorCode !== ERROR.none) return;
     model.knownStart = Math.max(model.knownStart, offset);
     if (offset > 0) this.#clients.reached.add("a partition is trimmed");
@@ -102,7 +102,10 @@ export class PartitionReader {
       for (const record of batch.records) {
         // Only the first batch may begin before the position.
         if (nth === 0 && record.offset < fetchOffset) continue;
-        demand(record.offset >= next, "the offsets of a response ascend", record.offset, next);
+        demand(record.offset >= next, "the offsets of a response ascend", {
+          offset: record.offset,
+          next,
+        });
         model.missed(next, record.offset, absence);
         model.read(record.offset, decodeRecord(record), askedAtMs);
         if (record.isNull) this.#clients.reached.add("a tombstone is read");

@@ -142,8 +142,8 @@ export class LogFaults {
     const { disk, log } = this.#host;
     if (disk.errors.met > this.#failuresBefore) this.stopErrors();
     for (const { refused, poisoned, opened, trimmed, refilled } of outputs) {
-      if (refused !== null) demand(this.#mayRefuse(refused), "a refusal has a cause", refused);
-      if (poisoned !== null) demand(this.explains(poisoned), "a failure has a cause", poisoned);
+      if (refused !== null) demand(this.#mayRefuse(refused), "a refusal has a cause", { refused });
+      if (poisoned !== null) demand(this.explains(poisoned), "a failure has a cause", { poisoned });
       if (opened !== null) this.#checkOpening(opened);
       if (refilled !== null) this.#gapEnd = null;
       if (trimmed !== null) this.#checkBase(trimmed.base);
@@ -175,13 +175,15 @@ export class LogFaults {
     this.#isCutAtGap ||= isCut && this.#wasGapUncovered && end.index < (this.#gapEnd ?? 0);
     this.#wasGapUncovered = false;
     this.#gapEnd = missing === null ? null : base.index;
-    demand(!isCut || this.mayHaveLostEnd, "only a log with a damaged end is cut", lost);
-    demand(lost === null || hardState.loss !== undefined, "the hard state records a loss", lost);
+    demand(!isCut || this.mayHaveLostEnd, "only a log with a damaged end is cut", { lost });
+    demand(lost === null || hardState.loss !== undefined, "the hard state records a loss", {
+      lost,
+    });
     const mayLack = stores.size > 0 || checkpoints.size > 0 || isCut || this.#wasOpenedWithoutStart;
-    demand(missing === null || mayLack, "only a damaged log lacks its start", missing);
+    demand(missing === null || mayLack, "only a damaged log lacks its start", { missing });
     this.#wasOpenedWithoutStart = missing !== null;
     const areCorrupt = skipped.every(({ file }) => checkpoints.has(file));
-    demand(areCorrupt, "only corrupt checkpoints are skipped", skipped);
+    demand(areCorrupt, "only corrupt checkpoints are skipped", { skipped });
   }
 
   /** An entry may leave the list of corrupt ones only by leaving the log, or by a durable repair. */
@@ -194,7 +196,7 @@ export class LogFaults {
       const body = position + FRAME_HEADER_BYTES;
       const isDurable = disk.survivesPowerLoss(segment.store, body, body + head.bodyLength);
       const isRight = isBodyWhole(disk.contentOf(segment.store).read, position, head);
-      demand(isDurable && isRight, "a restored entry is intact and durable", head.index);
+      demand(isDurable && isRight, "a restored entry is intact and durable", { index: head.index });
     }
   }
 
@@ -203,7 +205,7 @@ export class LogFaults {
     const file = checkpointFile(index);
     if (!this.damage.unverified.has(file)) return;
     const { read, written } = this.#host.disk.contentOf(file);
-    demand(equalBytes(read, written), "a trim verifies the checkpoint at the new start", index);
+    demand(equalBytes(read, written), "a trim verifies the checkpoint at the new start", { index });
   }
 
   /** Checks the list of corrupt entries, by which peers repair the log. */
@@ -211,11 +213,11 @@ export class LogFaults {
     const { disk, log } = this.#host;
     const indexes = log.corruptEntries.map(({ head }) => head.index);
     const areCorrupt = disk.hasMisread || indexes.every((index) => this.damage.bodies.has(index));
-    demand(areCorrupt, "only corrupt entries are listed", indexes);
+    demand(areCorrupt, "only corrupt entries are listed", { indexes });
     const isSorted = indexes.every((index, nth) => index > (indexes[nth - 1] ?? 0));
     const segments = log.memory()?.segments;
     const areInLog = log.corruptEntries.every(({ segment }) => segments?.includes(segment) ?? true);
-    demand(areInLog, "corrupt entries are in segments of the log", indexes);
-    demand(isSorted, "corrupt entries are listed in order", indexes);
+    demand(areInLog, "corrupt entries are in segments of the log", { indexes });
+    demand(isSorted, "corrupt entries are listed in order", { indexes });
   }
 }

@@ -55,7 +55,7 @@ export class LogPeer {
   helpFully(): void {
     const host = this.#host;
     for (let left = SUPPLIES_MAX; host.log.wanted !== null; left--) {
-      demand(left > 0, "a refill ends", host.log.wanted);
+      demand(left > 0, "a refill ends", { wanted: host.log.wanted });
       this.#supply(host.log.wanted, 100);
       host.drain();
     }
@@ -111,7 +111,7 @@ export class LogPeer {
     if (runs === undefined) return;
     for (const { index, term } of this.#model.entries.slice(log.start.index)) {
       const known = runs.findLast(({ firstIndex }) => firstIndex <= index)?.term;
-      demand(known === term, "a refilled log knows its terms", index, known);
+      demand(known === term, "a refilled log knows its terms", { index, known });
     }
   }
 
@@ -124,12 +124,14 @@ export class LogPeer {
     if (log.start.index !== askedAt) return;
     if (answer.kind === "failed") {
       const hasBase = log.memory()?.checkpoints.includes(askedAt) === true;
-      demand(!hasBase || faults.explains(answer.fault), "an intact base is read", answer.fault);
+      demand(!hasBase || faults.explains(answer.fault), "an intact base is read", {
+        fault: answer.fault,
+      });
     } else if (answer.kind === "base") {
       const { at, stateBytes, stateCrc } = answer.base;
       demandSame("the base", at, log.start);
       const state = disk.contentOf(checkpointFile(at.index)).written.subarray(-stateBytes);
-      demand(crc32c(state) === stateCrc, "the base has the checksum of its state", at);
+      demand(crc32c(state) === stateCrc, "the base has the checksum of its state", { at });
     }
   }
 
@@ -140,7 +142,7 @@ export class LogPeer {
     for (let left = 200; host.log.scrubPasses < passes; left--) {
       const segments = host.log.memory()?.segments ?? [];
       if (!segments.some(({ isReleased }) => isReleased)) return;
-      demand(left > 0, "a scrub comes to an end", host.log.status().scrub);
+      demand(left > 0, "a scrub comes to an end", { scrub: host.log.status().scrub });
       host.step({ kind: "scrub", bytesMax: 1e6 });
       host.drain();
     }
@@ -156,7 +158,7 @@ export class LogPeer {
     const left = damage.update().filter((index) => index > log.start.index);
     for (const { isReleased, baseIndex, lastIndex } of log.memory()?.segments ?? []) {
       const own = left.filter((index) => index >= baseIndex && index <= lastIndex);
-      demand(!isReleased || own.length === 0, "a scrub finds all damage", own);
+      demand(!isReleased || own.length === 0, "a scrub finds all damage", { own });
     }
     return left.length > 0;
   }
@@ -166,7 +168,7 @@ export class LogPeer {
     const host = this.#host;
     const { start } = host.log;
     for (const { baseIndex, corruptCount } of host.log.memory()?.segments ?? []) {
-      demand(corruptCount === 0, "a repaired segment counts no corrupt entries", baseIndex);
+      demand(corruptCount === 0, "a repaired segment counts no corrupt entries", { baseIndex });
       const index = Math.max(baseIndex, start.index + 1) as LogIndex;
       host.step(reads.all({ kind: "index", index }));
     }

@@ -101,28 +101,28 @@ export class LogReads {
   /** `isExplained`: the read has failed because of a fault that the run has caused. */
   answered(read: LogRead, isExplained: boolean): void {
     const open = this.#open.get(read.readId);
-    demand(open !== undefined, "a read is answered once", read.readId);
+    demand(open !== undefined, "a read is answered once", { readId: read.readId });
     this.#open.delete(read.readId);
     const { request, versions } = open;
     if (read.kind === "failed") {
       if (isExplained) return;
       const isGone = versions.some(({ start }) => isBefore(request.from, start));
       const isRight = isGone && read.fault.code === "offset-out-of-range";
-      demand(isRight, "only a read of trimmed entries fails", request, read.fault);
+      demand(isRight, "only a read of trimmed entries fails", { request, fault: read.fault });
       return;
     }
     const { entries } = read;
     const indexes = entries.map(({ index }) => index);
     const fits = entries.length <= 1 || bytesOf(entries) <= request.bytesMax;
-    demand(fits, "a read keeps its limit of bytes", request, indexes);
+    demand(fits, "a read keeps its limit of bytes", { request, indexes });
     const isIntact = entries.every((entry) => this.#isInLog(entry));
-    demand(isIntact, "a read returns entries that are in the log", request, indexes);
+    demand(isIntact, "a read returns entries that are in the log", { request, indexes });
     // A read by time may find trimmed entries that are still in memory. The node drops them.
     const starts = request.from.kind === "timestamp" ? [{}, { start: LOG_START }] : [{}];
     const isRight = versions.some((version) =>
       starts.some((start) => this.#isAnswer(entries, request, { ...version, ...start })),
     );
-    demand(isRight, "a read returns the first entries that it asks for", request, indexes);
+    demand(isRight, "a read returns the first entries that it asks for", { request, indexes });
   }
 
   #isInLog(entry: Entry): boolean {

@@ -252,7 +252,7 @@ export class LogRun {
     const digest = first <= last ? log.digestOf(first, last) : null;
     if (digest === null) return;
     const due = this.#model.entries.slice(first - 1, last).reduce(digestAfter, NO_DIGEST);
-    demand(digest === due, "a digest is that of the entries", first, last);
+    demand(digest === due, "a digest is that of the entries", { first, last });
   }
 
   #changeRoom(): void {
@@ -345,9 +345,9 @@ export class LogRun {
     this.#demandAnswers();
     demand(this.#writes.isEmpty, "every write becomes durable");
     const work = host.log.memory()?.work ?? {};
-    demand(!Object.values(work).includes(true), "no work is left on an idle disk", work);
+    demand(!Object.values(work).includes(true), "no work is left on an idle disk", { work });
     const { cachedBytes, writtenIndex } = host.log.status();
-    demand(cachedBytes <= host.options.cacheBytesMax, "the cache keeps its limit", cachedBytes);
+    demand(cachedBytes <= host.options.cacheBytesMax, "the cache keeps its limit", { cachedBytes });
     demandSame("the last written entry", writtenIndex, this.#model.entries.length);
     if (!host.wasFull && this.#faults?.hasMetErrors !== true) this.#demandMaintained();
   }
@@ -357,7 +357,7 @@ export class LogRun {
     const host = this.#host;
     faults.stopErrors();
     for (let round = 0; ; round++) {
-      demand(round < REPAIR_ROUNDS_MAX, "a log is repaired", host.log.status());
+      demand(round < REPAIR_ROUNDS_MAX, "a log is repaired", { status: host.log.status() });
       host.settle();
       if (!this.#hasFailed && faults.damage.isInStores) this.#peer.scrubAll();
       if (this.#hasFailed) this.#restart("close", "unharmed");
@@ -385,7 +385,7 @@ export class LogRun {
   #demandMaintained(): void {
     const { log, disk } = this.#host;
     for (const segment of this.#faults === null ? (log.memory()?.segments ?? []) : []) {
-      demand(disk.has(segment.store), "a segment has its store", segment.store);
+      demand(disk.has(segment.store), "a segment has its store", { store: segment.store });
       demandSame("whether a segment has its seal", segment.isSealed, disk.has(segment.seal));
       demandSame("whether it has its index", segment.hasIndexFile, disk.has(segment.indexName));
       demand(!segment.hasTopicFile || disk.has(segment.topicName), "it has its topic file");
@@ -399,7 +399,7 @@ export class LogRun {
     const base = checkpoints.find((index) => later.length > 0 && index >= (end ?? 0));
     if (base === undefined || base >= (this.#pinnedFrom ?? base + 1)) return;
     const isNeeded = !mayDrop(lesser(trim, checkpoint), pointAt(this.#model.entries, base));
-    demand(isNeeded, "a trimmed segment is removed", end, base);
+    demand(isNeeded, "a trimmed segment is removed", { end, base });
   }
 
   #demandAnswers(): void {
@@ -418,7 +418,7 @@ export class LogRun {
       host.step({ kind: "close" });
       host.drain();
       const isClosed = this.#hasFailed || host.log.status().state === "closed";
-      demand(isClosed, "a log closes", host.log.status().state);
+      demand(isClosed, "a log closes", { state: host.log.status().state });
       const isDone = this.#hasFailed || host.wasFull || this.#writes.isEmpty;
       demand(isDone, "a log completes its writes before it closes");
       this.#demandAnswers();
@@ -506,9 +506,9 @@ export class LogRun {
     if (this.#lacksStart) return;
     const { offset, keptFrom } = trimOf(entries, decided);
     const isTrimmed = start.endOffset <= offset && start.index < keptFrom;
-    demand(isTrimmed, "only trimmed records leave the log", start, offset, keptFrom);
+    demand(isTrimmed, "only trimmed records leave the log", { start, offset, keptFrom });
     const pinned = this.#writes.isInstalling ? null : this.#pinnedFrom;
-    demand(pinned === null || start.index < pinned, "pinned entries stay", start, pinned);
+    demand(pinned === null || start.index < pinned, "pinned entries stay", { start, pinned });
   }
 
   #stepped(outputs: readonly LogOutput[]): void {
@@ -516,7 +516,7 @@ export class LogRun {
     faults?.stepped(outputs);
     for (const { refused, poisoned, opened } of outputs) {
       const failure = refused ?? poisoned;
-      demand(failure === null || faults !== null, "a log on a sound disk works", failure);
+      demand(failure === null || faults !== null, "a log on a sound disk works", { failure });
       this.#hasFailed ||= failure !== null;
       if (opened !== null) this.#opened(opened);
     }

@@ -71,7 +71,7 @@ export class LogSearches {
     demand(search !== null, "a measurement is answered once");
     this.#measuring = null;
     if (search.term !== this.#model.term || mayFail) return;
-    demand(result.kind === "sizes", "a measurement fails only because of a fault", result);
+    demand(result.kind === "sizes", "a measurement fails only because of a fault", { result });
     const { entries, decided } = this.#model;
     for (const id of PARTITIONS) {
       const own = entries.filter(({ partition }) => partition?.id === id);
@@ -81,7 +81,11 @@ export class LogSearches {
       );
       const size = result.sizes.get(id) ?? 0;
       const isRight = size >= bytesOf(kept) && size <= bytesOf(own);
-      demand(isRight, "a partition's size has each kept entry once", id, size, bytesOf(kept));
+      demand(isRight, "a partition's size has each kept entry once", {
+        id,
+        size,
+        keptBytes: bytesOf(kept),
+      });
     }
   }
 
@@ -101,7 +105,7 @@ export class LogSearches {
         this.#model.decided.starts.get(partition) ?? 0,
       );
       const due = dueStart(this.#model.entries, search, limits, wasFull);
-      demand(start >= due, "a search finds all segments beyond a limit", limits, start, due);
+      demand(start >= due, "a search finds all segments beyond a limit", { limits, start, due });
     }
   }
 }
@@ -116,15 +120,17 @@ function demandHarmless(
   const kept = own.filter(({ partition }) => (partition?.offset ?? 0) >= trim.startOffset);
   const last = own[own.length - kept.length - 1]?.index ?? 0;
   const isAtEnd = endOf(entries, limits.partition, last) === trim.startOffset;
-  demand(isAtEnd && trim.startOffset > limits.startOffset, "a trim removes whole entries", trim);
+  demand(isAtEnd && trim.startOffset > limits.startOffset, "a trim removes whole entries", {
+    trim,
+  });
   const next = kept[0]?.index ?? entries.length + 1;
-  demand(trim.keptFrom <= next, "no record that a trim keeps is before keptFrom", trim, next);
+  demand(trim.keptFrom <= next, "no record that a trim keeps is before keptFrom", { trim, next });
   const { bytesMax, ageMsMax } = limits;
   const isTooMuch = bytesMax !== null && bytesOf(kept) >= bytesMax;
   // Log time may have been set back. An entry is at least as old as those after it.
   const isTooOld =
     ageMsMax !== null && entries.slice(last - 1).some((each) => now - each.timestamp > ageMsMax);
-  demand(isTooMuch || isTooOld, "a trim removes only records beyond a limit", limits, trim);
+  demand(isTooMuch || isTooOld, "a trim removes only records beyond a limit", { limits, trim });
 }
 
 /** The records before this offset are too old, or in segments that exceed the size limit. */

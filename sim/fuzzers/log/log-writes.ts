@@ -57,7 +57,7 @@ export class LogWrites {
 
   persisted(writeId: WriteId): void {
     const done = this.#waiting.find(({ write }) => write.writeId === writeId);
-    demand(done !== undefined, "only a write that waits becomes durable", writeId);
+    demand(done !== undefined, "only a write that waits becomes durable", { writeId });
     this.hardStateSaved(writeId);
     this.#persisted = done.entries;
     this.#waiting = this.#waiting.filter(({ write }) => write.writeId > writeId);
@@ -68,13 +68,16 @@ export class LogWrites {
     const { keptIndex } = this;
     const least = Math.min(this.#persisted.length, keptIndex);
     const most = Math.min((this.#waiting.at(-1)?.entries ?? this.#persisted).length, keptIndex);
-    demand(durableIndex >= least, "acknowledged entries count as durable", durableIndex, least);
-    demand(durableIndex <= most, "no entry is durable before its truncation", durableIndex, most);
+    demand(durableIndex >= least, "acknowledged entries count as durable", { durableIndex, least });
+    demand(durableIndex <= most, "no entry is durable before its truncation", {
+      durableIndex,
+      most,
+    });
     this.#promised = durableIndex;
     let waitingBytes = 0;
     for (const { write } of this.#waiting) waitingBytes += bytesOf(write.entries);
     const isInRange = backlogBytes >= 0 && backlogBytes <= waitingBytes;
-    demand(isInRange, "only entries that wait count as backlog", backlogBytes, waitingBytes);
+    demand(isInRange, "only entries that wait count as backlog", { backlogBytes, waitingBytes });
   }
 
   /** The entries of a log that was opened again: the first ones of the log after some write. */
@@ -84,10 +87,10 @@ export class LogWrites {
     const found = lists.find(
       (list) => list.length >= end.index && pointAt(list, end.index).term === end.term,
     );
-    demand(found !== undefined, "a log ends with an entry that is not truncated", end);
+    demand(found !== undefined, "a log ends with an entry that is not truncated", { end });
     const isKept = end.index >= this.#promised || hardState.loss !== undefined;
-    demand(isKept, "durable entries survive", end, this.#promised);
-    demand(hardState.term >= this.#durableTerm, "a durable term survives", hardState);
+    demand(isKept, "durable entries survive", { end, promised: this.#promised });
+    demand(hardState.term >= this.#durableTerm, "a durable term survives", { hardState });
     const entries = found.slice(0, end.index);
     const at = checkpoint?.at.index ?? base.index;
     const runs = entries

@@ -208,14 +208,16 @@ export class BackupsRun {
 
   #answered(answer: Answer, mustEnd: boolean): void {
     const copy = this.#copy;
-    demand(copy?.asked === answer.requestId, "a request is answered once", answer.requestId);
+    demand(copy?.asked === answer.requestId, "a request is answered once", {
+      requestId: answer.requestId,
+    });
     [copy.asked, copy.activeAt] = [null, this.#log.now];
     if (answer.kind === "backup-begun") {
       demandSame("the end of a backup", answer.backup.cut.index, copy.cut);
       demand(answer.backup.base === copy.base, "a backup begins with the base of the log");
     } else if (answer.kind === "backup-part") this.#take(copy, answer.part);
     else {
-      demand(mustEnd || copy.isGarbled, "a backup fails for a reason", answer);
+      demand(mustEnd || copy.isGarbled, "a backup fails for a reason", { answer });
       this.#copy = null;
     }
   }

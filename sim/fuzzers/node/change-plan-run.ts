@@ -110,19 +110,19 @@ export class ChangePlanRun {
     const before = this.#membership;
     for (let count = 0; ; count++) {
       const step = this.#plan(change, count > 0);
-      const facts = [change, this.#membership, step];
+      const facts = { change, membership: this.#membership, step };
       if (step.kind === "done") break;
       if (step.kind !== "propose") {
         const hasReason = step.kind === "waits" ? this.#mayWait(change) : this.#mayRefuse(change);
-        demand(hasReason, "a possible change goes on", ...facts);
+        demand(hasReason, "a possible change goes on", facts);
         return;
       }
-      demand(count < STEPS_MAX, "a change ends", ...facts);
+      demand(count < STEPS_MAX, "a change ends", facts);
       const names = [...step.target.voters, ...step.target.learners].map(({ id }) => nameOf(id));
       if (new Set(names).size < names.length) {
         // The successor is still listed with its lost disk. Raft refuses such a step.
         const isTaken = change.kind === "replace" && change.withName !== change.name;
-        demand(isTaken && this.#isWiped(change.withName), "a name appears once", ...facts);
+        demand(isTaken && this.#isWiped(change.withName), "a name appears once", facts);
         return;
       }
       const { voters, learners, leftToOperator = this.#membership.leftToOperator } = step.target;
@@ -130,8 +130,15 @@ export class ChangePlanRun {
       if (this.#prng.chance(1, GIVEN_UP_EVERY)) return;
     }
     const after = this.#membership;
-    demand(this.#hasItsEffect(change, before), "a change does what it says", change, before, after);
-    demand(this.#plan(change, false).kind !== "propose", "a change can be repeated", change, after);
+    demand(this.#hasItsEffect(change, before), "a change does what it says", {
+      change,
+      before,
+      after,
+    });
+    demand(this.#plan(change, false).kind !== "propose", "a change can be repeated", {
+      change,
+      after,
+    });
   }
 
   #plan(change: Change, isBegun: boolean): ChangeStep {
@@ -155,7 +162,7 @@ export class ChangePlanRun {
   #commitStep(change: Change, next: Membership): void {
     const last = this.#membership;
     const demandOfStep = (isKept: boolean, what: string) =>
-      demand(isKept, what, change, last, next);
+      demand(isKept, what, { change, last, next });
     demandSame("what is wrong with a planned membership", brokenMembership(next), null);
     const up = next.voters.filter((id) => this.#isUp(id));
     const isWeakened = last.voters.some((id) => this.#isUp(id) && !next.voters.includes(id));

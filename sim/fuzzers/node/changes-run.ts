@@ -250,7 +250,9 @@ export class ChangesRun {
       const beginsAt = Math.max(idleSince, this.#progressAt) + (due?.pause ?? 0);
       // An attempt for a node that is down may come first, and a pause after it.
       const deadline = Math.min(beginsAt + 2 * ANSWER_TIMEOUT + LATENESS, idleSince + SETTLING_MAX);
-      demand(this.#now <= deadline, "a leader completes automatic changes by itself", due?.what);
+      demand(this.#now <= deadline, "a leader completes automatic changes by itself", {
+        dueWhat: due?.what,
+      });
       due = this.#dueAutomaticChange();
     }
   }
@@ -331,7 +333,7 @@ export class ChangesRun {
     const mayBeAutomatic =
       founding !== before.founding || (this.#replacesWiped && (isReplacement || isPromotion));
     const [first] = this.#open;
-    demand(mayBeAutomatic || first !== undefined, "a step is requested or automatic", target);
+    demand(mayBeAutomatic || first !== undefined, "a step is requested or automatic", { target });
     if (first !== undefined && first.isAppended !== true)
       first.isAppended = mayBeAutomatic ? "maybe" : true;
     this.#membership = membershipOf(voters, learners, founding, leftToOperator);
@@ -354,7 +356,7 @@ export class ChangesRun {
     for (const answer of this.#output.take()?.answers ?? []) {
       const at = this.#open.findIndex(({ requestId }) => requestId === answer.requestId);
       const [request] = at < 0 ? [] : this.#open.splice(at, 1);
-      demand(request !== undefined, "a request has one answer", answer);
+      demand(request !== undefined, "a request has one answer", { answer });
       if (at === 0) this.#progressAt = this.#now;
       this.#checkAnswer(answer, request, at);
     }
@@ -371,17 +373,15 @@ export class ChangesRun {
     if (fault.code === "outcome-unknown")
       demand(isAppended !== false, "the outcome of a change is known if no step was appended");
     else if (fault.code !== "change-refused")
-      demand(
-        isAppended !== true,
-        "a change with a step in the log is not reported as undone",
+      demand(isAppended !== true, "a change with a step in the log is not reported as undone", {
         fault,
-      );
+      });
     if (fault.code === "overloaded")
       demand(ahead >= WAITING_MAX, "a change is refused as overload only by a full queue");
     if (fault.code === "not-leader") demand(!this.#isLeader, "a leader takes changes");
     if (fault.code !== "change-refused" || !fault.what.startsWith(GIVEN_UP)) return;
     const dueAt = committedAt === null ? askedAt + ANSWER_TIMEOUT : committedAt + PROGRESS_TIMEOUT;
-    demand(this.#now >= dueAt, "a change is not given up too soon", fault);
+    demand(this.#now >= dueAt, "a change is not given up too soon", { fault });
   }
 }
 

@@ -141,9 +141,9 @@ export class ClocksRun {
     wait(2, HOUR);
     wait(2, 6 * MINUTE);
     const aheadMs = this.#state.end.timestamp - this.#time;
-    demand(aheadMs <= DAY, "log time is set back", aheadMs);
+    demand(aheadMs <= DAY, "log time is set back", { aheadMs });
     wait(12, DAY);
-    demand(this.#records.length === 0, "an idle log becomes empty", this.#records[0]);
+    demand(this.#records.length === 0, "an idle log becomes empty", { oldest: this.#records[0] });
   }
 
   #become(role: string): void {
@@ -252,7 +252,7 @@ export class ClocksRun {
   #append(): void {
     if (this.#clocks.mustWait(false)) {
       const isDue = this.#hasHeardAll || (this.#hasMajority && !this.#isNewLeader);
-      demand(!isDue, "an append waits only for missing clocks", this.#knownErrors);
+      demand(!isDue, "an append waits only for missing clocks", { knownErrors: this.#knownErrors });
       return;
     }
     demand(this.#hasMajority, "a leader stamps only when it knows most clocks");
@@ -266,21 +266,21 @@ export class ClocksRun {
   #checkStamp(errorMs: number): void {
     const { end, membership } = this.#state;
     const known = this.#knownErrors.filter((error) => error !== UNSET);
-    const facts = [errorMs, known, membership.voters.length];
+    const facts = { errorMs, known, voters: membership.voters.length };
     // The error of a log time that goes on from the newest record.
     const goingOn = end.timestamp + this.#now - this.#logTimeSince - this.#time;
     const isAhead = errorMs > Math.max(0, goingOn) + MINUTE;
     if ((this.#hasHeardAll || this.#isNewLeader) && this.#now < this.#rightUntil) {
-      demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", ...facts);
+      demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", facts);
     }
     if (known.length === 0) return;
-    demand(errorMs > UNSET / 2, "a clock that was never set does not count", ...facts);
+    demand(errorMs > UNSET / 2, "a clock that was never set does not count", facts);
     const countOf = (error: number) => known.filter((other) => other === error).length;
-    demand(!isAhead || this.#unsound.length === 0, "a minority never puts time ahead", ...facts);
+    demand(!isAhead || this.#unsound.length === 0, "a minority never puts time ahead", facts);
     const isDivided = known.every((error) => {
       return countOf(error) < known.length && 2 * countOf(error) <= membership.voters.length;
     });
-    demand(!isDivided || errorMs >= goingOn, "log time goes on while clocks differ", ...facts);
+    demand(!isDivided || errorMs >= goingOn, "log time goes on while clocks differ", facts);
   }
 
   #extend(draft: Draft): void {
@@ -306,7 +306,7 @@ export class ClocksRun {
     demand(this.#hasMajority, "a leader acts only when it knows most clocks");
     if (draft.control?.kind !== "trim") {
       const aheadMs = state.end.timestamp - this.#time;
-      demand(aheadMs > DAY, "only a log time that is far ahead is set back", aheadMs);
+      demand(aheadMs > DAY, "only a log time that is far ahead is set back", { aheadMs });
       demand(this.#now - this.#leadsSince >= 5 * MINUTE, "it waits before it sets log time back");
       // Records of the future count as written at this time, which may be that of a slow clock.
       for (const each of this.#segments) each.writtenAt = Math.min(each.writtenAt, draft.timestamp);
@@ -321,8 +321,13 @@ export class ClocksRun {
     for (const { last, writtenAt } of this.#records) {
       if (last.endOffset > startOffset) break;
       const ageMs = this.#time - writtenAt;
-      const facts = [ageMs, this.#limitMs, this.#unsound, last.timestamp - writtenAt];
-      demand(ageMs >= this.#limitMs, "no record is removed early", ...facts);
+      const facts = {
+        ageMs,
+        limitMs: this.#limitMs,
+        unsound: this.#unsound,
+        aheadMs: last.timestamp - writtenAt,
+      };
+      demand(ageMs >= this.#limitMs, "no record is removed early", facts);
     }
     return () => {
       state.startOffset = startOffset;

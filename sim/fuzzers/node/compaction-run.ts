@@ -361,11 +361,9 @@ export class CompactionRun {
             after.some(({ key, offset }) => key === record.key && offset < record.offset);
           const mayGo =
             record.isDeletion && !isLast && old.includes(record) && this.#isDue(id, record);
-          demand(
-            mayGo,
-            "a removed record is replaced, or a deletion that nobody needs",
-            record.offset,
-          );
+          demand(mayGo, "a removed record is replaced, or a deletion that nobody needs", {
+            offset: record.offset,
+          });
         }
       }
     }
@@ -423,7 +421,7 @@ export class CompactionRun {
       demand(
         gone.every((each) => isReplaced(each, kept)),
         "a trim removes only replaced records",
-        trim,
+        { trim },
       );
     }
   }

@@ -208,7 +208,10 @@ export class DigestsRun {
       }
       if (lost === null) continue;
       const isOutvoted = this.#verdictOn(member, lost.lastIndex, this.#members) === "wrong";
-      demand(isOutvoted, "a node stops only if a majority holds other entries", member.self, lost);
+      demand(isOutvoted, "a node stops only if a majority holds other entries", {
+        member: member.self,
+        lost,
+      });
       member.isStopped = true;
     }
   }
@@ -256,13 +259,16 @@ export class DigestsRun {
     demand(!member.digests.isWaiting, "all digests are compared");
     for (const last of member.warned) {
       const isWrong = last > member.startsAfter && verdictOn(last) === "wrong";
-      demand(!isWrong, "a node stops if a majority holds other entries", member.self, last);
+      demand(!isWrong, "a node stops if a majority holds other entries", {
+        member: member.self,
+        last,
+      });
     }
     const last = member.disputes.pending?.lastIndex;
     if (last === undefined) return;
-    demand(last > member.startsAfter, "a trim ends a dispute", member.self, last);
-    demand(verdictOn(last) === null, "a majority ends a dispute", member.self, last);
+    demand(last > member.startsAfter, "a trim ends a dispute", { member: member.self, last });
+    demand(verdictOn(last) === null, "a majority ends a dispute", { member: member.self, last });
     const isReal = this.#members.some(({ flaws }) => flaws.get(last) !== member.flaws.get(last));
-    demand(isReal, "equal entries are not disputed", member.self, last);
+    demand(isReal, "equal entries are not disputed", { member: member.self, last });
   }
 }

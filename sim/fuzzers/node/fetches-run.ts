@@ -257,33 +257,36 @@ export class FetchesRun {
     for (const { parts, isCancelled } of this.#open.values()) {
       for (const { part, began } of parts) {
         const bounds = this.#boundsOf(part);
-        demand(part.wait && !isCancelled, "a fetch waits only if its client wants that", part);
+        demand(part.wait && !isCancelled, "a fetch waits only if its client wants that", { part });
         demand(bounds !== null && bounds.id === began?.id, "no fetch waits for a deleted topic");
-        demand(this.#firstFor(part, bounds) === undefined, "no fetch waits in vain", part, bounds);
+        demand(this.#firstFor(part, bounds) === undefined, "no fetch waits in vain", {
+          part,
+          bounds,
+        });
       }
     }
   }
 
   #answered(answer: LongAnswer): void {
     const open = this.#open.get(answer.requestId);
-    demand(open !== undefined, "a fetch is answered once", answer.requestId);
+    demand(open !== undefined, "a fetch is answered once", { requestId: answer.requestId });
     this.#open.delete(answer.requestId);
     if (answer.kind !== "fetched-partitions") {
       const code = answer.kind === "fault" ? answer.fault.code : null;
       const isFull = code === "overloaded" && open.openCount >= FETCHES_MAX;
       const isRight = isFull || this.#hasEnded || (code === "cancelled" && open.isCancelled);
-      demand(isRight, "a refusal has a true reason", answer);
+      demand(isRight, "a refusal has a true reason", { answer });
       return;
     }
     const read = answer.parts.flatMap(({ result }) =>
       "code" in result || result.entries.length === 0 ? [] : [result.entries],
     );
     const bytes = read.flat().reduce((sum, { frame }) => sum + frame.length, 0);
-    demand(read.length <= 1 || bytes <= open.bytesMax, "an answer keeps its limit", bytes);
+    demand(read.length <= 1 || bytes <= open.bytesMax, "an answer keeps its limit", { bytes });
     const left: (Asked | null)[] = [...open.parts];
     for (const { nth, result } of answer.parts) {
       const asked = left[nth] ?? null;
-      demand(asked !== null, "a part is answered once", nth);
+      demand(asked !== null, "a part is answered once", { nth });
       left[nth] = null;
       if ("code" in result || result.entries.length > 0) this.#check(asked, result);
       else demand(read.length > 0 && !open.isKept, "a part is empty only for lack of room");
@@ -294,7 +297,11 @@ export class FetchesRun {
   #check(asked: Asked, result: FetchedPart<Entry>["result"]): void {
     const { part: fetch, began } = asked;
     if ("code" in result) {
-      demand(this.#isReason(result, asked), "a refusal has a true reason", fetch, began, result);
+      demand(this.#isReason(result, asked), "a refusal has a true reason", {
+        fetch,
+        began,
+        result,
+      });
       return;
     }
     // The partition may have changed while the other parts were read.
@@ -302,19 +309,19 @@ export class FetchesRun {
       ({ startOffset, endOffset }) =>
         startOffset === result.startOffset && endOffset === result.endOffset,
     );
-    demand(began !== null && bounds !== undefined, "the bounds in an answer were true", fetch);
+    demand(began !== null && bounds !== undefined, "the bounds in an answer were true", { fetch });
     const records = this.#recordsOf(bounds.id);
     const [first] = result.entries;
-    const facts = [fetch, began, bounds, result.entries.map(endOf)];
+    const facts = { fetch, began, bounds, ends: result.entries.map(endOf) };
     const at = records.indexOf(first as Entry);
     const isInRow = result.entries.every((entry, nth) => entry === records[at + nth]);
-    demand(first !== undefined && isInRow, "an answer has committed records in a row", ...facts);
+    demand(first !== undefined && isInRow, "an answer has committed records in a row", facts);
     const isWanted = endOf(first) > Math.max(fetch.from, began.startOffset);
-    demand(isWanted && first.timestamp >= (fetch.notBefore ?? 0), "it was asked for", ...facts);
+    demand(isWanted && first.timestamp >= (fetch.notBefore ?? 0), "it was asked for", facts);
     // Only a reader by time, or of a compacted topic, may pass over trimmed records.
     const maySkip = fetch.notBefore !== undefined || fetch.topic.name === "compact";
     const due = this.#firstFor(fetch, maySkip ? bounds : { ...bounds, startOffset: 0 });
-    demand(first.index <= (due ?? first).index, "a reader misses no record", ...facts);
+    demand(first.index <= (due ?? first).index, "a reader misses no record", facts);
   }
 
   #isReason(fault: Fault, { part: fetch, began, seen, hasLacked }: Asked): boolean {

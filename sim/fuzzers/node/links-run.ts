@@ -71,9 +71,9 @@ export class LinksRun {
     for (const process of this.#running) process.lastIndex++;
     this.#calm(REDIAL.redialMax);
     const { dials, ends } = this.#wire;
-    demand(new Set(dials).size === dials.length, "dials that fail become rare", dials);
+    demand(new Set(dials).size === dials.length, "dials that fail become rare", { dials });
     const isSame = ends.length === before.length && ends.every((end) => before.includes(end));
-    demand(isSame, "links stay up in a calm network", dials);
+    demand(isSame, "links stay up in a calm network", { dials });
     demand(
       ends.every(({ other }) => other !== null),
       "links without a hello are closed",
@@ -108,7 +108,7 @@ export class LinksRun {
     if (!isUp) return;
     for (const { address } of awaited.filter(isOfPeer)) {
       const isGreeted = links.greetings.some((each) => each.address === address);
-      demand(isGreeted, "a change of members gets a hello from its address", address);
+      demand(isGreeted, "a change of members gets a hello from its address", { address });
     }
     const sent = LANES.map((lane) => this.#send(process, peer, lane));
     demandSame(
@@ -213,7 +213,10 @@ export class LinksRun {
     const end = this.#wire.endOf(from, route.link);
     const there = end?.other?.process;
     const isRight = there?.member === to.member && there.isCertified && end?.dial.lane === lane;
-    demand(isRight, "a route leads to the proven instance, on its lane", from.name, to.member);
+    demand(isRight, "a route leads to the proven instance, on its lane", {
+      from: from.name,
+      member: to.member,
+    });
     if (from.founding === null) return -1;
     const digest = this.#sent.push({ from, to, hasArrived: false }) - 1;
     const range = { firstIndex: 1 as LogIndex, lastIndex: 1 as LogIndex };
@@ -238,7 +241,10 @@ export class LinksRun {
         const wasUp = peer !== undefined && links.routeTo(peer, dial.lane)?.link === link;
         this.#wire.close(end);
         const lost = links.closed(this.#now, link, "reset");
-        demand(lost === peer || (lost === null && !wasUp), "a lost peer is reported", lost, peer);
+        demand(lost === peer || (lost === null && !wasUp), "a lost peer is reported", {
+          lost,
+          peer,
+        });
       } else this.#received(end, links.frame(this.#now, link, event));
       this.#flush(process);
     }
@@ -247,8 +253,10 @@ export class LinksRun {
   #received(end: End, received: ReceivedMessage | null): void {
     if (received?.payload.kind !== "digest") return;
     const sent = this.#sent[received.payload.message.digest];
-    demand(sent?.from.member === received.from, "a message counts for its sender", received.from);
-    demand(sent.from.isCertified, "a sender has proved its name", received.from);
+    demand(sent?.from.member === received.from, "a message counts for its sender", {
+      receivedFrom: received.from,
+    });
+    demand(sent.from.isCertified, "a sender has proved its name", { receivedFrom: received.from });
     demand(!areForeign(sent.from, end.process), "two clusters exchange no messages");
     [sent.hasArrived, end.hasCarried] = [true, true];
     const isReplaced = this.#wire.ends.some((each) => {
@@ -257,7 +265,9 @@ export class LinksRun {
       if (other?.process.name !== sent.from.name) return false;
       return other.process.member !== received.from || dial.lane === end.dial.lane;
     });
-    demand(!isReplaced, "a name has one instance, and one link on each lane", received.from);
+    demand(!isReplaced, "a name has one instance, and one link on each lane", {
+      receivedFrom: received.from,
+    });
   }
 
   #flush(process: Process): void {

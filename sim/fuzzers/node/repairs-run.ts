@@ -266,6 +266,6 @@ export class RepairsRun {
     if (payload.kind === "refill") member.refilling.received(this.#now, from, payload.message);
     if (payload.kind !== "frame") return;
     const wrong = member.repair.received(this.#now, from, payload.message);
-    demand(wrong === null, "a correct peer is not blamed", wrong);
+    demand(wrong === null, "a correct peer is not blamed", { wrong });
   }
 }

@@ -139,7 +139,7 @@ export class RetentionRun {
     demand(deadline > instant, "an alarm does not ring for ever");
     const isSet =
       isBusy || deadline <= this.#dueAt * 1000 || this.#dueAt === Number.POSITIVE_INFINITY;
-    demand(isSet, "an alarm is set for the next look", this.#dueAt - now);
+    demand(isSet, "an alarm is set for the next look", { dueIn: this.#dueAt - now });
   }
 
   /** Ages are checked eight times within the shortest limit. Only committed records are trimmed. */

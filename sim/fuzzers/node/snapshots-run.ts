@@ -79,7 +79,7 @@ export class SnapshotsRun {
     this.#prng = prng;
     this.#host = new SlowLog(prng, (outputs) => {
       for (const { received, refused, poisoned } of outputs) {
-        demand((refused ?? poisoned) === null, "the receiver's log works", refused, poisoned);
+        demand((refused ?? poisoned) === null, "the receiver's log works", { refused, poisoned });
         this.#received.push(...received);
       }
     });
@@ -301,7 +301,7 @@ export class SnapshotsRun {
   }
 
   #sent({ from, payload }: Packet): void {
-    demand(payload.kind === "snapshot", "a message is well formed", payload.kind);
+    demand(payload.kind === "snapshot", "a message is well formed", { payloadKind: payload.kind });
     const { message } = payload;
     if (message.kind === "snapshot-reply") return;
     const { term, round, name, position, bytes } = message;
@@ -310,7 +310,7 @@ export class SnapshotsRun {
     demand(name.length <= OPTIONS.snapshotBytesMax, "no snapshot is sent that is too large");
     const end = Math.min(name.length, position + (bytes.length > 0 ? OPTIONS.partBytes : 0));
     const due = attempt.base?.state.subarray(position, end) ?? EMPTY_BYTES;
-    demand(equalBytes(bytes, due), "a part has the bytes of its checkpoint", position);
+    demand(equalBytes(bytes, due), "a part has the bytes of its checkpoint", { position });
     demand(end <= attempt.position + WINDOW_PARTS * OPTIONS.partBytes, "parts stay in the window");
     this.#sentBytes += bytes.length;
   }
@@ -396,7 +396,7 @@ export class SnapshotsRun {
         position === this.#known.get(crc)?.stateBytes
           ? index <= this.#here.commitIndex
           : position === (isWritten ? received.position : 0);
-      demand(isTrue, "a receiver confirms only what it has", payload.message);
+      demand(isTrue, "a receiver confirms only what it has", { message: payload.message });
     }
   }
 }

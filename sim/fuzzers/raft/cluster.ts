@@ -19,7 +19,8 @@ import type {
   Send,
 } from "../../../src/core/raft/protocol.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
-import { describeEvent, describeMembership, describeOutput, describeStatus } from "./describe.ts";
+import { describeMembership } from "../../checks/raft/memberships.ts";
+import { describeEvent, describeOutput, describeServer } from "./describe.ts";
 import { HostLog } from "./host-log.ts";
 import { MessageOracle } from "./message-oracle.ts";
 import { type AskedTransfer, Oracle } from "./oracle.ts";
@@ -455,11 +456,14 @@ export class Cluster {
 
   describe(): string {
     const open = [...this.#open.keys(), ...this.#transfers.keys(), ...this.#reads.keys()];
-    const nodes = this.nodes.map(({ raft }) => {
+    const nodes = this.nodes.map(({ raft, isUp }) => {
       const { membership } = raft.status();
-      return `${describeStatus(raft.status())} ${describeMembership(membership)}`;
+      const down = isUp ? "" : "; it is down";
+      return `${describeServer(raft.status())}; it uses ${describeMembership(membership)}${down}`;
     });
-    return [...nodes, `unanswered: ${open.join(" ")}`].join("\n");
+    const unanswered =
+      open.length === 0 ? [] : [`these requests have no answer: #${open.join(", #")}`];
+    return [...nodes, ...unanswered].join("\n");
   }
 
   #add(name: MemberId, log: HostLog, founding: Membership | null = null): void {
@@ -488,7 +492,10 @@ export class Cluster {
   #answer(node: ClusterNode, { verdicts, reads, transfers }: RaftOutput): void {
     for (const verdict of verdicts) {
       const { proposalId } = verdict;
-      this.oracle.demand(this.#open.get(proposalId) === node.name, `one verdict #${proposalId}`);
+      this.oracle.demand(
+        this.#open.get(proposalId) === node.name,
+        `proposal #${proposalId} gets one verdict`,
+      );
       this.#open.delete(proposalId);
       if (verdict.kind === "refused") this.oracle.refused(proposalId);
       if (verdict.kind === "unknown") this.seen.unknown += 1;
@@ -503,7 +510,7 @@ export class Cluster {
     }
     for (const { readId, ...read } of reads) {
       const asked = this.#reads.get(readId);
-      this.oracle.demand(asked?.node === node.name, `one answer for read ${readId}`);
+      this.oracle.demand(asked?.node === node.name, `read #${readId} gets one answer`);
       this.#reads.delete(readId);
       if (read.kind === "refused") continue;
       this.seen.reads += 1;
@@ -512,7 +519,7 @@ export class Cluster {
     }
     for (const { transferId, ...transfer } of transfers) {
       const isAsked = this.#transfers.get(transferId) === node.name;
-      this.oracle.demand(isAsked, `one verdict for transfer ${transferId}`);
+      this.oracle.demand(isAsked, `transfer #${transferId} gets one verdict`);
       this.#transfers.delete(transferId);
       const asked = this.#askedTransfers.get(transferId);
       if (asked !== undefined) this.oracle.checkTransfer({ transferId, ...transfer }, asked);

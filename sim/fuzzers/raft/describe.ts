@@ -105,6 +105,19 @@ export function describeStatus(status: RaftStatus): string {
   return `${self} ${role} t${term} leader ${leader ?? "-"} ${log}${trouble}`;
 }
 
+/** The same as a sentence, for the facts of a failure. */
+export function describeServer(status: RaftStatus): string {
+  const { self, role, term, votedFor, lastIndex, lastTerm, commitIndex, durableIndex } = status;
+  const vote = votedFor === null ? "" : `, voted for ${votedFor}`;
+  const log = `its log ends at ${lastIndex}/t${lastTerm}, is durable up to ${durableIndex} and committed up to ${commitIndex}`;
+  const trouble = status.isMending
+    ? "; it has lost entries"
+    : status.isHoled
+      ? "; it has corrupt entries"
+      : "";
+  return `${self} is ${role} in term ${term}${vote}; ${log}${trouble}`;
+}
+
 /** For example "membership voters a b outgoing a c learners d". */
 export function describeMembership(membership: Membership): string {
   const { voters, outgoing, learners, learnersNext } = membership;
@@ -127,7 +140,13 @@ function idsOf(members: readonly Member[]): string {
   return members.map(({ id }) => id).join(" ");
 }
 
-function describeWrite({ writeId, hardState, install, truncateFrom, entries }: LogWrite): string {
+export function describeWrite({
+  writeId,
+  hardState,
+  install,
+  truncateFrom,
+  entries,
+}: LogWrite): string {
   const parts = [`write w${writeId}`];
   if (hardState !== null) {
     const { term, votedFor, loss } = hardState;

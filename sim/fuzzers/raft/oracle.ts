@@ -83,7 +83,7 @@ export class Oracle {
     if (raft.role !== "leader") return;
     const { term } = raft;
     const known = this.#leaders.get(term);
-    this.demand(known === undefined || known === name, `one leader in term ${term}`);
+    this.demand(known === undefined || known === name, `term ${term} has only one leader`);
     if (known !== undefined) return;
     this.#leaders.set(term, name);
     this.leadersSeen += 1;
@@ -135,7 +135,10 @@ export class Oracle {
     const what = `${node.name} installs ${at.index}/t${at.term}`;
     this.demand(this.committed[at.index - 1]?.term === at.term, `${what}: it is committed`);
     this.demand(at.index > node.commitIndex, `${what}: it goes forward`);
-    this.demand(node.cached.termAt(at.index) !== at.term, `${what}: the log has it not`);
+    this.demand(
+      node.cached.termAt(at.index) !== at.term,
+      `${what}: the log does not have its last entry`,
+    );
     const committed = this.#membershipAt(at.index);
     const isIt = committed === null || sameMembers(committed, membership);
     this.demand(isIt, `${what}: its membership is the one of its place`);
@@ -156,7 +159,8 @@ export class Oracle {
     const before = this.committed.length;
     for (let index = before + 1; index <= raft.commitIndex; index++) {
       const entry = cached.entryAt(index);
-      if (entry === undefined) throw new BrokenPromise(`${name} has no entry ${index}`);
+      if (entry === undefined)
+        throw new BrokenPromise(`${name} has entry ${index}, which it commits`);
       this.committed.push(entry);
       this.#committedIn.push(term);
     }
@@ -180,7 +184,10 @@ export class Oracle {
     for (let index = Math.max(before, cached.start.index) + 1; index <= commitIndex; index++) {
       const term = this.committed[index - 1]?.term;
       this.demand(term !== undefined, `${name} commits entry ${index}, which a leader did before`);
-      this.demand(cached.termAt(index) === term, `entry ${index} is committed once`);
+      this.demand(
+        cached.termAt(index) === term,
+        `${name} commits the same entry ${index} as the others`,
+      );
     }
   }
 
@@ -219,17 +226,20 @@ export class Oracle {
     message: RaftMessage,
   ): void {
     const { hardState, log } = disk;
-    const what = `${name} to ${to}: ${describeMessage(message)}`;
+    const what = `${name} sends to ${to}: ${describeMessage(message)}`;
     if (message.kind === "vote-reply" && message.granted && !message.preVote) {
       const isKept =
         hardState.term > message.term ||
         (hardState.term === message.term && hardState.votedFor === to);
-      this.demand(isKept, `the vote is durable: ${what}`);
+      this.demand(isKept, `a vote is durable before it is sent\n${what}`);
     } else if (message.kind === "vote-request" && !message.preVote) {
       const isKept = hardState.term === message.term && hardState.votedFor === name;
-      this.demand(isKept, `the candidacy is durable: ${what}`);
+      this.demand(isKept, `a candidacy is durable before it is sent\n${what}`);
     } else if (message.kind !== "vote-request" && message.kind !== "vote-reply") {
-      this.demand(hardState.term >= message.term, `the term is durable: ${what}`);
+      this.demand(
+        hardState.term >= message.term,
+        `a term is durable before a message has it\n${what}`,
+      );
     }
     // A copy's loss is not on its disk. A refusal is queued at once, so it may be older than the recovery.
     // The refusal of a stale leader has no conflict, and confirms neither a round nor an entry.
@@ -238,10 +248,16 @@ export class Oracle {
       (message.conflict !== null || (message.round === 0 && message.matchIndex === 0));
     if (disk.isCopy !== true && !(wasCopy && isRefusal)) this.#checkLoss(hardState, message, what);
     if (message.kind !== "append-reply" || message.conflict !== null) return;
-    this.demand(message.matchIndex <= log.lastIndex, `the entries are durable: ${what}`);
+    this.demand(
+      message.matchIndex <= log.lastIndex,
+      `a reply confirms only durable entries\n${what}`,
+    );
     for (let index = log.start.index + 1; index <= message.matchIndex; index++) {
       const isSame = index <= cached.start.index || log.termAt(index) === cached.termAt(index);
-      this.demand(isSame, `the durable entries are the log's: ${what}`);
+      this.demand(
+        isSame,
+        `the entries that a reply confirms are the same on the disk and in memory\n${what}`,
+      );
     }
   }
 

@@ -7,6 +7,7 @@ import { type Membership, membershipOf } from "../../../src/core/entries/cluster
 import { describeMessage } from "../../../src/core/raft/describe.ts";
 import type { RaftOptions } from "../../../src/core/raft/protocol.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
+import { BrokenPromise } from "../expectations.ts";
 import { badMessage } from "./bad-messages.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { endHostFaults, hostMove, stayCalm } from "./host-moves.ts";
@@ -56,7 +57,8 @@ export function play(
   if (leader !== null) cluster.propose(leader);
   settle(cluster);
   const committed = cluster.committed.length;
-  if (committed <= before) throw new Error(`nothing is committed:\n${cluster.describe()}`);
+  if (committed <= before)
+    throw new BrokenPromise(`a healed cluster commits a new entry\n${cluster.describe()}`);
   const seen = { ...cluster.seen, leaders: cluster.oracle.leadersSeen, committed };
   if (setting.hungDisks) fillDisks(cluster);
   changeWithoutLeader(cluster);
@@ -112,7 +114,9 @@ export function addUp(all: readonly Seen[]): Seen {
 
 function settle(cluster: Cluster, isReady = (): boolean => true): void {
   if (cluster.settle(() => cluster.hasConverged() && isReady())) return;
-  throw new Error(`it does not settle:\n${cluster.describe()}`);
+  throw new BrokenPromise(
+    `a healed cluster gets one leader and equal logs, and answers every request\n${cluster.describe()}`,
+  );
 }
 
 /** While all disks are full, a leader stays: it must accept the trim that makes room. */
@@ -146,7 +150,7 @@ function changeWithoutLeader(cluster: Cluster): void {
     return false;
   };
   if (cluster.runUntil(isChanged, 300)) return;
-  throw new Error(`it does not settle without ${failed.name}:\n${cluster.describe()}`);
+  throw new BrokenPromise(`the cluster settles without ${failed.name}\n${cluster.describe()}`);
 }
 
 /** The low part of a choice is the kind of event, the high part is its subject. */

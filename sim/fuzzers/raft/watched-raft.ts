@@ -10,7 +10,7 @@ import type {
 } from "../../../src/core/raft/protocol.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import { BrokenPromise, demand } from "../expectations.ts";
-import { describeEvent, describeStatus } from "./describe.ts";
+import { describeEvent, describeServer } from "./describe.ts";
 import { LeaderWatch } from "./leader-watch.ts";
 import { LogWatch } from "./log-watch.ts";
 import { ReadWatch } from "./read-watch.ts";
@@ -52,7 +52,7 @@ export class WatchedRaft extends Raft {
       return work();
     } catch (error) {
       if (error instanceof BrokenPromise && this.#event !== null)
-        error.message += `\nafter ${describeEvent(this.#event)}\n${describeStatus(this.status())}`;
+        error.message += `\nits last event was: ${describeEvent(this.#event)}\n${describeServer(this.status())}`;
       throw error;
     }
   }

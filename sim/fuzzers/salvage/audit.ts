@@ -57,7 +57,7 @@ export class Audit {
       partition.commits = this.#settle(`the group's offset in ${id}`, commits, -1, offset);
       const found = readPartition(this.#node, partition);
       this.checkRecords(partition, found);
-      demand(offset <= found.endOffset, "a group skips no new record", place, offset);
+      demand(offset <= found.endOffset, "a group skips no new record", { place, offset });
       this.#retry(partition);
     }
   }
@@ -66,7 +66,7 @@ export class Audit {
     const survivors = this.#survivors;
     const { topics } = this.#node.get("topics", { kind: "read-topics", names: null });
     for (const { name } of topics)
-      demand(name === DEFAULT_TOPIC || model.topics.has(name), "no topic is invented", name);
+      demand(name === DEFAULT_TOPIC || model.topics.has(name), "no topic is invented", { name });
     for (const [name, facts] of model.topics) {
       const info = topics.find((topic) => topic.name === name);
       const isIt = ({ value }: Fact<Topic | null>): boolean =>
@@ -81,9 +81,9 @@ export class Audit {
         if (!isGrown || possible.some((each) => each?.id === value.id))
           possible.push(isGrown ? before : null);
       }
-      const ids = [info?.id, possible.map((each) => each?.id)];
+      const ids = { id: info?.id, possibleIds: possible.map((each) => each?.id) };
       const found = info === undefined ? null : topic;
-      demand(found !== undefined && possible.includes(found), `${name} is as it was`, ...ids);
+      demand(found !== undefined && possible.includes(found), `${name} is as it was`, ids);
       model.topics.set(name, this.#rebased(facts, found));
     }
   }
@@ -92,7 +92,7 @@ export class Audit {
     const { mode, rules } = this.#node.access;
     const { doubtIndex, tornIndex, knowsEnd } = this.#survivors;
     const isExact = doubtIndex === Infinity && (knowsEnd || this.#report.notes.length === 0);
-    demand(mode === "on" || !isExact, "users stay in force", mode);
+    demand(mode === "on" || !isExact, "users stay in force", { mode });
     demand(mode !== "on" || doubtIndex >= tornIndex, "users are suspended after a lost entry");
     for (const [user, facts] of users) {
       const hasRule = rules.some(({ principal }) => principal === `User:${user}`);
@@ -112,10 +112,10 @@ export class Audit {
     const earlier = records.filter(({ offset }) => offset < earlyEnd);
     const next = records[earlier.length];
     const isAtLoss = next?.offset === earlyEnd && isLost(next) && isIn(gaps, 0, earlyEnd);
-    demand(isAtLoss, "default ends at a lost record", earlyEnd);
+    demand(isAtLoss, "default ends at a lost record", { earlyEnd });
     const lastRunOf = (all: StoredRecord[]): number => all.length - 1 - all.findLastIndex(isLost);
     const counted = records.filter(({ index }) => index < this.#survivors.tornIndex);
-    demand(lastRunOf(earlier) > lastRunOf(counted), "default keeps its longer run", earlyEnd);
+    demand(lastRunOf(earlier) > lastRunOf(counted), "default keeps its longer run", { earlyEnd });
     const limited = ({ index, value }: Fact<number>) => ({
       index,
       value: Math.min(value, earlyEnd),
@@ -135,10 +135,13 @@ export class Audit {
     const stored = new Map(known.map((record) => [record.offset, record]));
     for (const { offset, key, value } of found.records) {
       const own = stored.get(offset);
-      demand(own?.key === key && own.value === value, "a record is at its offset", place, offset);
-      demand(!isIn(this.#report.gaps, id, offset), "a listed gap has no record", place, offset);
+      demand(own?.key === key && own.value === value, "a record is at its offset", {
+        place,
+        offset,
+      });
+      demand(!isIn(this.#report.gaps, id, offset), "a listed gap has no record", { place, offset });
       const outcome = own.transaction?.outcome ?? "commit";
-      demand(outcome === "commit", "no aborted record is read", place, own);
+      demand(outcome === "commit", "no aborted record is read", { place, own });
       if (!survivors.isWhole(own.index) && own.index <= survivors.backupIndex)
         this.#reached.add("a backup supplies a record");
     }
@@ -151,9 +154,9 @@ export class Audit {
       const isDeleted = isCompacted && record.value === "";
       const isTrimmed = isDeleted && record.offset < startOffset;
       if (!isTrimmed && this.#mayLack(partition, record)) continue;
-      demand(isDeleted, "an intact record is kept", place, record);
+      demand(isDeleted, "an intact record is kept", { place, record });
       const older = found.records.find(({ key }) => key === record.key);
-      demand(older === undefined, "a deleted key does not return", place, record, older);
+      demand(older === undefined, "a deleted key does not return", { place, record, older });
       this.#reached.add("a deleted key stays deleted");
     }
     // `default` has no gaps, so it begins after the last one before its end, and cannot skip offsets at its end.
@@ -163,17 +166,15 @@ export class Audit {
     const isCut = gapEnds.at(-1) === startOffset;
     const lastLost = records.findLast(({ index }) => this.#isGone(index));
     if (isCut)
-      demand(
-        startOffset <= (lastLost?.offset ?? -1) + 1,
-        "default loses no later record",
+      demand(startOffset <= (lastLost?.offset ?? -1) + 1, "default loses no later record", {
         startOffset,
-      );
+      });
     // Compaction trims the records that it has removed.
     const starts = isCut || isCompacted ? [{ index: 0, value: startOffset }] : partition.starts;
     partition.starts = this.#settle(`the start of ${id}`, starts, 0, startOffset);
     const knownIndex = id === 0 ? survivors.doubtIndex : survivors.tornIndex;
     const used = partition.ends.findLast(({ index }) => index < knownIndex)?.value ?? 0;
-    demand(endOffset >= used, "no offset is used twice", place, { used, endOffset });
+    demand(endOffset >= used, "no offset is used twice", { place, used, endOffset });
     partition.ends = [{ index: this.#report.lastIndex, value: endOffset }];
     partition.hadGaps ||= this.#report.gaps.some((gap) => gap.id === id);
     partition.trimmed = known.filter(({ offset }) => offset < startOffset);
@@ -195,13 +196,11 @@ export class Audit {
       const isListed =
         isIn(this.#report.gaps, id, offset) || (id === 0 && index >= survivors.doubtIndex);
       const isSupplied = transaction !== undefined && index <= survivors.backupIndex;
-      demand(
-        isListed || isSupplied,
-        "a lost record is in a listed gap",
+      demand(isListed || isSupplied, "a lost record is in a listed gap", {
         place,
         record,
-        this.#report.gaps,
-      );
+        gaps: this.#report.gaps,
+      });
       this.#reached.add("a record is lost");
       if (isListed) return true;
     }
@@ -232,21 +231,19 @@ export class Audit {
       if (first !== null && this.#survivors.hasLostRemovalOf(first.index)) continue;
       const answer = this.#node.ask(appendOf(batch.draft, place));
       if (answer.kind !== "appended") {
-        demand(!hasAll, "a producer without a lost batch goes on", place, answer);
+        demand(!hasAll, "a producer without a lost batch goes on", { place, answer });
         continue;
       }
       const { index, offset, duplicate } = answer;
       if (isKept(batch)) {
-        demand(
-          duplicate && offset === batch.first?.offset,
-          "a retry is not doubled",
+        demand(duplicate && offset === batch.first?.offset, "a retry is not doubled", {
           place,
           answer,
-        );
+        });
         this.#reached.add("an intact batch is repeated");
       } else {
-        demand(!duplicate, "an acknowledged retry is stored", place, answer);
-        demand(offset >= partition.end, "no offset is used twice", place, answer);
+        demand(!duplicate, "an acknowledged retry is stored", { place, answer });
+        demand(offset >= partition.end, "no offset is used twice", { place, answer });
         partition.add({ index, offset }, batch.records);
         this.#reached.add("a lost batch is stored again");
       }
@@ -282,7 +279,7 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
     kind: "read-partitions",
     partitions: [place],
   }).partitions;
-  demand(bounds !== undefined && !("code" in bounds), "a partition exists", place);
+  demand(bounds !== undefined && !("code" in bounds), "a partition exists", { place });
   const { startOffset, endOffset } = bounds;
   const records: Found["records"][number][] = [];
   for (let from: number = startOffset; from < endOffset; ) {
@@ -291,13 +288,11 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
     const result = node.get("fetched-partitions", request).parts[0]?.result;
     // Only a gap is left, at which a consumer waits for the next record.
     if (result !== undefined && "code" in result && result.code === "offset-out-of-range") break;
-    demand(
-      result !== undefined && !("code" in result),
-      "a partition can be read",
+    demand(result !== undefined && !("code" in result), "a partition can be read", {
       place,
       from,
       result,
-    );
+    });
     let next: number = result.nextOffset ?? 0;
     for (const entry of result.entries) {
       demand(entry.kind !== "joined", "batches are joined only on request");
@@ -312,7 +307,7 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
         if (offset + offsetDelta >= from) records.push({ offset: offset + offsetDelta, ...texts });
       }
     }
-    demand(next > from, "a reader makes progress", place, from, result);
+    demand(next > from, "a reader makes progress", { place, from, result });
     from = next;
   }
   return { startOffset, endOffset, records };

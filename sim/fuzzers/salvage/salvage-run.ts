@@ -89,7 +89,7 @@ export class SalvageRun {
     });
     this.#noteLosses(survivors);
     if (typeof plan === "string") {
-      demand(!survivors.mustSalvage, "a log with a checkpoint is salvaged", plan);
+      demand(!survivors.mustSalvage, "a log with a checkpoint is salvaged", { plan });
       this.#beginAgain();
       return;
     }
@@ -156,7 +156,7 @@ export function checkUndamaged(image: DiskImage): void {
     if (bytes !== undefined) return decodeCheckpoint(freeze(bytes)) !== null;
     return name !== newest || !isTorn(image, name);
   });
-  demand(files.length === 0, "a log without damage is not replaced", files.join(", "));
+  demand(files.length === 0, "a log without damage is not replaced", { files });
 }
 
 /** Whether a store has written bytes after its last frame that fits into it. */

@@ -174,11 +174,9 @@ export class SoleNode {
 
   get<Kind extends Answer["kind"]>(kind: Kind, request: Request): AnswerOf<Kind> {
     const answer = this.ask(request);
-    demand(
-      answer.kind === kind,
-      `the node serves ${request.kind}`,
-      answer.kind === "fault" && answer,
-    );
+    demand(answer.kind === kind, `the node serves ${request.kind}`, {
+      refusal: answer.kind === "fault" && answer,
+    });
     return answer as AnswerOf<Kind>;
   }
 
@@ -198,7 +196,7 @@ export class SoleNode {
       isOver = part.kind === "end";
     }
     files.push(copy.end("simulated", 0));
-    demand(check.missing === null, "a backup lacks no record", check.missing);
+    demand(check.missing === null, "a backup lacks no record", { missing: check.missing });
     return files;
   }
 
@@ -215,6 +213,8 @@ export class SoleNode {
   #until(promise: string, isKept: () => boolean): void {
     const timeline = this.#timeline;
     for (const deadline = timeline.now + PATIENCE; !isKept(); timeline.advance())
-      demand(this.#stopped === null && timeline.next < deadline, promise, this.#stopped);
+      demand(this.#stopped === null && timeline.next < deadline, promise, {
+        stopped: this.#stopped,
+      });
   }
 }

@@ -89,7 +89,7 @@ export class Workload {
       const answer = recovered.ask(
         appendOf(controlDraft({ kind: "transaction", change }, recovered.now)),
       );
-      demand(answer.kind === "fault", "an open transaction cannot commit after a recovery", id);
+      demand(answer.kind === "fault", "an open transaction cannot commit after a recovery", { id });
     }
   }
 

@@ -155,10 +155,10 @@ export class StateRun {
 
   /** A refusal is answered when `dependsOn` is committed, so no later entry may be its reason. */
   #checkGrounds(dependsOn: number, isTrue: (model: StateModel) => boolean, reason: unknown): void {
-    demand(dependsOn <= this.#log.length, "a refusal waits for an entry of the log", reason);
+    demand(dependsOn <= this.#log.length, "a refusal waits for an entry of the log", { reason });
     if (dependsOn === this.#log.length || isTrue(this.#committed)) return;
     const isGrounded = dependsOn > this.#committed.tables.index && isTrue(this.#modelAt(dependsOn));
-    demand(isGrounded, "a refusal waits for the entry that is its reason", reason, dependsOn);
+    demand(isGrounded, "a refusal waits for the entry that is its reason", { reason, dependsOn });
   }
 
   /** A producer has more batches in flight than it remembers itself, and repeats an early one. */
@@ -196,7 +196,7 @@ export class StateRun {
     this.#state.commit(index as LogIndex, (head, before) => {
       const { tables } = this.#committed;
       const isNext = head === this.#log[tables.index] && before.index === tables.index;
-      demand(isNext, "entries are committed in their order", head.index);
+      demand(isNext, "entries are committed in their order", { index: head.index });
       const { control } = head;
       const sizeBefore = tables.partitions.size;
       this.#committed.apply(head);

@@ -161,7 +161,9 @@ export class TransactionsRun {
     }
     this.#log.commit(index);
     const group = state.groups.get(GROUP, state.committed.timestamp);
-    demand(group?.offsets[0]?.offset === this.#groupOffset, "a group has the last offset", group);
+    demand(group?.offsets[0]?.offset === this.#groupOffset, "a group has the last offset", {
+      group,
+    });
   }
 
   /** One read of committed records, from any offset that is kept. */
@@ -176,9 +178,14 @@ export class TransactionsRun {
     const part = { topic: TOPIC, from, bytesMax: Infinity, wait: false };
     const scan = new PartitionScan(this.#source, this.#outcomes, part);
     scan.read(this.#log.instant, found, Infinity, (result) => {
-      demand(typeof result === "object" && "entries" in result, "decided records are read", result);
+      demand(typeof result === "object" && "entries" in result, "decided records are read", {
+        result,
+      });
       const next = result.nextOffset ?? endOf(result.entries.at(-1)?.partition as PartitionSpan);
-      demand(from < next && next <= stableOffset, "a read ends by the stable offset", from, next);
+      demand(from < next && next <= stableOffset, "a read ends by the stable offset", {
+        from,
+        next,
+      });
       const visible = this.#batches.filter(
         (each) =>
           endOf(each) > from &&

@@ -15,12 +15,14 @@ const PROGRAM = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.u
 
 test("a batch gives the same reports with two processes as with one", async () => {
   const seeds = ["14", "15", "16"];
-  const done: number[] = [];
-  const here = await runBatch(seeds, 1, (count) => done.push(count));
-  expect(done).toEqual([1, 2, 3]);
+  const done: string[] = [];
+  const { timed: here } = await runBatch(seeds, 1, {
+    ended: ({ report }) => done.push(report.seed),
+  });
+  expect(done).toEqual(seeds);
   const args = ["--seeds", "3", "--from", "14", "--jobs", "2", "--json"];
   const run = spawnSync(process.execPath, [PROGRAM, ...args], { encoding: "utf8" });
-  expect(run.stderr).toBe("");
+  expect(run.stderr.replace(/^progress: .*\n/gm, "")).toBe("");
   const there = run.stdout
     .trim()
     .split("\n")
@@ -28,11 +30,12 @@ test("a batch gives the same reports with two processes as with one", async () =
   expect(there).toMatchObject(here.map(({ report }) => report));
 });
 
-test("an interrupted batch returns the reports that are done", async () => {
+test("an interrupted batch returns the reports that are done, and the seed that was running", async () => {
   const interrupted = new AbortController();
-  const stop = () => interrupted.abort();
-  const reports = await runBatch(["14", "15", "16"], 1, stop, "quick", interrupted.signal);
-  expect(reports.map(({ report }) => report.seed)).toEqual(["14"]);
+  const began = (seed: string) => seed === "15" && setImmediate(() => interrupted.abort());
+  const result = await runBatch(["14", "15", "16"], 1, { began }, "quick", interrupted.signal);
+  expect(result.timed.map(({ report }) => report.seed)).toEqual(["14"]);
+  expect(result.running).toEqual(["15"]);
 });
 
 const CANARY = "duplicate-sequence-accepted";

@@ -123,6 +123,7 @@ describe("npm run sim", () => {
     );
     expect(text).not.toMatch(/mishap|respite|per mille|digest/);
     expect(lines.length).toBeLessThanOrEqual(60);
+    expect(lines.at(-3)).toContain("--trace FILE for all events");
     expect(lines.at(-2)).toBe("replay: npm run sim -- --seed 40");
     expect(lines.at(-1)).toMatch(/^PASS seed 40:/);
   });
@@ -172,7 +173,7 @@ describe("npm run sim", () => {
     const { code, lines } = await run("--plan", planFile("hurried.json", hurried));
     expect(code).toBe(2);
     expect(lines.join("\n")).toMatch(
-      /liveness: recovers-after-healing does not hold, .*\n {2}1\. .*\n {2}2\. .* within 1 ms/,
+      /liveness: recovers-after-healing does not hold, .*\n {2}The rule: .*\n {2}1\. .*\n {2}2\. .* within 1 ms/,
     );
     expect(lines.at(-1)).toMatch(/^FAIL plan /);
   });

@@ -19,6 +19,8 @@ process.on("message", ({ seed }) => {
 process.on("disconnect", () => process.exit());
 `;
 
+const HOUR_MS = 3_600_000;
+
 let folder = "";
 let program = "";
 
@@ -30,7 +32,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true }));
 
-async function run(seeds: readonly string[], timeoutMs: number | null, signal?: AbortSignal) {
+async function run(seeds: readonly string[], timeoutMs: number, signal?: AbortSignal) {
   const outcomes: SeedOutcome[] = [];
   const left = [...seeds];
   const next = () => {
@@ -44,7 +46,7 @@ async function run(seeds: readonly string[], timeoutMs: number | null, signal?: 
 }
 
 test("a worker that dies is reported with its seed and the reason, and another one continues", async () => {
-  const [one, thrown, exited, last] = await run(["1", "throws", "exits", "2"], null);
+  const [one, thrown, exited, last] = await run(["1", "throws", "exits", "2"], HOUR_MS);
   expect(one).toMatchObject({ kind: "report", seed: "1" });
   expect(thrown).toMatchObject({
     kind: "died",
@@ -58,7 +60,7 @@ test("a worker that dies is reported with its seed and the reason, and another o
 test("a worker that runs out of memory is reported with its seed", {
   timeout: 60_000,
 }, async () => {
-  const [hoarded, last] = await run(["hoards", "2"], null);
+  const [hoarded, last] = await run(["hoards", "2"], HOUR_MS);
   expect(hoarded).toMatchObject({ kind: "died", seed: "hoards" });
   expect(hoarded?.kind === "died" ? hoarded.why : "").toMatch(/heap out of memory/);
   expect(last).toMatchObject({ kind: "report", seed: "2" });
@@ -77,7 +79,7 @@ test("a seed that does not end is stopped after its time, and the next one is ru
 
 test("an abort ends the runs in progress, and reports none of them", async () => {
   const interrupted = new AbortController();
-  const outcomes = run(["hangs", "2"], null, interrupted.signal);
+  const outcomes = run(["hangs", "2"], HOUR_MS, interrupted.signal);
   setTimeout(() => interrupted.abort(), 200);
   expect(await outcomes).toEqual([]);
 });

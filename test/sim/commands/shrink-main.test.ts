@@ -80,6 +80,17 @@ describe("npm run sim -- shrink", () => {
     },
   );
 
+  test("says when its budget has ended, and calls only a smaller plan shrunk", async () => {
+    const [file, out] = [path.join(directory, "late.json"), path.join(directory, "late-out.json")];
+    writeFileSync(file, JSON.stringify({ ...busy, healAtMs: 305, settleMs: 1 }));
+    const none = await run("shrink", "--plan", file, "--out", out, "--runs", "1");
+    expect(none.code).toBe(4);
+    expect(none.lines.join()).toMatch(/^UNCHANGED .* ran out of runs \(--runs\)$/);
+    const some = await run("shrink", "--plan", file, "--out", out, "--runs", "6");
+    expect(some.lines.at(-1)).toMatch(/^SHRUNK .* ran out of runs \(--runs\)$/);
+    expect(some.lines.at(-3)).toContain(`shrink --plan ${out}`);
+  });
+
   test("exits with 4 if nothing fails", async () => {
     const file = path.join(directory, "sound.json");
     writeFileSync(file, JSON.stringify(busy));

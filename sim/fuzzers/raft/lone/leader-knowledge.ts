@@ -111,7 +111,7 @@ export class LeaderKnowledge {
       if (members.some((member) => member.id === id)) peer.memberAt = now;
       if (raft.peers.some((each) => each.peer === id)) continue;
       const isNotified = now >= peer.memberAt + this.options.electionTimeoutMax;
-      demand(isNotified, "a removed member gets heartbeats for an election timeout", id);
+      demand(isNotified, "a removed member gets heartbeats for an election timeout", { id });
       peers.delete(id);
     }
   }

@@ -210,7 +210,7 @@ class LedTerm {
   }
 
   #answered(id: number): void {
-    demand(this.#open.delete(id), "a request has one verdict", id);
+    demand(this.#open.delete(id), "a request has one verdict", { id });
   }
 
   #deliver(send: Send): void {

@@ -74,20 +74,22 @@ export class LeaderTiming {
     const isNamed = event.kind === "transfer-requested" && event.to !== null;
     const rank = this.#known.rankOf(transferTo);
     const better = membership.voters.find((id) => this.#known.rankOf(id) > rank);
-    demand(membership.voters.includes(transferTo), "a successor is a voter", transferTo);
-    demand(isNamed || better === undefined, "the best voter takes over", transferTo, better);
+    demand(membership.voters.includes(transferTo), "a successor is a voter", { transferTo });
+    demand(isNamed || better === undefined, "the best voter takes over", { transferTo, better });
   }
 
   #sent(send: Send, raft: RaftStatus): void {
     const peer = this.#known.peers.get(send.to);
-    demand(peer !== undefined, "a leader sends only to its peers", send.to);
+    demand(peer !== undefined, "a leader sends only to its peers", { sendTo: send.to });
     if (send.kind === "entries")
       peer.toldCommit = Math.max(peer.toldCommit, Math.min(send.commitIndex, send.lastIndex));
     if (send.kind !== "message") return;
     const { message } = send;
     if (message.kind === "timeout-now") {
       const isReady = send.to === raft.transferTo && peer.matchIndex === raft.lastIndex;
-      demand(isReady, "only a successor with the whole log is asked to take over", send.to);
+      demand(isReady, "only a successor with the whole log is asked to take over", {
+        sendTo: send.to,
+      });
       this.#told = send.to;
     } else if (message.kind === "append-request") {
       peer.heartbeatAt = this.#known.now;
@@ -105,15 +107,13 @@ export class LeaderTiming {
     if (transferTo === null && membership.voters.some((id) => id !== self))
       demand(isSet(stuckAt), "a leader with a hung disk hands over in time");
     for (const [id, peer] of peers) {
-      demand(
-        isSet(peer.heartbeatAt + options.heartbeatInterval),
-        "heartbeats are sent in time",
+      demand(isSet(peer.heartbeatAt + options.heartbeatInterval), "heartbeats are sent in time", {
         id,
-      );
+      });
       const isInformed = Math.min(peer.matchIndex, commitIndex) <= peer.toldCommit;
       peer.uninformedSince = isInformed ? NEVER : Math.min(peer.uninformedSince, now);
       const delay = options.commitNoticeDelay * (peer.isUnread ? NO_READERS_DELAY_FACTOR : 1);
-      demand(isSet(peer.uninformedSince + delay), "a peer learns of a commit in time", id);
+      demand(isSet(peer.uninformedSince + delay), "a peer learns of a commit in time", { id });
     }
   }
 
@@ -132,7 +132,7 @@ export class LeaderTiming {
       event.kind === "proposed"
         ? this.#againstDraft(event.draft, before)
         : this.#againstChange(event.target, before);
-    demand(reasons.includes(why), "a proposal is refused exactly for a reason", why, reasons);
+    demand(reasons.includes(why), "a proposal is refused exactly for a reason", { why, reasons });
   }
 
   #againstTransfer(wanted: MemberId | null, raft: RaftStatus): string | null {

@@ -1,0 +1,99 @@
+// `npm run sim` with one seed or plan: runs it, and prints its story or the explanation of its failure.
+
+import { drawingOf } from "../observe/drawing.ts";
+import { DrawingRecorder } from "../observe/drawing-recorder.ts";
+import type { Observer } from "../observe/observer.ts";
+import {
+  describeLosses,
+  describeOutcome,
+  describePlan,
+  describeViolation,
+} from "../observe/report.ts";
+import { RunSummary, summarizePlan } from "../observe/summary.ts";
+import { Trace } from "../observe/trace.ts";
+import { fuzzersOf, type PlannedFault } from "../plan/plan.ts";
+import { EXIT_CODES, type RunReport } from "../run.ts";
+import { runPlanAsync } from "../run-async.ts";
+import { BegunFaults, isProven } from "../tools/plan-proof.ts";
+import type { Print } from "./command-line.ts";
+import { commandOf, type NamedRun, printFailure } from "./failure.ts";
+import { runInspection, withTraceFile, writeDrawing } from "./inspect-main.ts";
+
+export interface RunOptions {
+  /** Seconds for shrinking a failure. */
+  readonly shrink: number;
+  readonly until?: number;
+  readonly trace?: string;
+  readonly draw?: string;
+  readonly verbose?: boolean;
+  readonly json?: boolean;
+}
+
+const MORE = "more:   --verbose for the whole story, --trace FILE for all events";
+
+/** Returns the exit code. */
+export async function runOne(run: NamedRun, options: RunOptions, print: Print): Promise<number> {
+  const { trace: file, until } = options;
+  const look = (observers: readonly Observer[]) =>
+    until === undefined
+      ? runAndPrint(run, options, print, observers)
+      : runInspection(run.plan, until, observers, print);
+  return file === undefined ? look([]) : withTraceFile(file, (observer) => look([observer]));
+}
+
+async function runAndPrint(
+  run: NamedRun,
+  options: RunOptions,
+  print: Print,
+  observers: readonly Observer[],
+): Promise<number> {
+  const { plan, name } = run;
+  const isVerbose = options.verbose === true;
+  const printAll = (...lines: readonly string[]) => {
+    for (const line of lines) print(line);
+  };
+  const heading = options.json === true ? [] : (isVerbose ? describePlan : summarizePlan)(plan);
+  // A fuzzer runs after the cluster, which has nothing to do with its failure.
+  const hasFuzzers = fuzzersOf(plan).length > 0;
+  if (!hasFuzzers) printAll(...heading);
+  const [trace, summary, begun] = [new Trace(), new RunSummary(), new BegunFaults()];
+  const sketch = options.draw === undefined ? null : new DrawingRecorder();
+  const began = performance.now();
+  const watchers = [trace, summary, begun, ...(sketch?.observers ?? []), ...observers];
+  const ran = await runPlanAsync(plan, watchers);
+  const wallMs = performance.now() - began;
+  const gaps: string[] = [];
+  const hasStruck = (fault: PlannedFault) => begun.hasStruck(fault, ran.counts);
+  const provesNothing =
+    ran.verdict === "pass" && !isProven(plan, hasStruck, (text) => gaps.push(`warning: ${text}`));
+  const report: RunReport = provesNothing ? { ...ran, verdict: "unknown" } : ran;
+  if (options.draw !== undefined && sketch !== null)
+    writeDrawing(options.draw, drawingOf(sketch, report, name));
+  if (options.json === true) {
+    print(JSON.stringify({ ...report, wallMs: Math.round(wallMs) }));
+    return EXIT_CODES[report.verdict];
+  }
+  const { violation } = report;
+  const isOfCluster = violation?.fuzzer === undefined;
+  if (isOfCluster) {
+    if (hasFuzzers) printAll(...heading);
+    // The explanation of a failure has its own story.
+    if (isVerbose || violation === null)
+      printAll("", ...(isVerbose ? trace.lines(true) : trace.story()), "");
+    printAll(...summary.lines(plan, report), "", ...describeLosses(report), ...gaps);
+  }
+  if (violation === null) printAll(...describeViolation(report));
+  else await printFailure(run, report, options.shrink, print);
+  const more = options.draw === undefined ? `${MORE}, --draw run.svg for a picture` : MORE;
+  printAll(
+    ...(options.draw === undefined ? [] : [`drawn:  ${options.draw}`]),
+    ...(isVerbose
+      ? [`digest ${report.digest}, ${report.events} events`]
+      : isOfCluster
+        ? [more]
+        : []),
+    `replay: ${commandOf(run)}`,
+    describeOutcome(report, name, wallMs),
+  );
+  return EXIT_CODES[report.verdict];
+}

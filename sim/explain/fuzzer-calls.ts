@@ -1,0 +1,209 @@
+// Repeats the run of a fuzzer that has failed, and records its calls of the parts under test. For that
+// time it wraps their methods, so fuzzers need no code for this, and passing runs pay nothing.
+
+import type { DiskOperation } from "../../src/core/base/disk.ts";
+import { Gossip } from "../../src/core/gossip/gossip.ts";
+import { Groups } from "../../src/core/groups/groups.ts";
+import { Log } from "../../src/core/log/log.ts";
+import type { LogEvent, LogOutput } from "../../src/core/log/protocol.ts";
+import { Clocks } from "../../src/core/node/clocks.ts";
+import { Compacting } from "../../src/core/node/duties/compaction.ts";
+import { LogClock } from "../../src/core/node/duties/log-clock.ts";
+import { Retention } from "../../src/core/node/duties/retention.ts";
+import { TopicRetention } from "../../src/core/node/duties/topic-retention.ts";
+import { Links } from "../../src/core/node/links/links.ts";
+import { Applier } from "../../src/core/node/machine/applier.ts";
+import { Changes } from "../../src/core/node/membership/changes.ts";
+import { OutputDraft } from "../../src/core/node/output.ts";
+import { Digests } from "../../src/core/node/repair/digests.ts";
+import { Disputes } from "../../src/core/node/repair/disputes.ts";
+import { EntryRepair } from "../../src/core/node/repair/entry-repair.ts";
+import { StartRepair } from "../../src/core/node/repair/start-repair.ts";
+import { PartitionScan } from "../../src/core/node/replica/partition-scan.ts";
+import { Backups } from "../../src/core/node/requests/backups.ts";
+import { Fetches } from "../../src/core/node/requests/fetches.ts";
+import { Snapshots } from "../../src/core/node/transfer/snapshots.ts";
+import type { RaftEvent, RaftOutput, RaftStatus } from "../../src/core/raft/protocol.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
+import { State } from "../../src/core/state/state.ts";
+import { LogDamage } from "../fuzzers/log/log-damage.ts";
+import {
+  describeEvent,
+  describeOutput,
+  describeStatus,
+  describeWrite,
+} from "../fuzzers/raft/describe.ts";
+import { type Fuzzer, replaySolo } from "../fuzzers/solo-runs.ts";
+import { replaceGlobal } from "../observe/determinism-guard.ts";
+import { describeChanges, describeOperation } from "../observe/event-formatter.ts";
+import { describeFields, describeValue } from "../observe/format.ts";
+import { SimDisk } from "../world/sim-disk.ts";
+import { type PastEvent, PastEvents } from "./last-events.ts";
+
+type Class = { readonly name: string; readonly prototype: object };
+type Method = (this: object, ...args: unknown[]) => unknown;
+/** Is called in place of a method. `proceed` calls the method. */
+type Around<Part> = (part: Part, args: unknown[], proceed: () => unknown) => unknown;
+
+/** The parts whose calls are shown as they are, with the methods that only look left out. */
+const PARTS: readonly Class[] = [
+  ...[Applier, Backups, Changes, Clocks, Compacting, Digests, Disputes, EntryRepair, Fetches],
+  ...[Gossip, Groups, Links, LogClock, PartitionScan, Retention, Snapshots, StartRepair, State],
+  TopicRetention,
+];
+const ONLY_LOOKS =
+  /^(constructor|check|status|describe|producer|own|time|offset|belongs|routeTo|roundTrip|(is|knows|gives|needs|must|encode|possible|committed)[A-Z].*|.*(Of|At|In))$/;
+
+/** The calls of the failing run, up to its failure. */
+export function callsOfFuzzer(seed: string, steps: number, fuzzer: Fuzzer): readonly PastEvent[] {
+  const recorder = new CallRecorder();
+  try {
+    replaySolo(seed, steps, fuzzer, (step) => recorder.begin(step));
+  } finally {
+    recorder.end();
+  }
+  return recorder.events.all;
+}
+
+class CallRecorder {
+  readonly events = new PastEvents();
+  readonly #restores: (() => void)[] = [];
+  readonly #names = new Map<object, string>();
+  readonly #statuses = new WeakMap<Raft, RaftStatus>();
+  readonly #operations = new WeakMap<Log, Map<number, DiskOperation>>();
+  #step = 0;
+  #isInPart = false;
+
+  begin(step: number): void {
+    this.#step = step;
+    if (this.#restores.length > 0) return;
+    this.#watchRaft();
+    this.#watchLog();
+    for (const part of PARTS) this.#watchCalls(part);
+    this.#note(OutputDraft, ["answer", "notice"], "output");
+    this.#note(SimDisk, ["crash", "fill"], "fault");
+    this.#note(LogDamage, ["rot", "loseFile", "loseEnd", "restore"], "fault", false);
+  }
+
+  end(): void {
+    for (const restore of this.#restores) restore();
+  }
+
+  #watchRaft(): void {
+    this.#wrap<Raft>(Raft, "step", (raft, [, event], proceed) => {
+      const before = this.#statuses.get(raft) ?? raft.status();
+      const say = (kind: string, what: string) => this.#say(before.self, kind, what);
+      if (!this.#statuses.has(raft)) say("start", describeStatus(before));
+      say("take", describeEvent(event as RaftEvent).replace(/^received /, ""));
+      proceed();
+      const now = raft.status();
+      this.#statuses.set(raft, now);
+      const changes = describeChanges(before, now);
+      if (changes.length > 0) say("turn", changes.join(", "));
+    });
+    this.#wrap<Raft>(Raft, "takeOutput", (raft, _, proceed) => {
+      const output = proceed() as RaftOutput | null;
+      // The last line is the commit index, which a turn has shown.
+      for (const line of output === null ? [] : describeOutput(output).slice(0, -1)) {
+        const [kind = "", ...words] = line.split(" ");
+        this.#say(raft.status().self, kind, words.join(" "));
+      }
+      return output;
+    });
+  }
+
+  #watchLog(): void {
+    this.#wrap<Log>(Log, "step", (log, args, proceed) => {
+      const event = args[1] as LogEvent;
+      const say = (kind: string, what: string) => this.#say(this.#nameOf(log, Log), kind, what);
+      if (event.kind === "open") say("start", "opens its directory");
+      else if (event.kind === "write") say("take", describeWrite(event.write));
+      else if (event.kind !== "disk-done") say("take", describeFields(event));
+      else {
+        const operation = this.#operations.get(log)?.get(event.opId);
+        const how = event.result.kind === "failed" ? `failed, ${event.result.code}` : "done";
+        if (operation !== undefined) say("disk-done", `${describeOperation(operation)}: ${how}`);
+      }
+      return proceed();
+    });
+    this.#wrap<Log>(Log, "takeOutput", (log, _, proceed) => {
+      const output = proceed() as LogOutput | null;
+      if (output === null) return null;
+      const { operations, isRoutine: __, ...rest } = output;
+      const [name, known] = [this.#nameOf(log, Log), this.#operations.get(log) ?? new Map()];
+      this.#operations.set(log, known);
+      const results = describeFields(
+        Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== false)),
+      );
+      if (results !== "") this.#say(name, "output", results);
+      for (const operation of operations) {
+        known.set(operation.opId, operation);
+        this.#say(name, "disk-submit", describeOperation(operation));
+      }
+      return output;
+    });
+  }
+
+  #watchCalls(owner: Class): void {
+    const members = Object.entries(Object.getOwnPropertyDescriptors(owner.prototype));
+    for (const [method, { value }] of members) {
+      if (typeof value !== "function" || ONLY_LOOKS.test(method)) continue;
+      this.#wrap<object>(owner, method, (part, args, proceed) => {
+        const name = this.#nameOf(part, owner);
+        if (!method.startsWith("take")) this.#say(name, "call", describeCall(method, args));
+        const result = proceed();
+        const what = typeof result === "object" ? describeFields(result ?? {}) : `${result ?? ""}`;
+        if (what !== "") this.#say(name, "result", `${method}: ${what}`);
+        return result;
+      });
+    }
+  }
+
+  /** Records calls by the fuzzer, but not those that one part makes of another. */
+  #wrap<Part>(owner: Class, method: string, around: Around<Part>): void {
+    this.#replace(owner, method, (part, args, proceed) => {
+      if (this.#isInPart) return proceed();
+      this.#isInPart = true;
+      try {
+        return around(part as Part, args, proceed);
+      } finally {
+        this.#isInPart = false;
+      }
+    });
+  }
+
+  /** Records every call of these methods. */
+  #note(owner: Class, methods: readonly string[], kind: string, hasArguments = true): void {
+    for (const method of methods)
+      this.#replace(owner, method, (_, args, proceed) => {
+        this.#say(null, kind, `${owner.name}.${describeCall(method, hasArguments ? args : [])}`);
+        return proceed();
+      });
+  }
+
+  #replace({ prototype }: Class, method: string, around: Around<object>): void {
+    const original = Reflect.get(prototype, method) as Method;
+    const wrapped: Method = function (...args) {
+      return around(this, args, () => original.apply(this, args));
+    };
+    this.#restores.push(replaceGlobal(prototype, method, wrapped));
+  }
+
+  /** "Log" for the first object of its class, then "Log2". */
+  #nameOf(part: object, { name }: Class): string {
+    const known = this.#names.get(part);
+    if (known !== undefined) return known;
+    const nth = [...this.#names.keys()].filter((each) => each.constructor === part.constructor);
+    this.#names.set(part, nth.length === 0 ? name : `${name}${nth.length + 1}`);
+    return this.#nameOf(part, part.constructor);
+  }
+
+  #say(node: string | null, kind: string, what: string): void {
+    this.events.add({ at: this.#step, node, kind, what });
+  }
+}
+
+function describeCall(method: string, args: readonly unknown[]): string {
+  const values = args.filter((value) => value !== undefined && typeof value !== "function");
+  return `${method}(${values.map((value) => describeValue(value)).join(", ")})`;
+}
