@@ -16,6 +16,7 @@ import type { SimComputer } from "./computer.ts";
 import { forgeryFor } from "./forgery.ts";
 import type { Losses } from "./losses.ts";
 import { fileOf, lostStoreIn } from "./named-files.ts";
+import { hasLostTrim } from "./node-files.ts";
 import { describeSilentLoss, findSilentLoss, type SilentLoss } from "./silent-loss.ts";
 import { hasLostReserve, type Supervisor } from "./supervisor.ts";
 
@@ -212,12 +213,13 @@ export class DiskFaults {
     const file = fileOf(which, [...image.keys()].sort());
     const bytes = file === null ? undefined : image.get(file);
     if (file === null || bytes === undefined) return;
-    const isVital = isVitalFile(file, image.keys(), (name) => image.get(name));
-    if (isVital && !this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return;
     const kept = how === "delete" ? null : how === "empty" ? 0 : bytes.length >> 1;
     const left = new Map(computer.disk.readImage());
     if (kept === null) left.delete(file);
     else left.set(file, left.get(file)?.subarray(0, kept) ?? bytes);
+    const isVital =
+      isVitalFile(file, image.keys(), (name) => image.get(name)) || hasLostTrim(left, image);
+    if (isVital && !this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return;
     const loss = findSilentLoss(left, image);
     if (loss !== null && !this.#maybeLoseSilently(computer, loss)) return;
     computer.disk.tamper(file, kept, isVital);
