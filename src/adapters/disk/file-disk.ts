@@ -61,6 +61,8 @@ export interface FileDiskOptions {
   readonly mayBlock?: () => boolean;
   /** Gets a notice when the system lacks resources for an operation, and when it continues. */
   readonly telemetry?: Telemetry;
+  /** Called when a file is about to be fsynced, which every acknowledged change needs. */
+  readonly onSync?: () => void;
 }
 
 type Write = Extract<DiskOperation, { kind: "write-at" }>;
@@ -83,6 +85,7 @@ const DIRECTORY = "";
 
 export class FileDisk implements Disk {
   readonly #directory: string;
+  readonly #onSync: (() => void) | undefined;
   readonly #index: IndexMaps;
   readonly #files: OpenFiles;
   readonly #shortages: Shortages;
@@ -103,6 +106,7 @@ export class FileDisk implements Disk {
 
   constructor(options: FileDiskOptions) {
     this.#directory = options.directory;
+    this.#onSync = options.onSync;
     this.#index = options.index;
     this.#files = new OpenFiles((file) => this.#path(file), options.openFilesMax ?? 64);
     const { directAfter = DIRECT_AFTER, telemetry = SILENT } = options;
@@ -134,6 +138,7 @@ export class FileDisk implements Disk {
     assert(!this.#closed, "an operation on a closed disk", operation.kind);
     for (const file of filesOf(operation))
       assert(isPlainName(file), "a file name that is not plain", file);
+    if (operation.kind === "sync") this.#onSync?.();
     if (this.#maybeHold(operation)) return;
     this.#enqueueHeld();
     if (operation.kind !== "read-at" || !this.#maybeReadNow(operation)) this.#enqueue(operation);

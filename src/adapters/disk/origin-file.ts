@@ -1,6 +1,6 @@
 // Recognises a data directory that was copied, or overwritten with an older copy. The file
 // `.origin` contains its own inode number and birth time, which a copy cannot keep. It is replaced
-// while the node runs, so an older text does not match either when it is written in place.
+// when the node writes, so an older text does not match either when it is written in place.
 // Snapshots of a whole file system or block device keep both values, and are not recognised.
 
 import { type BigIntStats, readFileSync, statSync } from "node:fs";
@@ -14,8 +14,10 @@ const ORIGIN_FILE = ".origin";
 /** Longer than a tick of the clock that the kernel uses for file times. */
 const TICK_MS = 15;
 const MODE = 0o640;
-/** Guarantees states this as the age from which a copy is detected in place. */
+/** The failure model states this as the time after a write from which a copy without it is detected in place. */
 const RENEWAL_MS = 10_000;
+/** After the last write, the pause between two marks doubles this many times, to about an hour and a half. */
+const DOUBLINGS_MAX = 9;
 const BTRFS_TYPE = 0x9123683e;
 
 /**
@@ -54,15 +56,20 @@ async function markAsOriginal(directory: string): Promise<void> {
 }
 
 /**
- * Marks a directory now, at intervals, and at the stop. An idle node does so too: its next write may
- * come just before a crash. Renewals never overlap, or one could rename the other's unsynced file.
+ * Marks a directory now, after writes, and at the stop. Some marks follow the last write, because a slow
+ * copy may read `.origin` long after the log. Renewals never overlap, or one could rename the other's
+ * unsynced file.
  */
 export class OriginRenewal {
   readonly #directory: string;
   readonly #onFailure: (error: unknown) => void;
-  readonly #stopping = new AbortController();
   readonly #stopped: Promise<void>;
+  #isStopping = false;
   #isFailing = false;
+  /** The node has written since the last mark began. */
+  #hasWritten = false;
+  /** Tells the present pause; null during a renewal. */
+  #interrupt: ((why: "write" | "stop") => void) | null = null;
 
   /** `onFailure` is called for the first of a series of failures, as on a full disk. */
   constructor(directory: string, onFailure: (error: unknown) => void, intervalMs = RENEWAL_MS) {
@@ -71,18 +78,44 @@ export class OriginRenewal {
     this.#stopped = this.#run(intervalMs);
   }
 
+  /** PERF: called for each fsync of the log. */
+  noteWrite(): void {
+    this.#hasWritten = true;
+    this.#interrupt?.("write");
+  }
+
   stop(): Promise<void> {
-    this.#stopping.abort();
+    this.#isStopping = true;
+    this.#interrupt?.("stop");
     return this.#stopped;
   }
 
   async #run(intervalMs: number): Promise<void> {
-    const { signal } = this.#stopping;
-    while (!signal.aborted) {
+    // A start that writes nothing needs only its first mark.
+    for (let doublings = DOUBLINGS_MAX + 1; !this.#isStopping; ) {
+      this.#hasWritten = false;
       await this.#renew();
-      await sleep(intervalMs, undefined, { signal, ref: false }).catch(() => undefined);
+      await this.#pause(intervalMs, false);
+      const restMs = doublings > DOUBLINGS_MAX ? Infinity : intervalMs * (2 ** doublings - 1);
+      if (!this.#isFailing) await this.#pause(restMs, true);
+      doublings = this.#hasWritten ? 0 : doublings + 1;
     }
     await this.#renew();
+  }
+
+  #pause(ms: number, endsAtWrite: boolean): Promise<void> {
+    if (this.#isStopping || (endsAtWrite && this.#hasWritten)) return Promise.resolve();
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer);
+        this.#interrupt = null;
+        resolve();
+      };
+      const timer = ms === Infinity ? undefined : setTimeout(end, ms).unref();
+      this.#interrupt = (why) => {
+        if (endsAtWrite || why === "stop") end();
+      };
+    });
   }
 
   async #renew(): Promise<void> {
