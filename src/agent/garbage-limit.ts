@@ -3,6 +3,7 @@
 
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { onEachRound } from "../adapters/loop-rounds.ts";
 import { collectableBytesMax } from "./idle-memory.ts";
 
 const POLL_MS = 20;
@@ -51,10 +52,15 @@ export class GarbageLimit {
   }
 }
 
-/** Limits the garbage of this process until it ends. */
+/** Limits the garbage of this process until it ends. A process that sleeps makes none, and is not woken. */
 export function limitGarbage(memoryBytes: number, electionTimeoutMs: number): void {
   const limit = new GarbageLimit(ownHeap(), memoryBytes, electionTimeoutMs);
-  setInterval(() => limit.poll(), POLL_MS).unref();
+  let dueMs = 0;
+  onEachRound(() => {
+    if (performance.now() < dueMs) return;
+    limit.poll();
+    dueMs = performance.now() + POLL_MS;
+  });
 }
 
 export function ownHeap(): Heap {

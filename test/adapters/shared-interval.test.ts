@@ -29,3 +29,24 @@ test("timers that start at different moments fire together, until they are stopp
   vi.advanceTimersByTime(5000);
   expect([...beats.values()].flat()).toHaveLength(16);
 });
+
+test("a timer with nothing due beats every five seconds, until work is due or it is woken", () => {
+  const beats: number[] = [];
+  let dueAt = Infinity;
+  const beat = () => void beats.push(performance.now());
+  const timer = new SharedInterval(250, beat, () => dueAt - performance.now());
+  vi.advanceTimersByTime(11_010);
+  dueAt = 17_300;
+  timer.wake();
+  vi.advanceTimersByTime(6800);
+  expect(beats).toEqual([250, 5000, 10_000, 11_250, 15_000, 17_300, 17_500, 17_750]);
+  timer.stop();
+  timer.wake();
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test("a beat may stop its timer", () => {
+  const timer = new SharedInterval(250, () => timer.stop());
+  vi.advanceTimersByTime(250);
+  expect(vi.getTimerCount()).toBe(0);
+});

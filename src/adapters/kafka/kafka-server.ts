@@ -105,7 +105,10 @@ export class KafkaServer {
       },
       failed,
     });
-    this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => this.#broker.expire());
+    // The broker also follows the changes of members and leaders, for clients that connect later.
+    const dueInMs = (): number =>
+      this.#sockets.size === 0 && given.service.isAlone ? Infinity : 0;
+    this.#expiring = new SharedInterval(EXPIRE_EVERY_MS, () => this.#broker.expire(), dueInMs);
   }
 
   /** Opens one listener. */
@@ -160,6 +163,7 @@ export class KafkaServer {
     socket.on("error", () => socket.destroy());
     if (!logins.maybeAdd(socket)) return;
     this.#sockets.add(socket);
+    this.#expiring.wake();
     socket.once("close", () => this.#sockets.delete(socket));
     if (acceptor === null) this.#serve(socket, listener, listener.subject);
     else whenItSends(socket, limits.authenticationMsMax, () => acceptor.take(socket));

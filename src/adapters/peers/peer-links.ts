@@ -104,7 +104,12 @@ export class PeerLinks implements Network {
     this.#ca = options.certificates?.ca ?? "";
     this.#tlsServer = options.certificates === null ? null : this.#serveTls(options.certificates);
     this.#checkedMs = performance.now();
-    this.#interval = new SharedInterval(this.#options.keepAliveMs, () => this.#checkLinks());
+    const dueInMs = (): number => (this.#links.size > 0 ? 0 : Infinity);
+    this.#interval = new SharedInterval(
+      this.#options.keepAliveMs,
+      () => this.#checkLinks(),
+      dueInMs,
+    );
   }
 
   attach(inbox: NetworkInbox): void {
@@ -324,6 +329,7 @@ export class PeerLinks implements Network {
       },
     });
     this.#links.set(id, link);
+    this.#interval.wake();
     inbox.linkOpened(id, isDialed, identity, isDialed ? undefined : remoteOf(socket));
     link.listen();
   }

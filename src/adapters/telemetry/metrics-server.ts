@@ -35,7 +35,7 @@ export class MetricsServer {
     this.#server = createServer({
       headersTimeout: REQUEST_MS_MAX,
       requestTimeout: REQUEST_MS_MAX,
-      connectionsCheckingInterval: REQUEST_MS_MAX / 5,
+      connectionsCheckingInterval: REQUEST_MS_MAX,
       maxHeaderSize: HEADER_BYTES_MAX,
     });
     this.#server.maxConnections = CONNECTIONS_MAX;

@@ -7,6 +7,7 @@ import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom
 import type { DiskOperation } from "../../core/base/disk.ts";
 import type { Notice } from "../../core/base/notice.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
+import { NO_SAMPLING_MS, replaceLoopLag } from "./loop-lag.ts";
 
 const RPC_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
 const DISK_SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1, 5];
@@ -90,7 +91,11 @@ export class Metrics {
       "node",
     ]);
     build.set({ version, node: process.version }, 1);
-    collectDefaultMetrics({ register: this.registry });
+    collectDefaultMetrics({
+      register: this.registry,
+      eventLoopMonitoringPrecision: NO_SAMPLING_MS,
+    });
+    replaceLoopLag(this.registry);
   }
 
   /** The text for Prometheus. */

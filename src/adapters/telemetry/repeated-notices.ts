@@ -23,11 +23,11 @@ interface Kind {
 export class RepeatedNotices implements Telemetry {
   readonly #next: Telemetry;
   readonly #kinds = new Map<string, Kind>();
-  readonly #interval: SharedInterval;
+  /** Null while no window is open. */
+  #interval: SharedInterval | null = null;
 
   constructor(next: Telemetry) {
     this.#next = next;
-    this.#interval = new SharedInterval(WINDOW_MS, () => this.endWindow());
   }
 
   notice(notice: Notice): void {
@@ -35,6 +35,7 @@ export class RepeatedNotices implements Telemetry {
       this.#next.notice(notice);
       return;
     }
+    this.#interval ??= new SharedInterval(WINDOW_MS, () => this.endWindow());
     const kind = this.#kindOf(notice);
     if (kind.logged < LOGGED_MAX) {
       kind.logged++;
@@ -45,8 +46,10 @@ export class RepeatedNotices implements Telemetry {
     }
   }
 
-  /** Logs the last notice of each kind that was left out, and starts a new window. */
+  /** Logs the last notice of each kind that was left out, and ends the window. */
   endWindow(): void {
+    this.#interval?.stop();
+    this.#interval = null;
     const kinds = [...this.#kinds.values()];
     this.#kinds.clear();
     for (const { skipped, last } of kinds) {
@@ -58,7 +61,6 @@ export class RepeatedNotices implements Telemetry {
 
   /** Logs what was left out and stops the timer. */
   close(): void {
-    this.#interval.stop();
     this.endWindow();
   }
 

@@ -1,4 +1,4 @@
-// The watchdog's thread. It kills the process after 60 ticks in which the main thread was stuck. It
+// The watchdog's thread. It kills the process after 12 ticks in which the main thread was stuck. It
 // counts its own ticks and reads no clock, so the time in which the process was paused does not count.
 
 import type { WatchdogData } from "./watchdog.ts";
@@ -8,7 +8,7 @@ const { readFileSync, write } = process.getBuiltinModule("node:fs");
 const { workerData } = process.getBuiltinModule("node:worker_threads");
 const { tickMs, heartbeat, inspector, fields, prefixes } = workerData as WatchdogData;
 
-const TICKS_MAX = 60;
+const TICKS_MAX = 12;
 /** A process that uses less of one core than this is waiting, not looping. */
 const CPU_SHARE_MIN = 0.05;
 /** How long to wait for the main thread's stack, and for a line to be written. */

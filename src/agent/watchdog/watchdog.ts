@@ -3,11 +3,9 @@
 
 import { Worker } from "node:worker_threads";
 import type { Logger } from "pino";
-import { SharedInterval } from "../../adapters/shared-interval.ts";
+import { REST_MS, SharedInterval } from "../../adapters/shared-interval.ts";
 import { describeError } from "../../core/base/failure.ts";
 import { isJournalOutput, JOURNAL_PREFIXES } from "../systemd.ts";
-
-const TICK_MS = 1000;
 
 /** What the thread gets at its start. */
 export interface WatchdogData {
@@ -23,7 +21,7 @@ export interface WatchdogData {
 }
 
 /** The watchdog runs until the process ends, and does not keep it alive. Tests shorten `tickMs`. */
-export function startWatchdog(logger: Logger, tickMs: number = TICK_MS): void {
+export function startWatchdog(logger: Logger, tickMs: number = REST_MS): void {
   const { 40: warn = "", 60: fatal = "" } = isJournalOutput() ? JOURNAL_PREFIXES : {};
   const data: WatchdogData = {
     tickMs,

@@ -8,7 +8,7 @@
 
 import { assert } from "../../core/base/assert.ts";
 import type { Fault } from "../../core/base/faults.ts";
-import type { Instant, RequestId } from "../../core/base/ids.ts";
+import { earlier, type Instant, NEVER, type RequestId } from "../../core/base/ids.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
 import type { Answer, ClientRequest } from "../../core/ports/client-requests.ts";
 import { assertSum } from "./memory/budget.ts";
@@ -41,6 +41,8 @@ const ORDINARY_BYTES_MAX = 16 * 1024 * 1024;
 const APPEND_BYTES = "bytes of appends in flight";
 
 export class InFlight {
+  /** Called when `deadline` may have become earlier. */
+  onDeadline: () => void = () => undefined;
   readonly #bounds: InFlightBounds;
   #host: NodeHost | null = null;
   #closing = false;
@@ -95,6 +97,7 @@ export class InFlight {
       return;
     }
     const waiting: Waiting = { request, deadline, count, respond };
+    this.onDeadline();
     this.#size += count;
     if (isIdle(request)) this.#idle++;
     this.#waiting.set(requestId, waiting);
@@ -172,7 +175,18 @@ export class InFlight {
   release(requestId: RequestId): void {
     const isTaken = this.#host?.offer({ kind: "cancel", requestId }) === true;
     if (isTaken) this.#uncancelled.delete(requestId);
-    else this.#uncancelled.add(requestId);
+    else {
+      this.#uncancelled.add(requestId);
+      this.onDeadline();
+    }
+  }
+
+  /** When `expire` has work. */
+  get deadline(): Instant {
+    let first = this.#uncancelled.size > 0 ? (0 as Instant) : NEVER;
+    for (const { deadline, respond } of this.#waiting.values())
+      if (respond !== null) first = earlier(first, deadline);
+    return first;
   }
 
   /** Answers requests whose deadline has passed. Their appends may still be carried out. */

@@ -58,7 +58,7 @@ import { RightRequests } from "./requests/rights.ts";
 import { SettingRequests } from "./requests/settings.ts";
 import { TopicRequests } from "./requests/topics.ts";
 import { TransactionRequests } from "./requests/transactions.ts";
-import { RightsLease } from "./rights/lease.ts";
+import { leadsAlone, RightsLease } from "./rights/lease.ts";
 import { AppendPlaces, placeOf } from "./topic-places.ts";
 
 export interface LogServiceOptions extends NodeBounds {
@@ -282,6 +282,25 @@ export class LogService implements Clients {
     this.#node.inFlight.expire(now);
     this.#node.reads.expire(now);
     this.rights.lease.renew();
+  }
+
+  /**
+   * For how long `expire` may pause, but five seconds at most, or until the next `onWork`. Only a node
+   * without peers pauses: the others must keep proving that they know the current rights.
+   */
+  get dueInMs(): number {
+    const { inFlight, reads, memory } = this.#node;
+    if (!this.isAlone || reads.size > 0 || memory.isShort) return 0;
+    return (inFlight.deadline - this.#clock.now()) / 1000;
+  }
+
+  onWork(wake: () => void): void {
+    this.#node.inFlight.onDeadline = wake;
+  }
+
+  /** Whether this node leads, and is the only member. */
+  get isAlone(): boolean {
+    return leadsAlone(this.#node.status());
   }
 
   /** Refuses new requests and ends the consume streams; appends in flight continue. */

@@ -2,9 +2,11 @@
 
 import { renameSync, symlinkSync, unlinkSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, describe, expect, test } from "vitest";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { FileWatch } from "../../../src/adapters/disk/file-watch.ts";
+import { SharedInterval } from "../../../src/adapters/shared-interval.ts";
 import { temporaryFolder } from "../../cli/temporary.ts";
 
 const folder = temporaryFolder();
@@ -153,4 +155,23 @@ test("a watch that is closed during a check reports nothing", async () => {
   watch.close();
   await check;
   expect(reported).toEqual([2]);
+});
+
+test("a watch at rest hears of a file that is renamed into place", async () => {
+  const file = newFile("a");
+  let calls = 0;
+  const watch = new FileWatch([file], async () => ++calls > 0, 10);
+  watches.push(watch);
+  await expect.poll(() => calls).toBe(1);
+  const poll = vi.spyOn(watch, "poll");
+  await sleep(500);
+  // Fifty without the rest. One check may have been due already, and one may be the slow one.
+  expect(poll.mock.calls.length).toBeLessThan(4);
+  const wake = vi.spyOn(SharedInterval.prototype, "wake");
+  onTestFinished(() => wake.mockRestore());
+  poll.mockImplementation(async () => undefined);
+  renameSync(newFile("b"), file);
+  await expect.poll(() => wake).toHaveBeenCalled();
+  poll.mockRestore();
+  await expect.poll(() => calls, { timeout: 20_000 }).toBe(2);
 });

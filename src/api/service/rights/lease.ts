@@ -30,6 +30,11 @@ export interface LeasePorts {
   catchUp(): Promise<boolean>;
 }
 
+/** Nobody else can commit then, so this member has every entry. */
+export function leadsAlone(status: NodeStatus | null): boolean {
+  return status?.role === "leader" && status.members.length === 1;
+}
+
 export class RightsLease {
   readonly #ports: LeasePorts;
   #provedAt = Number.NEGATIVE_INFINITY;
@@ -57,7 +62,8 @@ export class RightsLease {
 
   /** Whether this member may tell a client that it lacks a right. Clients take that as final. */
   get isSure(): boolean {
-    return this.views === null ? !this.#isStarting : this.#age < SURE;
+    if (this.views === null) return !this.#isStarting;
+    return this.#age < SURE || (this.#age < LEASE && leadsAlone(this.#ports.status()));
   }
 
   get #age(): number {
@@ -72,7 +78,7 @@ export class RightsLease {
     return status.lastIndex === 0 || (status.leader !== null && status.role !== "leader");
   }
 
-  /** Call it several times a second. */
+  /** Call it several times a second; every five seconds is enough while the node leads alone. */
   renew(): void {
     if (this.#waiters.length > 0) this.#waiters = this.#waiters.filter((isDone) => !isDone());
     this.#wasCurrent ||= this.#ports.status()?.role === "leader";

@@ -49,7 +49,7 @@ const ANN = {
 /** The policy gives everything to root, and all but `grant` to boss. */
 async function memberWith(...rules: string[]) {
   const state = State.empty(10);
-  const world = { ms: 0, hasLeader: true, lag: 0, reads: 0 };
+  const world = { role: "follower", ms: 0, hasLeader: true, lag: 0, reads: 0 };
   const commit = () => state.commit(state.end.index, () => undefined);
   const put = (control: Parameters<typeof controlDraft>[0]) => {
     expect(decodeControl(control.kind, encodeControl(control))).toEqual(control);
@@ -68,7 +68,13 @@ async function memberWith(...rules: string[]) {
     clock: { now: () => millis(world.ms) as number as Instant },
     views: () => state.access,
     status: () =>
-      ({ leader: "n1", commitIndex: 9, lastIndex: 9, members: [world] }) as unknown as NodeStatus,
+      ({
+        role: world.role,
+        leader: "n1",
+        commitIndex: 9,
+        lastIndex: 9,
+        members: [world],
+      }) as unknown as NodeStatus,
     async catchUp() {
       world.reads++;
       if (world.hasLeader) commit();
@@ -166,6 +172,15 @@ test("a member without a leader stops denying, then stops allowing, and keeps th
   expect(await answersAt(9000)).toEqual(["not-serving", "ok", "not-serving"]);
   world.hasLeader = true;
   expect(await answersAt(10_001)).toEqual(["ok", "ok", "permission-denied"]);
+});
+
+test("a node that leads alone denies for as long as it allows, so it may rest between two proofs", async () => {
+  const { ask, world } = await memberWith("deny boss read topic/b");
+  world.role = "leader";
+  world.ms = 8999;
+  expect(ask("boss read topic/b")).toBe("permission-denied");
+  world.ms = 9000;
+  expect(ask("boss read topic/b")).toBe("not-serving");
 });
 
 test("without rules in the log, a new follower waits before it denies, and a former leader does not", () => {

@@ -1,0 +1,18 @@
+// Calls listeners once in each round of the event loop, without ever causing one. An immediate that is
+// not referenced lets the loop sleep, and runs when something else has woken it.
+
+const listeners: (() => void)[] = [];
+
+/** The listener stays until the process ends. PERF: it runs thousands of times a second. */
+export function onEachRound(listener: () => void): void {
+  if (listeners.push(listener) === 1) awaitRound();
+}
+
+function awaitRound(): void {
+  setImmediate(round).unref();
+}
+
+function round(): void {
+  awaitRound();
+  for (const listener of listeners) listener();
+}
