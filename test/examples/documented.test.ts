@@ -119,15 +119,37 @@ test("the first worker continues where it stopped", { timeout: 60_000 }, async (
   writeFileSync(path.join(folder, "order.mjs"), order);
   writeFileSync(path.join(folder, "worker.mjs"), worker);
   const run = (file: string): Running => new Running(process.execPath, [file], { cwd: folder });
-  for (let round = 0; round < 2; round++) {
+  // nodemon restarts a program with SIGUSR2.
+  for (const signal of ["SIGUSR2", "SIGINT"] as const) {
     expect(await run("order.mjs").ended).toMatchObject({ code: 0 });
     const running = run("worker.mjs");
     await running.says(/pear/);
-    running.child.kill("SIGINT");
+    running.child.kill(signal);
     expect(await running.ended).toMatchObject({ code: 0, stdout: printed });
   }
   await using client = connect(fromProfile({ file: path.join(folder, ".cairn", "profile.yaml") }));
   expect(await client.group("shipping").committed("purchases")).toContain(4);
+});
+
+test("after a hot reload, the new worker gets the records", { timeout: 60_000 }, async () => {
+  const text = readFileSync(path.join(repository, "docs/build/workers.md"), "utf8");
+  const [, block] = /## Develop.*?```js\n(.*?)```/s.exec(text) ?? [];
+  const charge = `const charge = (record) => globalThis.handled(import.meta.url, record.text());`;
+  writeFileSync(path.join(folder, "module.mjs"), `${CLIENT}${charge}\n${block}`);
+  const server = `${CLIENT}
+    await client.createTopic("payments", { ifMissing: true });
+    for (const load of ["old", "new"]) {
+      const handler = new Promise((resolve) => {
+        globalThis.handled = (url, text) => text === load && resolve(url.split("?")[1]);
+      });
+      await import("./module.mjs?" + load);
+      await client.topic("payments").append([{ value: load }], { partition: 0 });
+      console.log(await handler);
+    }
+    process.exit();`;
+  writeFileSync(path.join(folder, "server.mjs"), server);
+  const ended = await new Running(process.execPath, ["server.mjs"], { cwd: folder }).ended;
+  expect(ended).toMatchObject({ code: 0, stdout: "old\nnew\n" });
 });
 
 test.each([

@@ -23,6 +23,9 @@ const HELD_BYTES = 32 * 1024 * 1024;
 /** Bounds the memory when everything fails. */
 const HELD_BYTES_MAX = 256 * 1024 * 1024;
 
+/** A stop that waits for a handler for this long causes a warning. */
+const SLOW_STOP_MS = 10_000;
+
 export class Worker {
   readonly #parts: WorkerParts;
   readonly #ports: PartitionRunnerPorts;
@@ -66,10 +69,13 @@ export class Worker {
     const { stop, held } = this.#ports;
     await untilAborted([stop], () => () => undefined);
     await Promise.all(this.#readers);
-    if (held.batches > 0)
+    if (held.batches > 0) {
+      const cancel = this.#parts.clock.alarm(SLOW_STOP_MS, () => this.#warnOfSlowStop());
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve;
       });
+      cancel();
+    }
     await Promise.all(this.#members.map((member) => member.leave()));
     if (this.#failures.length > 0) throw this.#failures[0];
   }
@@ -98,6 +104,13 @@ export class Worker {
     } catch (error) {
       if (!stop.aborted) this.#fail(error);
     }
+  }
+
+  #warnOfSlowStop(): void {
+    if (this.#running === 0) return;
+    const { batchTimeoutMs, emitWarning } = this.#parts;
+    const what = `is stopping, and waits for its handler for up to batchTimeoutMs, ${batchTimeoutMs} ms`;
+    emitWarning("CAIRN_SLOW_STOP", `${what}; a handler that awaits its own \`work\` never ends`);
   }
 
   get #hasSlot(): boolean {

@@ -298,3 +298,23 @@ test("deleting letters that cannot be counted still warns", () =>
       expect.stringContaining("an unknown number of waiting records in dead"),
     ]);
   }));
+
+test("a handler that stops its worker and awaits it causes a warning, and a quick stop none", () =>
+  run(async ({ connect }) => {
+    const [client, warned] = [connect(), warnings("message")];
+    await fill(client, 1, 1);
+    for (const awaitsItself of [false, true]) {
+      const stop = new AbortController();
+      const handle = async (): Promise<void> => {
+        stop.abort();
+        await (awaitsItself ? working : sleep(5000));
+      };
+      const options = { signal: stop.signal, batchTimeoutMs: 20_000 };
+      const working: Promise<void> = client.group(`${awaitsItself}`).work("jobs", handle, options);
+      await working;
+      await sleep(20_000);
+      expect(warned).toEqual(
+        awaitsItself ? [expect.stringContaining("awaits its own `work`")] : [],
+      );
+    }
+  }));
