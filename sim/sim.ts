@@ -5,6 +5,7 @@ export type { FrozenBytes } from "../src/core/base/encoding/bytes.ts";
 export type { EntryHead } from "../src/core/entries/entry.ts";
 export { decodeBatch } from "../src/core/entries/record-batch.ts";
 export type { StateMachine } from "../src/core/state/state-machine.ts";
+export type { EmbeddedNode } from "../src/embedded/embedded-node.ts";
 export type { Call, Facts, History, Outcome, Question, SeenRecord } from "./clients/history.ts";
 export { originalOf, type RecordValues } from "./clients/sim-record.ts";
 export {

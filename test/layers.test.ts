@@ -41,6 +41,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "terminal",
     "type node",
   ],
+  embedded: [...BASE, "client", "state", "type ports", "type node"],
   offline: HOST,
   backup: [...HOST, "offline", "type proto"],
   notation: [...BASE, "terminal", "type client"],
@@ -49,8 +50,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   mirror: [...BASE, "terminal", "effects", "client", "proto"],
   console: [...BASE, "terminal", "client", "proto", "notation", "effects", "adapters"],
   // It loads the mutants from test/.
-  sim: [...HOST, "offline", "backup", "proto", "client", "test"],
-  testing: [...HOST, "agent", "client", "notation", "sim"],
+  sim: [...HOST, "offline", "backup", "proto", "client", "embedded", "test"],
+  testing: [...HOST, "agent", "client", "embedded", "notation", "sim"],
   cli: [
     ...HOST,
     "proto",
@@ -64,13 +65,13 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "console",
     "testing",
   ],
-  exports: [...HOST, "proto", "client", "offline", "agent", "testing", "sim"],
+  exports: [...HOST, "proto", "client", "embedded", "offline", "agent", "testing", "sim"],
   src: ["base", "terminal", "agent", "cli"],
 };
 
 /** The folders of src. Each imports only from those before it. */
 const FOLDERS = [
-  ...["core", "api", "client", "terminal", "adapters", "backup"],
+  ...["core", "api", "client", "embedded", "terminal", "adapters", "backup"],
   ...["agent", "mirror", "console", "testing", "cli", "exports"],
 ];
 const NESTED = /^src\/(?:(?:core|api)\/([^/]+)|terminal\/(notation|effects)|backup\/(offline))\//;

@@ -3,17 +3,14 @@
 
 import { decodeBatch, type EntryHead, type FrozenBytes, type StateMachine } from "cairnlog/node";
 
-/** A writer may set `id` to tell equal commands apart; the store ignores it. */
-export type Command =
-  | { readonly set: string; readonly to: string; readonly id?: number }
-  | { readonly delete: string; readonly id?: number };
+export type Command = { readonly set: string; readonly to: string } | { readonly delete: string };
 
 export function encodeCommand(command: Command): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(command));
 }
 
 /** Null for bytes that are not a command: any client may append to the log. */
-export function decodeCommand(value: Uint8Array): Command | null {
+function decodeCommand(value: Uint8Array): Command | null {
   try {
     const said = JSON.parse(new TextDecoder().decode(value)) as Record<string, unknown> | null;
     const isSet = typeof said?.["set"] === "string" && typeof said["to"] === "string";
@@ -25,8 +22,6 @@ export function decodeCommand(value: Uint8Array): Command | null {
 
 export class KeyValueMachine implements StateMachine {
   readonly #values = new Map<string, string>();
-  /** The offset after the last record that was applied. */
-  endOffset = 0;
 
   get(key: string): string | null {
     return this.#values.get(key) ?? null;
@@ -37,26 +32,21 @@ export class KeyValueMachine implements StateMachine {
     return JSON.stringify([...this.#values].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  apply(head: EntryHead, body: FrozenBytes): void {
+  apply(_head: EntryHead, body: FrozenBytes): void {
     for (const { value } of decodeBatch(body) ?? []) {
       const command = decodeCommand(value);
       if (command === null) continue;
       if ("set" in command) this.#values.set(command.set, command.to);
       else this.#values.delete(command.delete);
     }
-    this.endOffset = head.offset + head.count;
   }
 
   snapshot(): Uint8Array {
-    return new TextEncoder().encode(JSON.stringify([this.endOffset, ...this.#values]));
+    return new TextEncoder().encode(JSON.stringify([...this.#values]));
   }
 
   restore(snapshot: FrozenBytes): void {
-    const [endOffset, ...values] = JSON.parse(new TextDecoder().decode(snapshot)) as [
-      number,
-      ...[string, string][],
-    ];
-    this.endOffset = endOffset;
+    const values: [string, string][] = JSON.parse(new TextDecoder().decode(snapshot));
     this.#values.clear();
     for (const [key, value] of values) this.#values.set(key, value);
   }

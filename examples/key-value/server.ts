@@ -1,5 +1,5 @@
-// One member of a replicated key-value store: createNode with its own state machine, and a line
-// protocol on standard input and output. Run three of them, each with its own NAME and directory:
+// Runs the store on a real node, with a line protocol on standard input and output. Start three
+// members, each with its own NAME and directory:
 //
 //   node dist/examples/key-value/server.js n1 127.0.0.1:8401 \
 //     n1=127.0.0.1:8401,n2=127.0.0.1:8402,n3=127.0.0.1:8403 data/n1
@@ -9,7 +9,8 @@
 import { createInterface } from "node:readline";
 import { createNode } from "cairnlog/node";
 
-import { type Command, encodeCommand, KeyValueMachine } from "./machine.ts";
+import { KeyValueMachine } from "./machine.ts";
+import { Store } from "./store.ts";
 
 const [name = "", address = "", list = "", dataDir = ""] = process.argv.slice(2);
 if (dataDir === "") {
@@ -20,38 +21,23 @@ const peers = Object.fromEntries(list.split(",").map((peer) => peer.split("=")))
   string,
   string
 >;
-const machine = new KeyValueMachine();
 const node = await createNode({
   name,
   address,
   peers,
   dataDir,
-  machine,
+  machine: new KeyValueMachine(),
   electionTimeoutMs: Number(process.env["ELECTION_TIMEOUT_MS"] ?? 1000),
 });
+const store = new Store(node);
 console.log("ready");
-
-/** Resolves once a majority has the command on disk. */
-async function write(command: Command): Promise<string> {
-  await node.append([{ value: encodeCommand(command) }]);
-  return "ok";
-}
-
-/** The result includes everything that any member acknowledged before the call. */
-async function get(key: string): Promise<string> {
-  await node.linearizable();
-  return machine.get(key) ?? "(none)";
-}
 
 async function answer(line: string): Promise<string> {
   const [verb, key = "", ...rest] = line.trim().split(" ");
-  if (verb === "set") return write({ set: key, to: rest.join(" ") });
-  if (verb === "delete") return write({ delete: key });
-  if (verb === "get") return get(key);
-  if (verb === "dump") {
-    await node.linearizable();
-    return machine.describe();
-  }
+  if (verb === "set") return store.set(key, rest.join(" ")).then(() => "ok");
+  if (verb === "delete") return store.delete(key).then(() => "ok");
+  if (verb === "get") return (await store.get(key)) ?? "(none)";
+  if (verb === "dump") return store.dump();
   if (verb === "leader") return node.status().leader ?? "(none)";
   return "error: expected set K V, delete K, get K, dump or leader";
 }

@@ -12,6 +12,7 @@ import type { NodeAssembly } from "../agent/node-assembly.ts";
 import { type CairnClient, connect } from "../client/client.ts";
 import type { Notice } from "../core/base/notice.ts";
 import { type ClusterSettingName, parseSettings } from "../core/entries/cluster-settings.ts";
+import { checkRealTime, fakeTimersError, watchRealTime } from "../embedded/real-time.ts";
 import { KafkaProxy } from "./proxy/kafka-proxy.ts";
 import { killNode, startNode } from "./test-node.ts";
 
@@ -34,12 +35,14 @@ const OPTIONS = ["nodes", "topics", "settings", "kafka", "electionTimeoutMs", "o
 const NODES_MAX = 7;
 const LEADER_WAIT_MS = 30_000;
 const POLL_MS = 5;
+const TIMERS_POLL_MS = 200;
 /** Tests in other processes may take a port between the search and the start. */
 const ATTEMPTS = 5;
 
 /** Resolves when the cluster has a leader and its topics. */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options);
+  checkRealTime("startCluster");
   for (let attempt = 1; ; attempt++) {
     const ports = await findFreePorts((options.nodes ?? 1) * (options.kafka === false ? 1 : 2));
     const cluster = new TestCluster(await mkdtemp(path.join(tmpdir(), "cairn-")), ports, options);
@@ -88,6 +91,8 @@ export class TestCluster {
   readonly #proxies: KafkaProxy[] = [];
   /** Starts and kills run one after another, so that no two nodes share a directory. */
   #last: Promise<unknown> = Promise.resolve();
+  readonly #hasFakeTimers = watchRealTime();
+  readonly #stopWatching: () => void;
   #isStopped = false;
 
   constructor(directory: string, ports: readonly number[], options: ClusterOptions) {
@@ -98,6 +103,8 @@ export class TestCluster {
     this.addresses = addresses;
     this.names = this.addresses.map((_, nth) => `n${nth + 1}`);
     this.client = connect({ addresses: this.addresses });
+    const poll = setInterval(() => this.#checkTimers(), TIMERS_POLL_MS).unref();
+    this.#stopWatching = clearInterval.bind(null, poll);
   }
 
   /** Waits until a node that is not isolated leads, and returns its name. */
@@ -126,7 +133,9 @@ export class TestCluster {
     const telemetry = { notice: (notice: Notice) => this.#options.onNotice?.(notice, name) };
     await this.#inTurn(async () => {
       await this.#kill(name);
-      const node = await startNode(this.#configOf(name), telemetry, () => this.#isolated.has(name));
+      const isIsolated = () => this.#isolated.has(name);
+      const checkTimers = () => this.#checkTimers();
+      const node = await startNode(this.#configOf(name), telemetry, isIsolated, checkTimers);
       this.#running.set(name, node);
     });
   }
@@ -157,6 +166,7 @@ export class TestCluster {
   /** Ends the client and the nodes, and removes their data. May be called repeatedly. */
   stop(): Promise<void> {
     this.#isStopped = true;
+    this.#stopWatching();
     this.client.close();
     for (const proxy of this.#proxies.splice(0)) proxy.close();
     return this.#inTurn(async () => {
@@ -167,6 +177,13 @@ export class TestCluster {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  /** Throws an uncaught error, as no call is to blame. The stop ends the calls that would hang. */
+  #checkTimers(): void {
+    if (!this.#hasFakeTimers()) return;
+    void this.stop();
+    throw fakeTimersError("the test cluster has stopped");
   }
 
   #check(name: string): void {

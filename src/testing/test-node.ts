@@ -15,6 +15,7 @@ export async function startNode(
   config: AgentConfig,
   telemetry: Telemetry,
   isIsolated: () => boolean,
+  turnBegins: () => void = () => undefined,
 ): Promise<NodeAssembly> {
   await mkdir(config.dataDir, { recursive: true });
   const node = new NodeAssembly(config, {
@@ -28,7 +29,7 @@ export async function startNode(
     store: await openStoreOf(config),
     watchers: [],
     measured: (disk) => disk,
-    recorder: null,
+    recorder: () => ({ turnBegins, turnEnds: () => undefined }),
     network: (links) => withSwitch(links, isIsolated),
     // The members of a test's group start together, so the leader need not wait long for more.
     overrides: { groups: { ...GROUP_OPTIONS, gathering: millis(10), firstJoinDelay: millis(100) } },

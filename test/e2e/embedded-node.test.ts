@@ -2,11 +2,13 @@
 // invalid options.
 
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
+import { Worker } from "node:worker_threads";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import {
@@ -84,6 +86,7 @@ describe("an embedded node", () => {
       expect((await node.append([{ value: "one" }, { value: "two" }])).offset).toBe(0);
       expect((await node.append([{ value: "three" }])).offset).toBe(2);
       await node.linearizable();
+      expect(node.machine).toBe(machine);
       expect(machine.text).toEqual(["one", "two", "three"]);
       expect(node.status()).toMatchObject({ role: "leader", endOffset: 3 });
     });
@@ -209,4 +212,25 @@ describe("a machine that fails", () => {
     const made = createNode(optionsOf({ machine }));
     await expect(made).rejects.toThrow(/method.*snapshot/);
   });
+});
+
+test("a thread whose busy node has stopped can be terminated", { timeout: 120_000 }, async () => {
+  const library = new URL("../../dist/bundle/library/node.js", import.meta.url);
+  const source = `
+    const { parentPort, workerData } = require("node:worker_threads");
+    import(${JSON.stringify(library)}).then(async ({ createNode }) => {
+      const node = await createNode(workerData);
+      const append = () => node.append([{ value: "a" }]);
+      const { offset } = await append();
+      (async () => { for (;;) await append(); })().catch(() => undefined);
+      parentPort.postMessage([offset, await node.stop()]);
+      setInterval(() => undefined, 1000);
+    });`;
+  const workerData = optionsOf({ dataDir: join(folder, "threads") });
+  for (let nth = 0; nth < 5; nth++) {
+    const thread = new Worker(source, { eval: true, workerData });
+    const [[offset, how]] = await once(thread, "message");
+    await thread.terminate();
+    expect([offset >= nth, how]).toEqual([true, { kind: "clean" }]);
+  }
 });

@@ -1,10 +1,12 @@
-// The key-value example: three real processes that lose their leader, and the same machine in the
+// The key-value example: three real processes that lose their leader, and the same store in the
 // simulator.
 
-import { execFileSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
+import { Running, repository, useFolder } from "../e2e/program.ts";
+import { cases } from "../effort.ts";
 import { KeyValueCluster } from "./key-value-process.ts";
 
 describe("three key-value processes", () => {
@@ -39,13 +41,25 @@ describe("three key-value processes", () => {
   }, 45_000);
 });
 
-test("in the simulator all machines agree and every get is explained", { timeout: 300_000 }, () => {
-  const file = new URL("../../dist/examples/key-value/simulate.js", import.meta.url);
-  const text = [fileURLToPath(file), "3", "7"];
-  const printed = execFileSync(process.execPath, text, { encoding: "utf8", timeout: 280_000 });
-  const runs = [...printed.matchAll(/^seed \d+: pass, (\d+) crashes, (\d+) gets$/gm)];
-  expect(runs).toHaveLength(5);
-  const sum = (at: number) => runs.reduce((all, run) => all + Number(run[at]), 0);
-  expect(sum(1)).toBeGreaterThan(10);
-  expect(sum(2)).toBeGreaterThan(100);
+describe("the store in the simulator", () => {
+  // Inside the repository, where "cairnlog" is this very package.
+  const folder = useFolder(true);
+  const built = join(repository, "dist", "examples", "key-value");
+  const runProperty = (from: string) =>
+    new Running(process.execPath, [join(from, "property.js"), `${cases(8)}`, "1"], {}).ended;
+
+  test("has no stale read under partitions and crashes", { timeout: cases(120_000) }, async () => {
+    const passed = { code: 0, stdout: `no read was stale in ${cases(8)} plans\n`, stderr: "" };
+    expect(await runProperty(built)).toMatchObject(passed);
+  });
+
+  test("has one without linearizable()", { timeout: cases(120_000) }, async () => {
+    cpSync(built, folder, { recursive: true });
+    const store = readFileSync(join(built, "store.js"), "utf8");
+    writeFileSync(join(folder, "store.js"), store.replace("await this.#node.linearizable();", ""));
+    const { code, stderr } = await runProperty(folder);
+    expect(stderr).toMatch(/stale read: n\d gave \d after \d was acknowledged/);
+    expect(stderr).toMatch(/To replay it: .*"faults":\[\{"kind"/);
+    expect(code).toBe(1);
+  });
 });

@@ -11,23 +11,21 @@ import {
   type StateMachine,
 } from "../../../src/core/state/state-machine.ts";
 import type { Place } from "../../../src/core/state/topic-state.ts";
+import { AppliedMachine } from "../../../src/embedded/applied-machine.ts";
 import type { OwnMachine } from "../../observe/machine-watch.ts";
 import type { Computer } from "../../observe/observer.ts";
 import type { Until } from "../../scripts/waits.ts";
-import {
-  type Applied,
-  CLOCK_ADVICE,
-  type ClockVerdict,
-  MachineClock,
-  sampleOf,
-} from "./machine-clock.ts";
+import { adviceFor, findLostState, type LostState } from "./lost-state.ts";
+import { type Applied, CLOCK_ADVICE, MachineClock, sampleOf } from "./machine-clock.ts";
 
 export interface MachineOptions<M extends StateMachine = StateMachine> {
   /** Makes an empty state machine. Every node runs one, and runs take and restore its snapshots. */
   machine?(): M;
+  /** The fields of the machine that its snapshot need not restore, such as `["#index"]`. */
+  readonly caches?: readonly string[];
   /**
-   * Replaces the comparison of the nodes' snapshots. Called with the machines of the running nodes
-   * whenever one has changed. Returns what is wrong, or null.
+   * Replaces the comparison of the nodes' snapshots and fields. Called with the machines of the running
+   * nodes whenever one has changed. Returns what is wrong, or null.
    */
   invariant?(machines: ReadonlyMap<string, M>): string | null;
 }
@@ -57,6 +55,7 @@ class RestoringMachine implements StateMachine {
   #previous: StateMachine | null = null;
   #history = "never restored";
   #hasApplied = false;
+  #embedded: { readonly machine: StateMachine; readonly changed: () => void } | null = null;
 
   constructor(restoring: Restoring, shared: Shared) {
     this.#restoring = restoring;
@@ -65,9 +64,18 @@ class RestoringMachine implements StateMachine {
     this.topics = this.current.topics;
   }
 
+  /**
+   * Returns a machine that stays for this life, as that of a real node does. It gets the same calls
+   * as the machines that keep replacing each other.
+   */
+  embed(changed: () => void): StateMachine {
+    this.#embedded ??= { machine: this.current, changed };
+    return this.#embedded.machine;
+  }
+
   apply(head: EntryHead, body: FrozenBytes, place?: Place): void {
     const { clock, make, applied, compare } = this.#shared;
-    checkNothing(clock.run(() => this.current.apply(head, body, place)));
+    this.#change((machine) => machine.apply(head, body, place));
     const partition = `${place?.topic ?? "default"}/${place?.partition ?? 0}`;
     const records = `offset ${head.offset + head.count - 1} of ${partition} (entry ${head.index})`;
     const isCompared = head.index <= DENSE_INDEX_MAX || head.index % SPARSE_STEP === 0;
@@ -78,9 +86,9 @@ class RestoringMachine implements StateMachine {
     compare(records, this.#history, snapshot);
     if (this.#restoring === "never") return;
     const used = this.#restoring === "into a used machine" ? this.#previous : null;
-    this.#previous = this.current;
+    if (this.current !== this.#embedded?.machine) this.#previous = this.current;
     this.current = used ?? make();
-    this.restore(freeze(new Uint8Array(snapshot)));
+    checkNothing(clock.run(() => this.current.restore(freeze(new Uint8Array(snapshot)))));
     this.#history = `restored into a ${used === null ? "new" : "used"} machine`;
     compare(records, this.#history, this.snapshot());
   }
@@ -90,17 +98,31 @@ class RestoringMachine implements StateMachine {
   }
 
   restore(snapshot: FrozenBytes): void {
-    checkNothing(this.#shared.clock.run(() => this.current.restore(snapshot)));
+    this.#change((machine) => machine.restore(snapshot));
     this.#history = "restored from a checkpoint";
+  }
+
+  #change(call: (machine: StateMachine) => unknown): void {
+    for (const machine of new Set([this.current, this.#embedded?.machine ?? this.current]))
+      checkNothing(this.#shared.clock.run(() => call(machine)));
+    this.#embedded?.changed();
   }
 }
 
-export class AppMachines implements OwnMachine<RestoringMachine> {
+interface Life {
+  readonly restoring: RestoringMachine;
+  /** What the node calls. */
+  readonly applied: AppliedMachine;
+}
+
+export class AppMachines implements OwnMachine<AppliedMachine> {
   readonly property: string = MACHINE_PROPERTY;
   readonly clock: MachineClock = new MachineClock();
+  /** What `check` suspects, but cannot prove. */
+  readonly doubts: string[] = [];
   readonly #options: MachineOptions;
   readonly #nodes: number;
-  readonly #latest = new Map<string, RestoringMachine>();
+  readonly #latest = new Map<string, Life>();
   readonly #made = new WeakSet<StateMachine>();
   /** The first snapshot that any node had after these records. */
   readonly #known = new Map<string, { readonly crc: number; readonly line: string }>();
@@ -117,30 +139,56 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
     return this.#known.size > 0;
   }
 
-  checkClock(): ClockVerdict {
-    return this.clock.check({
+  /** Call it when the program has ended. Returns what is wrong with the machine, or null. */
+  check(): string | null {
+    const { dependence, isUnchecked } = this.clock.check({
       make: () => this.#make(),
       log: [...this.#log.values()],
       mayStampSnapshots: this.#options.invariant !== undefined,
     });
+    if (dependence !== null) return dependence;
+    if (isUnchecked)
+      this.doubts.push(
+        `the state machine reads the clock, and its snapshots differ even under the same clock, so the effect cannot be checked. ${CLOCK_ADVICE}`,
+      );
+    const lost = this.findLostState();
+    if (lost === null || lost.isCertain) return lost?.text ?? null;
+    this.doubts.push(
+      `the snapshot of the state machine leaves out its field \`${lost.field}\`. ${adviceFor(lost.field)}`,
+    );
+    return null;
   }
 
-  machine(name: string): RestoringMachine {
-    const machine = new RestoringMachine(this.#restoringOf(name), {
+  findLostState(): LostState | null {
+    const { invariant, caches = [] } = this.#options;
+    if (invariant !== undefined) return null;
+    const log = [...this.#log.values()];
+    return findLostState({ make: () => this.#make(), clock: this.clock, log, caches });
+  }
+
+  machine(name: string): AppliedMachine {
+    const restoring = new RestoringMachine(this.#restoringOf(name), {
       clock: this.clock,
       make: () => this.clock.run(() => this.#make()),
       applied: (call) => void this.#log.set(call.records, call),
       compare: (records, history, snapshot) =>
         this.#compare(records, `${name}, ${history}`, snapshot),
     });
-    this.#latest.set(name, machine);
-    return machine;
+    const applied = new AppliedMachine(restoring);
+    this.#latest.set(name, { restoring, applied });
+    return applied;
   }
 
-  invariant(running: ReadonlyMap<string, RestoringMachine>): string | null {
+  /** The machine of a running node, for a program that keeps it. */
+  embed(name: string, changed: () => void): { machine: StateMachine; applied: AppliedMachine } {
+    const { restoring, applied } = this.#lifeOf(name);
+    return { machine: restoring.embed(changed), applied };
+  }
+
+  invariant(running: ReadonlyMap<string, AppliedMachine>): string | null {
     if (this.#options.invariant === undefined) return this.#difference;
     return this.#options.invariant(
-      new Map([...running].map(([name, { current }]) => [name, current])),
+      new Map([...running.keys()].map((name) => [name, this.#lifeOf(name).restoring.current])),
     );
   }
 
@@ -156,9 +204,13 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
           due = { term: raft.term, lastIndex: raft.lastIndex };
       const running = nodes.filter(({ host }) => host !== null);
       if (running.length === 0 || running.some(isBehind)) return null;
-      return running.flatMap(({ name }) => this.#latest.get(name)?.current ?? []);
+      return running.map(({ name }) => this.#lifeOf(name).restoring.current);
     };
     return until(find, { what: "the machines of all running nodes to catch up" });
+  }
+
+  #lifeOf(name: string): Life {
+    return this.#latest.get(name) as Life;
   }
 
   #restoringOf(name: string): Restoring {
@@ -179,11 +231,13 @@ export class AppMachines implements OwnMachine<RestoringMachine> {
     const own = { crc, line: `  ${whose}: ${excerpt}` };
     const known = this.#known.get(records) ?? own;
     this.#known.set(records, known);
-    if (known.crc === own.crc) return;
-    this.#difference ??= [
+    if (known.crc === own.crc || this.#difference !== null) return;
+    const lost = this.findLostState();
+    this.#difference = [
       `Two snapshots of the state machine differ after ${records}:`,
       known.line,
       own.line,
+      ...(lost === null ? [] : [lost.text]),
       ...(this.clock.wasRead ? [`The machine reads the clock. ${CLOCK_ADVICE}`] : []),
       "If equal states can have different snapshots, pass your own `invariant`.",
     ].join("\n");

@@ -3,13 +3,16 @@
 import { syncBuiltinESMExports } from "node:module";
 import { assert } from "../../../src/core/base/assert.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
+import { IS_SIMULATED } from "../../../src/embedded/real-time.ts";
 import { safetyCheckersFor } from "../../checks/checkers.ts";
+import { GroundTruth } from "../../checks/ground-truth.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer, Observer } from "../../observe/observer.ts";
 import { describeViolation } from "../../observe/report.ts";
 import { type Environment, ProgramHost, sleep } from "../../programs/program-host.ts";
 import { prepareRun, type RunReport } from "../../run.ts";
-import { AppMachines, MACHINE_PROPERTY, type MachineOptions } from "./app-machines.ts";
+import { AppMachines, MACHINE_PROPERTY } from "./app-machines.ts";
+import { type RunSettings, replayCallOf } from "./app-options.ts";
 import { type AppFault, type AppPlan, clusterPlanOf, START_MS } from "./app-plan.ts";
 import type { App } from "./app-tools.ts";
 import { watchHandlerErrors } from "./handler-errors.ts";
@@ -20,22 +23,12 @@ import { provideFetch } from "./runtime/app-fetch.ts";
 import { provideTimers } from "./runtime/app-timers.ts";
 import { provideProcess } from "./runtime/process-object.ts";
 import { watchRealResources } from "./runtime/real-resources.ts";
+import { startSpinThread, watchSpins } from "./runtime/spin-watch.ts";
 import { provideVitestTimers } from "./runtime/vitest-timers.ts";
 import { Story } from "./story/story.ts";
 import { Traffic } from "./story/traffic.ts";
 import { type Failure, Supervisor } from "./supervisor.ts";
 import type { SweptFault, Visit } from "./visits.ts";
-
-export interface RunSettings {
-  readonly limitMs: number;
-  readonly longestTimeoutMs: number;
-  readonly checksCluster: boolean;
-  readonly own: MachineOptions;
-  /** Whether the visits of timers get their sites, which costs a stack trace each. */
-  readonly namesSites?: boolean;
-  /** Whether what the program prints also reaches the real console. */
-  readonly isEchoed?: boolean;
-}
 
 export interface Outcome
   extends Readonly<
@@ -61,8 +54,8 @@ export interface Outcome
   readonly healedAtMs: number | null;
   /** The run has a state machine, which got no record. */
   readonly isMachineIdle: boolean;
-  /** Its state machine reads the clock, and its snapshots differ even under the same clock. */
-  readonly isMachineClockUnchecked: boolean;
+  /** What may be wrong with its state machine, but could not be checked. */
+  readonly machineDoubts: readonly string[];
   readonly failure: Failure | null;
 }
 
@@ -77,8 +70,12 @@ interface RuntimeParts {
 class AppHost extends ProgramHost {
   traffic: Traffic | null = null;
 
-  offered(_: Computer, request: ClientRequest): void {
-    this.traffic?.offered(CURRENT.getStore(), request);
+  offered(node: Computer, request: ClientRequest): void {
+    this.traffic?.offered(CURRENT.getStore(), node, request);
+  }
+
+  afterTurn(): void {
+    this.traffic?.tellLostAnswers();
   }
 
   override answered(node: Computer, answer: Answer): void {
@@ -98,7 +95,6 @@ export async function runApp(
   const clusterPlan = clusterPlanOf(plan);
   const machines =
     settings.own.machine === undefined ? null : new AppMachines(settings.own, clusterPlan.nodes);
-  let isMachineClockUnchecked = false;
   const fetchBefore = globalThis.fetch;
   const program = async (environment: Environment): Promise<void> => {
     const { loop } = environment;
@@ -106,21 +102,30 @@ export async function runApp(
     const { strikes } = supervisor;
     started = supervisor;
     strikes.sawTimeout(settings.longestTimeoutMs);
-    host.traffic = new Traffic(story, loop, (ms) => strikes.sawTimeout(ms));
+    host.traffic = new Traffic(story, loop, committed, (ms) => strikes.sawTimeout(ms));
     loop.bind = (task) => {
       const process = CURRENT.getStore();
       return () => CURRENT.run(process, task);
     };
     provideRuntime(environment, supervisor, { story, machines, settings, fetchBefore });
     const describeRealResources = watchRealResources(loop);
+    watchSpins(
+      loop,
+      () => world.now,
+      (...spin) => supervisor.spins(...spin),
+    );
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
     if (machines !== null && failure === null) {
       // The machines of followers get the last records with the next heartbeat.
       await sleep(2 * clusterPlan.options.heartbeatIntervalMs);
-      const { dependence, isUnchecked } = machines.checkClock();
-      if (dependence !== null) failure = { code: "machine", cause: dependence };
-      isMachineClockUnchecked = isUnchecked;
+      endWatch();
+      const cause = machines.check();
+      if (cause !== null) failure = { code: "machine", cause };
+    } else if (failure?.code === "threw") {
+      // The program may have noticed lost state before the simulator did.
+      const lost = machines?.findLostState();
+      if (lost) story.printed(lost.text);
     }
     world.observers.notify("atEnd");
     world.finish();
@@ -130,13 +135,31 @@ export async function runApp(
       story.event(`${name} becomes the leader`);
   };
   const host = new AppHost(new Map([["the program", program]]));
-  const all = [host, { noticed }, ...observers];
-  const checkersOf = settings.checksCluster ? safetyCheckersFor : () => [];
-  const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, checkersOf);
+  const fates: Observer = {
+    nodeCrashed: (node) => started?.embedded.ended(node),
+    nodeStopped: (node, how) => started?.embedded.ended(node, how),
+    nodePaused: (node) => started?.embedded.paused(node),
+  };
+  const all = [host, { noticed }, fates, ...observers];
+  const checkers = settings.checksCluster ? safetyCheckersFor(clusterPlan) : [];
+  const committed = checkers.find((checker) => checker instanceof GroundTruth)?.committed ?? null;
+  const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, () => checkers);
   const story = new Story(world);
-  const verdict = await host.run(world).finally(() => CURRENT.disable());
+  const replay = `To replay it: ${replayCallOf(plan, settings.own)}`;
+  const endWatch = startSpinThread(settings.busyLimitMs, `seed ${plan.seed}:`, replay);
+  const verdict = await host.run(world).finally(() => {
+    endWatch();
+    CURRENT.disable();
+  });
   assert(verdict !== null, "a run ends with a verdict");
-  const report = reportOf(verdict);
+  return outcomeOf({ plan, story, report: reportOf(verdict), failure }, started, machines);
+}
+
+function outcomeOf(
+  { plan, story, report, failure }: Pick<Outcome, "plan" | "story" | "report" | "failure">,
+  started: Supervisor | undefined,
+  machines: AppMachines | null,
+): Outcome {
   const struck = started?.strikes.struck ?? new Map<SweptFault, AppFault>();
   // A fault of a sweep that has missed only delays `healed`. So does one that waits for too many visits.
   const plain = ({ only, ...fault }: SweptFault): AppFault =>
@@ -154,7 +177,7 @@ export async function runApp(
     usesCluster: started?.usesCluster ?? false,
     endsInFault: started?.endsInFault ?? false,
     isMachineIdle: machines?.hasApplied === false,
-    isMachineClockUnchecked,
+    machineDoubts: machines?.doubts ?? [],
     hasScriptedFaults: started?.hasScriptedFaults ?? false,
     healedAtMs: started?.strikes.healedAtMs ?? null,
     handlerErrors: started?.handlerErrors ?? [],
@@ -180,6 +203,7 @@ function provideRuntime(
   });
   provideVitestTimers(loop, (text) => supervisor.warn(CURRENT.getStore(), text));
   provideFetch(loop, fetchBefore);
+  loop.replace(globalThis, IS_SIMULATED, true);
   provideCrypto(loop, prng);
   provideProcess(loop, supervisor);
   syncBuiltinESMExports();

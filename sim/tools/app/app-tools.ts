@@ -2,6 +2,7 @@
 
 import type { CairnClient, ConnectOptions } from "../../../src/client/client.ts";
 import type { StateMachine } from "../../../src/core/state/state-machine.ts";
+import type { EmbeddedNode } from "../../../src/embedded/embedded-node.ts";
 import type { SimulatedCluster } from "../../scripts/scripted-cluster.ts";
 import type { Until } from "../../scripts/waits.ts";
 import type { KafkaOptions } from "./runtime/kafka-sockets.ts";
@@ -35,6 +36,12 @@ export interface AppTools<M extends StateMachine = StateMachine> {
    * their machines, so call it again after further appends. Needs the option `machine`.
    */
   machines(): Promise<M[]>;
+  /**
+   * What `createNode` would return for this node, once it runs. A spawned process that calls this
+   * crashes and freezes with the node. In the test itself, the object's calls fail after a crash,
+   * so call this again. Its `machine` needs the option `machine`.
+   */
+  embed(name: string): Promise<EmbeddedNode<M>>;
   /** Adds a line to the story of the run. */
   log(text: string): void;
   /** Resolves when the last fault of the plan is over. */

@@ -12,7 +12,7 @@ export const CLOCK_ADVICE =
   "A real node may apply an entry years later, so take the time from `head.timestamp`.";
 
 /** All fields of a date differ after this time. */
-const STEP_MS = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 123;
+export const STEP_MS: number = (((400 * 24 + 7) * 60 + 13) * 60 + 17) * 1000 + 123;
 /** One lies before every entry. The others also give a test such as "is it a weekend" both answers. */
 const SHIFTS_MS = [-1, 1, 2, 3].map((steps) => steps * STEP_MS);
 const SHOWN_BYTES = 300;

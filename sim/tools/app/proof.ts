@@ -5,7 +5,6 @@ import { warnOfWeakTest } from "../warnings.ts";
 import { type AppFault, strikesCluster } from "./app-plan.ts";
 import type { Outcome } from "./app-run.ts";
 import { firstWorkMs, hasTarget, ONLY_SPAWNED } from "./late-work.ts";
-import { CLOCK_ADVICE } from "./machine-clock.ts";
 import { AIM_MS } from "./strikes.ts";
 
 const POINTS_SHOWN = 20;
@@ -29,11 +28,8 @@ export function whyUnproven(outcome: Outcome): string | null {
 }
 
 /** Warns of bugs that a run cannot see, whatever its faults. */
-export function warnOfBlindness({ isMachineClockUnchecked }: Outcome): void {
-  if (isMachineClockUnchecked)
-    warnOfWeakTest(
-      `the state machine reads the clock, and its snapshots differ even under the same clock, so the effect cannot be checked. ${CLOCK_ADVICE}`,
-    );
+export function warnOfBlindness({ machineDoubts }: Outcome): void {
+  for (const doubt of machineDoubts) warnOfWeakTest(doubt);
 }
 
 /** A process that was struck may have begun late for that reason. */

@@ -12,6 +12,7 @@ import type { World } from "../../world.ts";
 import type { AppMachines } from "./app-machines.ts";
 import type { AppFault } from "./app-plan.ts";
 import type { App, AppTools } from "./app-tools.ts";
+import { EmbeddedNodes } from "./embedded-nodes.ts";
 import { assertionIn } from "./handler-errors.ts";
 import { CURRENT, type Phase, Process } from "./process.ts";
 import { kafkaOptionsOf } from "./runtime/kafka-sockets.ts";
@@ -22,7 +23,9 @@ import { RESTART_MS, Strikes } from "./strikes.ts";
 export type Failure =
   | { readonly code: "threw"; readonly cause: unknown }
   | { readonly code: "never-reached"; readonly cause: NeverReached }
-  | { readonly code: "never-ends" | "violation" | "machine"; readonly cause: string };
+  /** `spins`: the program has computed for too long in real time, so another run may differ. */
+  | { readonly code: "never-ends"; readonly cause: string; readonly spins?: boolean }
+  | { readonly code: "violation" | "machine"; readonly cause: string };
 
 interface Service {
   readonly name: string;
@@ -63,6 +66,7 @@ class WatchedPromise extends Promise<void> {
 
 export class Supervisor implements ProcessEvents {
   readonly strikes: Strikes;
+  readonly embedded: EmbeddedNodes;
   /** The program has a script, which needs the nodes that it expects. */
   usesCluster = false;
   /** The program ended while a fault of the plan held one of its processes. */
@@ -105,6 +109,12 @@ export class Supervisor implements ProcessEvents {
       tell,
       () => new Map(this.#services.map((service) => [service.name, this.#scripted(service)])),
     );
+    this.embedded = new EmbeddedNodes(world, environment, machines, {
+      until: this.#waits.until,
+      tell: (line) => story.event(line),
+      isSpawned: (process) => !process.isDead && this.#serviceOf(process) !== undefined,
+      crash: (process, why) => this.#restart(this.#serviceOf(process) as Service, why),
+    });
     this.strikes = new Strikes(world, environment.loop, story, {
       find: (which) => {
         const services = this.#services;
@@ -189,6 +199,7 @@ export class Supervisor implements ProcessEvents {
         if (this.#machines === null) throw new Error("machines: pass the option `machine`");
         return this.#machines.caughtUp(this.#world.nodes, this.#waits.until);
       },
+      embed: (name) => this.embedded.embed(name, CURRENT.getStore()) as Promise<never>,
       until: this.#waits.until,
       healed,
       kafka: kafkaOptionsOf(this.#environment, (text) => this.warn(CURRENT.getStore(), text)),
@@ -400,6 +411,17 @@ export class Supervisor implements ProcessEvents {
         `${restarted} was restarted, and has long made no append, commit or short wait. Modules survive a crash, so it may wait for a lock or a limiter that its earlier life holds. Create those inside the process.`,
       ];
     return this.strikes.struck.size === 0 && ["main", ...names].some(isSilent) ? [LAZY_IMPORT] : [];
+  }
+
+  /** `frames` are the lines of the loop. */
+  spins({ name }: Process, frames: readonly string[]): void {
+    const cause = [
+      `${name} spins in a loop of promises that lets no time pass:`,
+      ...frames,
+      "A call that fails at once gives no timer or answer a turn, so pause before you retry. If this is no loop, raise busyLimitMs.",
+    ].join("\n");
+    this.#failure ??= { code: "never-ends", cause, spins: true };
+    this.#stop();
   }
 
   warn(process: Process | undefined, text: string): void {

@@ -73,3 +73,48 @@ test("an append that is stored after its sender has died says so", async () => {
     /is killed\n.*writer appends.*sent before it stopped/,
   );
 });
+
+test.each([
+  ["gives up", true],
+  ["crashes", true],
+  ["crashes", false],
+])("an append is told once if its node %s (checkers: %s)", async (fate, checksCluster) => {
+  const app: App = async ({ cluster, connect }) => {
+    const client = connect({ timeoutMs: fate === "crashes" ? 30_000 : 1000 });
+    await client.append([{ value: "a" }]);
+    const leader = await cluster.leader();
+    const others = cluster.names.filter((name) => name !== leader);
+    for (const name of others) await cluster.freeze(name);
+    const sent = client.append([{ value: "b" }]).catch(() => undefined);
+    if (fate === "crashes") await sleep(100).then(() => cluster.kill(leader));
+    else await sent;
+    for (const name of others) await cluster.resume(name);
+    await sent;
+    await connect().append([{ value: "c" }]);
+    throw new Error("wrong");
+  };
+  const { story } = await failureOf(simulateApp({ seed: 1 }, app, { checksCluster }));
+  expect(story.filter((line) => line.includes("offset")).map((line) => line.slice(12))).toEqual([
+    "main appends to default/0, offset 0",
+    "an append by main is stored in default/0 although its answer is lost, offset 1",
+    "main appends to default/0, offset 2",
+  ]);
+});
+
+test("an append that a new leader overwrites is not told as stored", async () => {
+  const app: App = async ({ cluster, connect }) => {
+    const client = connect({ timeoutMs: 300 });
+    await client.append([{ value: "a" }]);
+    cluster.isolate(await cluster.leader());
+    await expect(client.append([{ value: "b" }])).rejects.toThrow();
+    client.close();
+    await cluster.leader();
+    cluster.heal();
+    await connect().append([{ value: "b" }]);
+    throw new Error("wrong");
+  };
+  const { story, cause } = await failureOf(simulateApp({ seed: 1 }, app));
+  expect(cause).toEqual(new Error("wrong"));
+  expect(story.join("\n")).toContain("main appends to default/0, offset 1");
+  expect(story.join("\n")).not.toContain("is stored");
+});

@@ -37,6 +37,13 @@ export function callSiteOf(callee: Callee): string | undefined {
   return names.get(key);
 }
 
+/** The lines of the current stack that belong to the program. */
+export function userFrames(): string[] {
+  const frames = stackOf(userFrames, (_, all) => all) as NodeJS.CallSite[];
+  const lines = `${stackOf(userFrames, Error.prepareStackTrace)}`.split("\n").slice(1);
+  return lines.filter((_, depth) => isOfUser(pathOf(frames[depth]?.getFileName() ?? "node:")));
+}
+
 function stackOf(callee: Callee, prepare: typeof Error.prepareStackTrace): unknown {
   const { prepareStackTrace, stackTraceLimit } = Error;
   Object.assign(Error, { prepareStackTrace: prepare, stackTraceLimit: FRAMES_MAX });

@@ -7,7 +7,7 @@ import { errorText } from "../../../../src/client/workers/error-texts.ts";
 import type { StateMachine } from "../../../../src/core/state/state-machine.ts";
 import { plural } from "../../../observe/format.ts";
 import { warnOfWeakTest } from "../../warnings.ts";
-import { APP_OPTIONS, type AppOptions, settingsOf } from "../app-options.ts";
+import { APP_OPTIONS, type AppOptions, type RunSettings, settingsOf } from "../app-options.ts";
 import {
   type AppChoices,
   type AppFault,
@@ -16,7 +16,7 @@ import {
   emptyPlanOf,
   regressionPlanOf,
 } from "../app-plan.ts";
-import { type Outcome, type RunSettings, runApp } from "../app-run.ts";
+import { type Outcome, runApp } from "../app-run.ts";
 import type { App } from "../app-tools.ts";
 import { LATE_WORK, LateWork, ONLY_SPAWNED } from "../late-work.ts";
 import { warnOfBlindness } from "../proof.ts";

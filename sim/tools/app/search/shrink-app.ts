@@ -8,6 +8,8 @@ export async function shrink(
   failed: Outcome,
   run: (faults: readonly AppFault[]) => Promise<Outcome | null>,
 ): Promise<Outcome> {
+  // Each run that spins takes seconds.
+  if (failed.failure?.code === "never-ends" && failed.failure.spins === true) return failed;
   let best = failed;
   const takesFirst = async (candidates: readonly (readonly AppFault[])[]): Promise<boolean> => {
     for (const faults of candidates) {

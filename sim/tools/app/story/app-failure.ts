@@ -1,7 +1,7 @@
 // The error of a failed run. Its message tells the story, and how to replay the run.
 
 import { inspect } from "node:util";
-import type { AppOptions } from "../app-options.ts";
+import { type AppOptions, replayCallOf } from "../app-options.ts";
 import { type AppPlan, isTimer, regressionPlanOf } from "../app-plan.ts";
 import type { Outcome } from "../app-run.ts";
 
@@ -63,7 +63,7 @@ export function failureOf(
 ): AppFailure {
   const plan = regressionPlanOf(given);
   const { lines, headlines } = story;
-  const call = `await simulateApp(${JSON.stringify(plan)}, app${argumentOf(options)})`;
+  const call = replayCallOf(plan, options);
   const timers = visits.flatMap(({ struck, point, site, process }) =>
     struck && isTimer(point) && site
       ? `The ${struck} of ${process} struck at the timer of ${site}.`
@@ -72,22 +72,6 @@ export function failureOf(
   const shown = [...shortened(lines, new Set(headlines)), ...timers];
   const replay = { plan, call, lines: shown, draw: options.draw, run };
   return new AppFailure(plan.seed, lines, code, cause, replay);
-}
-
-/** The options that a replay needs, as source code. Functions appear by the option's name. */
-function argumentOf(options: AppOptions): string {
-  const names = [
-    "limitMs",
-    "longestTimeoutMs",
-    "runsTwice",
-    "checksCluster",
-    "machine",
-    "invariant",
-  ] as const;
-  const fields = names
-    .filter((name) => options[name] !== undefined)
-    .map((name) => (typeof options[name] === "function" ? name : `"${name}":${options[name]}`));
-  return fields.length === 0 ? "" : `, {${fields}}`;
 }
 
 function shortened(lines: readonly string[], headlines: ReadonlySet<string>): readonly string[] {

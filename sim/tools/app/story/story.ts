@@ -84,6 +84,11 @@ export class Story {
     this.#open.set(text, line);
   }
 
+  /** Later work with this text gets a new line. */
+  endLine(text: string): void {
+    this.#open.delete(text);
+  }
+
   /** A group's next offset in a partition. Only the latest is shown, at its own time. */
   position(text: string, next: number, note = ""): void {
     const known = this.#open.get(text);

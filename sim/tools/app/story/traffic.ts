@@ -2,8 +2,15 @@
 // their appends, deliveries, commits and rebalances into the story, and tells a process which point
 // it has reached before the answer gets there.
 
+import type { LogIndex } from "../../../../src/core/base/ids.ts";
 import { decodeTopicLists } from "../../../../src/core/entries/consumer-protocol.ts";
-import { type Draft, isMarker } from "../../../../src/core/entries/entry.ts";
+import {
+  type Draft,
+  type EntryHead,
+  isMarker,
+  type PartitionSpan,
+  spanOf,
+} from "../../../../src/core/entries/entry.ts";
 import type { GroupOffset } from "../../../../src/core/entries/groups.ts";
 import type { TopicPlace } from "../../../../src/core/entries/topics.ts";
 import {
@@ -11,7 +18,9 @@ import {
   type FetchPart,
   type PartitionEntries,
 } from "../../../../src/core/ports/client-requests.ts";
+import type { CommittedLog } from "../../../checks/raft/committed-log.ts";
 import type { Answer, ClientRequest } from "../../../cluster/requests.ts";
+import type { Computer } from "../../../observe/observer.ts";
 import type { EventLoop } from "../../../programs/event-loop.ts";
 import type { AppPoint } from "../app-plan.ts";
 import type { Process } from "../process.ts";
@@ -24,11 +33,30 @@ const nameOf = ({ name, partition }: TopicPlace) => `${name}/${partition}`;
 /** A request that is on its way takes effect, whatever happens to its sender. */
 const lateNoteOf = (process: Process): string =>
   process.isDead || process.isIn("frozen") ? "sent before it stopped" : "";
+const UNANSWERED = "the fault keeps the answer from it";
 const UNHEARD = "the fault keeps this from it";
+
+/** An append of records that a node has taken, and that the story does not have yet. */
+interface OpenAppend {
+  readonly process: Process;
+  readonly request: Of<ClientRequest, "append">;
+  /** Its entry comes after this one. */
+  readonly after: LogIndex;
+  /** Whether its node can no longer answer that it is stored. */
+  isUnanswered(): boolean;
+}
 
 export class Traffic {
   readonly #story: Story;
   readonly #loop: EventLoop;
+  /** Null in a run without checkers. */
+  readonly #committed: CommittedLog | null;
+  /** By the id of the request. */
+  readonly #open = new Map<number, OpenAppend>();
+  /** The committed entries of records that the story does not have yet. */
+  readonly #untold = new Map<LogIndex, EntryHead>();
+  readonly #told = new Set<LogIndex>();
+  #seenIndex = 0;
   readonly #sawTimeout: (ms: number) => void;
   readonly #asked = new Map<number, { process: Process; request: ClientRequest }>();
   /** By the partition's id. */
@@ -36,13 +64,19 @@ export class Traffic {
   /** What each process last heard of its partitions, by group. */
   readonly #shares = new Map<Process, Map<string, { text: string; end?: () => void }>>();
 
-  constructor(story: Story, loop: EventLoop, sawTimeout: (ms: number) => void) {
+  constructor(
+    story: Story,
+    loop: EventLoop,
+    committed: CommittedLog | null,
+    sawTimeout: (ms: number) => void,
+  ) {
     this.#story = story;
     this.#loop = loop;
+    this.#committed = committed;
     this.#sawTimeout = sawTimeout;
   }
 
-  offered(process: Process | undefined, request: ClientRequest): void {
+  offered(process: Process | undefined, node: Computer, request: ClientRequest): void {
     if (process === undefined || request.kind === "cancel") return;
     this.#asked.set(request.requestId, { process, request });
     if (request.kind === "group-member" && "sessionTimeoutMs" in request.request)
@@ -51,6 +85,12 @@ export class Traffic {
     const { control, count, bodyCrc } = request.draft;
     if (control?.kind === "transaction" && control.change.kind === "init")
       this.#sawTimeout(control.change.timeoutMs);
+    if (control === undefined && this.#committed !== null) {
+      const [{ host }, { requestId }] = [node, request];
+      const isUnanswered = (): boolean => node.host !== host || !this.#asked.has(requestId);
+      const after = this.#committed.lastIndex;
+      this.#open.set(requestId, { process, request, after, isUnanswered });
+    }
     const place = (request.topic ?? DEFAULT_PLACE).name;
     const what =
       control === undefined ? `${count} records for ${place}` : `a ${control.kind} change`;
@@ -70,6 +110,57 @@ export class Traffic {
     // A node is in its turn now.
     if (point !== null) this.#loop.soon(() => asked.process.reach(point, topic));
     return asked.process;
+  }
+
+  /** Tells the appends that are committed although their nodes have crashed or given up. */
+  tellLostAnswers(): void {
+    while (this.#seenIndex < (this.#committed?.lastIndex ?? 0)) {
+      const head = this.#committed?.at(++this.#seenIndex as LogIndex) as EntryHead;
+      if (this.#open.size > 0 && spanOf(head) !== null && !this.#told.has(head.index))
+        this.#untold.set(head.index, head);
+    }
+    for (const head of this.#untold.values()) {
+      const senders = [...this.#open].filter(([, append]) => this.#isEntryOf(append, head));
+      if (senders.some(([, append]) => !append.isUnanswered())) continue;
+      this.#untold.delete(head.index);
+      const [requestId, append] = senders.at(-1) ?? [];
+      if (requestId === undefined || append === undefined) continue;
+      this.#open.delete(requestId);
+      const { id, offset } = spanOf(head) as PartitionSpan;
+      const place = this.#names.get(id) ?? nameOf(append.request.topic ?? DEFAULT_PLACE);
+      this.#stored(append, place, { index: head.index, offset }, true);
+    }
+  }
+
+  #isEntryOf({ request: { draft, topic = DEFAULT_PLACE }, after }: OpenAppend, head: EntryHead) {
+    const place = this.#names.get((spanOf(head) as PartitionSpan).id);
+    const fields = ["bodyCrc", "producerId", "sequence"] as const;
+    const isOfTopic = place?.startsWith(`${topic.name}/`) ?? true;
+    return head.index > after && isOfTopic && fields.every((name) => draft[name] === head[name]);
+  }
+
+  /** Tells each entry once. */
+  #stored(
+    { process, request }: Pick<OpenAppend, "process" | "request">,
+    place: string,
+    { index, offset }: { readonly index: LogIndex; readonly offset: number },
+    isAnswerLost: boolean,
+  ): void {
+    if (this.#told.has(index)) return;
+    this.#told.add(index);
+    this.#untold.delete(index);
+    const [text, last] = [`${process.name} appends to ${place},`, offset + request.draft.count - 1];
+    if (isAnswerLost) {
+      this.#story.endLine(text);
+      const lost = `an append by ${process.name} is stored in ${place} although its answer is lost,`;
+      this.#story.offsets(lost, offset, last);
+    } else
+      this.#story.offsets(
+        text,
+        offset,
+        last,
+        lateNoteOf(process) || (process.isDeaf ? UNANSWERED : ""),
+      );
   }
 
   #learnNames(answer: Answer): void {
@@ -112,23 +203,23 @@ export class Traffic {
     request: Of<ClientRequest, "append">,
     answer: Answer,
   ): AppPoint | null {
-    const { control, count } = request.draft;
+    const { control } = request.draft;
     const [who, note] = [process.name, lateNoteOf(process)];
     if (answer.kind === "fault" && answer.fault.code !== "not-leader") {
       const what = control === undefined ? "an append" : `a ${control.kind} change`;
       this.#story.routine(`${what} by ${who} fails: ${answer.fault.code}`);
     }
+    const mayBeStored = answer.kind === "fault" && answer.fault.code === "outcome-unknown";
+    if (!mayBeStored) this.#open.delete(request.requestId);
     if (answer.kind !== "appended") return null;
-    if (control !== undefined) return this.#committed(who, control, note) ? "after-commit" : null;
-    if (answer.duplicate) return null;
-    const { name } = request.topic ?? DEFAULT_PLACE;
-    const text = `${who} appends to ${name}/${answer.partition ?? 0},`;
-    this.#story.offsets(text, answer.offset, answer.offset + count - 1, note);
-    return "after-append";
+    if (control !== undefined) return this.#isCommit(who, control, note) ? "after-commit" : null;
+    const place = `${(request.topic ?? DEFAULT_PLACE).name}/${answer.partition ?? 0}`;
+    this.#stored({ process, request }, place, answer, answer.duplicate);
+    return answer.duplicate ? null : "after-append";
   }
 
   /** False if the entry is no commit. */
-  #committed(who: string, control: NonNullable<Draft["control"]>, note: string): boolean {
+  #isCommit(who: string, control: NonNullable<Draft["control"]>, note: string): boolean {
     const tell = (verb: string, offsets: readonly GroupOffset[]) => {
       for (const { partition, offset } of offsets) {
         const text = `${who} ${verb} ${this.#names.get(partition) ?? "a partition"} up to`;

@@ -1,0 +1,179 @@
+// Gives a program the object that `createNode` returns, with a simulated node behind it. A real node
+// runs inside its program, so the program's client shares the node's links, and a spawned process
+// crashes and freezes with the node.
+
+import type { NodeHost } from "../../../src/core/node/ports.ts";
+import type { Stopped } from "../../../src/core/node/protocol.ts";
+import { EmbeddedNode } from "../../../src/embedded/embedded-node.ts";
+import type { SimComputer } from "../../cluster/computer.ts";
+import type { Computer } from "../../observe/observer.ts";
+import type { NodeService } from "../../programs/node-service.ts";
+import type { Environment } from "../../programs/program-host.ts";
+import type { Line } from "../../programs/sim-channel.ts";
+import type { Until } from "../../scripts/waits.ts";
+import type { World } from "../../world.ts";
+import type { AppMachines } from "./app-machines.ts";
+import type { Process } from "./process.ts";
+
+export interface EmbeddingPorts {
+  readonly until: Until;
+  /** Adds a line to the story. */
+  tell(line: string): void;
+  isSpawned(process: Process): boolean;
+  /** Ends a spawned process, which then starts again. */
+  crash(process: Process, why: string): void;
+}
+
+/** One life of a node in one life of a process. */
+interface Embedding {
+  readonly computer: SimComputer;
+  readonly process: Process;
+  readonly node: EmbeddedNode;
+  end(how: Stopped): void;
+}
+
+export class EmbeddedNodes {
+  readonly #world: World;
+  readonly #environment: Environment;
+  readonly #machines: AppMachines | null;
+  readonly #ports: EmbeddingPorts;
+  readonly #embeddings = new Set<Embedding>();
+  /** The nodes that the program has stopped. They start when it embeds them again. */
+  readonly #stopped = new Set<Computer>();
+
+  constructor(
+    world: World,
+    environment: Environment,
+    machines: AppMachines | null,
+    ports: EmbeddingPorts,
+  ) {
+    this.#world = world;
+    this.#environment = environment;
+    this.#machines = machines;
+    this.#ports = ports;
+  }
+
+  /** Resolves when the node serves. A process gets the same object until the node ends. */
+  async embed(name: string, process: Process | undefined): Promise<EmbeddedNode> {
+    const { computers, timeline } = this.#world.datacenter;
+    const computer = computers.find((each) => each.name === name);
+    if (computer === undefined) {
+      const names = computers.map((each) => each.name).join(", ");
+      throw new RangeError(`embed: ${name} is none of the nodes ${names}`);
+    }
+    if (process === undefined) throw new Error("embed: a hook cannot embed a node");
+    const isServing = (): boolean =>
+      !computer.isPaused && !computer.isHeld && computer.host?.status().state === "serving";
+    while (!isServing()) {
+      const mayStart = (): boolean => computer.host === null && this.#stopped.has(computer);
+      await this.#ports.until(() => isServing() || mayStart(), { what: `${name} to start` });
+      if (!mayStart()) continue;
+      this.#stopped.delete(computer);
+      computer.isHeld = false;
+      timeline.after(0, () => computer.maybeStart());
+    }
+    const known = this.#embeddingsOf(computer).find((each) => each.process === process);
+    return (known ?? this.#open(computer, process)).node;
+  }
+
+  /** Call it when a node has stopped, or without `how` when it has crashed. */
+  ended(computer: Computer, how?: Stopped): void {
+    const { name } = computer;
+    for (const embedding of this.#embeddingsOf(computer)) {
+      const { process, end } = embedding;
+      this.#embeddings.delete(embedding);
+      this.#environment.loop.soon(() => {
+        if (how === undefined && this.#ports.isSpawned(process))
+          this.#ports.crash(process, `crashes with its node ${name}`);
+        else process.run(() => end(how ?? { kind: "failed", why: `${name} has crashed` }));
+      });
+    }
+  }
+
+  /** Call it when a node is frozen. */
+  paused(computer: Computer): void {
+    for (const { process, computer: own } of this.#embeddingsOf(computer)) {
+      if (!this.#ports.isSpawned(process)) continue;
+      process.isOutlasted = true;
+      own.whenAwake(process.freeze());
+    }
+  }
+
+  #embeddingsOf(computer: Computer): Embedding[] {
+    return [...this.#embeddings].filter((each) => each.computer === computer);
+  }
+
+  #open(computer: SimComputer, process: Process): Embedding {
+    const { connect, loop, partsFor } = this.#environment;
+    const host = computer.host as NodeHost;
+    const service = partsFor(computer.address).findService() as NodeService;
+    // `apply` may settle a promise of the program, which runs only after a task of the loop.
+    const own = this.#machines?.embed(computer.name, () => loop.soon(() => undefined));
+    let end: Embedding["end"] = () => undefined;
+    const node = new EmbeddedNode({
+      host: { status: () => host.status(), stop: () => this.#stop(service, host) },
+      client: connect({}, this.#lineOf(service, process)),
+      machine: own?.machine,
+      applied: own?.applied ?? null,
+      stopped: new Promise((resolve) => {
+        end = resolve;
+      }),
+      catchUp: () => catchUp(service, process),
+      closeDoors: async () => undefined,
+      release: async () => undefined,
+    });
+    const embedding = { computer, process, node, end };
+    this.#embeddings.add(embedding);
+    return embedding;
+  }
+
+  #stop(service: NodeService, host: NodeHost): void {
+    const { computer } = service;
+    service.run(() => {
+      this.#ports.tell(`${computer.name} is stopped`);
+      this.#stopped.add(computer);
+      computer.isHeld = true;
+      host.stop();
+    });
+  }
+
+  /** The process's line, which also waits while the node is frozen, and has the node's partitions. */
+  #lineOf(service: NodeService, process: Process): Line {
+    const { network, computers } = this.#world.datacenter;
+    const { name: own } = service.computer;
+    const isCut = (name: string): boolean =>
+      computers.some(
+        ({ name: peer }) =>
+          peer === name &&
+          peer !== own &&
+          network.path(own, peer).cuts + network.path(peer, own).cuts > 0,
+      );
+    return {
+      get cutUntil() {
+        return process.cutUntil;
+      },
+      get brokenUntil() {
+        return process.brokenUntil;
+      },
+      isCutFrom: (name) => {
+        process.isOutlasted ||= isCut(name);
+        return isCut(name) || process.isCutFrom(name);
+      },
+      send: (...message) => service.run(() => process.send(...message)),
+      receive: (task) => service.run(() => process.receive(task)),
+    };
+  }
+}
+
+/** False if the node ends first. A process that has died hears nothing. */
+function catchUp(service: NodeService, process: Process): Promise<boolean> {
+  if (!service.isUp) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    const settle = (hasCaughtUp = false): void => {
+      service.whenEnded.delete(settle);
+      process.run(() => resolve(hasCaughtUp));
+    };
+    service.whenEnded.add(settle);
+    void service.call((log) => log.catchUp()).then(settle);
+  });
+}
