@@ -23,7 +23,7 @@ import { provideFetch } from "./runtime/app-fetch.ts";
 import { provideTimers } from "./runtime/app-timers.ts";
 import { provideProcess } from "./runtime/process-object.ts";
 import { watchRealResources } from "./runtime/real-resources.ts";
-import { startSpinThread, watchSpins } from "./runtime/spin-watch.ts";
+import { prepareSpinWatch, watchSpins } from "./runtime/spin-watch.ts";
 import { provideVitestTimers } from "./runtime/vitest-timers.ts";
 import { Story } from "./story/story.ts";
 import { Traffic } from "./story/traffic.ts";
@@ -109,17 +109,21 @@ export async function runApp(
     };
     provideRuntime(environment, supervisor, { story, machines, settings, fetchBefore });
     const describeRealResources = watchRealResources(loop);
-    watchSpins(
+    const replay = replayCallOf(plan, settings.own);
+    const order = { limitMs: settings.busyLimitMs, seed: plan.seed, replay };
+    const endSpinWatch = watchSpins(
       loop,
+      order,
       () => world.now,
-      (...spin) => supervisor.spins(...spin),
+      supervisor.spins.bind(supervisor),
     );
     await sleep(START_MS);
     failure = await supervisor.run(app, plan.faults, settings.limitMs, describeRealResources);
     if (machines !== null && failure === null) {
       // The machines of followers get the last records with the next heartbeat.
       await sleep(2 * clusterPlan.options.heartbeatIntervalMs);
-      endWatch();
+      // The check repeats all records in no virtual time.
+      endSpinWatch();
       const cause = machines.check();
       if (cause !== null) failure = { code: "machine", cause };
     } else if (failure?.code === "threw") {
@@ -145,12 +149,8 @@ export async function runApp(
   const committed = checkers.find((checker) => checker instanceof GroundTruth)?.committed ?? null;
   const { world, reportOf } = prepareRun(clusterPlan, all, machines, null, () => checkers);
   const story = new Story(world);
-  const replay = `To replay it: ${replayCallOf(plan, settings.own)}`;
-  const endWatch = startSpinThread(settings.busyLimitMs, `seed ${plan.seed}:`, replay);
-  const verdict = await host.run(world).finally(() => {
-    endWatch();
-    CURRENT.disable();
-  });
+  prepareSpinWatch();
+  const verdict = await host.run(world).finally(() => CURRENT.disable());
   assert(verdict !== null, "a run ends with a verdict");
   return outcomeOf({ plan, story, report: reportOf(verdict), failure }, started, machines);
 }

@@ -4,8 +4,8 @@
 /** Begins the watch of a run. Null ends it. */
 export interface SpinOrder {
   readonly limitMs: number;
-  /** The first and the last line of the report. */
-  readonly title: string;
+  readonly seed: string;
+  /** The call that repeats the run. */
   readonly replay: string;
 }
 
@@ -37,7 +37,7 @@ parentPort.on("message", (order) => {
   }, TICK_MS);
 });
 
-async function end({ title, replay }, stuckMs) {
+async function end({ seed, replay }, stuckMs) {
   const inTime = (promise) => Promise.race([promise, sleep(ANSWER_MS)]).catch(() => undefined);
   const evaluate = await inTime(connect());
   const stack = (await inTime(evaluate?.(STACK)))?.result?.value ?? "";
@@ -46,7 +46,7 @@ async function end({ title, replay }, stuckMs) {
   const what = "The program has run for " + seconds + " s without waiting for a timer or a call:";
   const why = "Nothing can stop this loop, so the process ends. If it is no loop, raise busyLimitMs.";
   try {
-    writeSync(2, [title, what, ...frames, why, replay, ""].join("\n"));
+    writeSync(2, ["seed " + seed + ":", what, ...frames, why, "To replay it: " + replay, ""].join("\n"));
     // Node.js would add that it waits for a debugger.
     if (threadId === 0) require("node:fs").closeSync(2);
     await inTime(evaluate?.("process.reallyExit(1)"));

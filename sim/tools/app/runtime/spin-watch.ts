@@ -26,13 +26,9 @@ const [NOW, IS_LATE] = [0, 1];
 /** One thread serves all runs. Null if it cannot start, as under the permission model of Node.js. */
 let thread: Worker | null | undefined;
 
-/** Call it before the run. The returned function ends the watch. */
-export function startSpinThread(limitMs: number, title: string, replay: string): () => void {
+/** Call it before the run, in which no thread can start. */
+export function prepareSpinWatch(): void {
   if (thread === undefined) thread = maybeStart();
-  const order: SpinOrder = { limitMs, title, replay };
-  cells[IS_LATE] = 0;
-  thread?.postMessage(order);
-  return () => thread?.postMessage(null);
 }
 
 function maybeStart(): Worker | null {
@@ -47,12 +43,16 @@ function maybeStart(): Worker | null {
   }
 }
 
-/** Call it inside the run. `spins` is called once, with the lines of the loop. */
+/**
+ * Call it inside the run. `spins` is called once, with the lines of the loop. The returned function ends
+ * the watch before the run does.
+ */
 export function watchSpins(
   loop: EventLoop,
+  order: SpinOrder,
   now: () => number,
   spins: (process: Process, frames: readonly string[]) => void,
-): void {
+): () => void {
   /** Both count promises since time last passed; the second only those after the limit. */
   let [promises, late] = [0, 0];
   const beat = (): void => {
@@ -75,8 +75,15 @@ export function watchSpins(
     loop.soon(() => spins(process, frames));
   };
   const hook = createHook({ init }).enable();
-  loop.atEnd(() => hook.disable());
+  const end = (): void => {
+    hook.disable();
+    thread?.postMessage(null);
+  };
+  loop.atEnd(end);
+  cells[IS_LATE] = 0;
+  thread?.postMessage(order);
   beat();
+  return end;
 }
 
 function isHeapHalfFull(): boolean {
