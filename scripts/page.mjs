@@ -35,10 +35,9 @@ async function writePage() {
       }),
     ),
   ]);
-  const bugs = chosen.map(({ name, breaks, knownSeed }, nth) => ({
+  const bugs = chosen.map(({ name, breaks }, nth) => ({
     name,
     breaks,
-    seed: String(knownSeed),
     ...difference(engine, broken[nth]),
   }));
   const parts = {

@@ -6,6 +6,7 @@ import type { Call, Outcome } from "../clients/history.ts";
 import type { PlannedFault } from "../plan/plan.ts";
 import { EventFormatter, type FormattedEvent } from "./event-formatter.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
+import { Starvation } from "./starvation.ts";
 
 /** The role of a node for a while. A follower without a vote is a learner. */
 export type LaneRole = Role | "learner" | "down" | "paused" | "failed";
@@ -29,6 +30,8 @@ export interface Track {
   /** Crashes and damage. */
   readonly incidents: FormattedEvent[];
   readonly extents: Extent[];
+  /** When the node was starved of CPU. It keeps its role meanwhile. */
+  readonly starved: { readonly begin: Instant; end: Instant | null }[];
 }
 
 export interface Cut {
@@ -53,6 +56,9 @@ export class DrawingRecorder implements Observer {
   healedAt: Instant | null = null;
   recoveredAt: Instant | null = null;
   readonly #formatter = new EventFormatter((formatted) => this.#draw(formatted));
+  readonly #starvation = new Starvation();
+  /** The first pause of each node since it last ran freely. */
+  readonly #pausedAt = new Map<NodeId, Instant>();
   #stage: Stage | null = null;
 
   /** Add all of these to the observers of the run. */
@@ -63,7 +69,7 @@ export class DrawingRecorder implements Observer {
   attach(stage: Stage): void {
     this.#stage = stage;
     for (const { name } of stage.nodes)
-      this.tracks.push({ name, stretches: [], incidents: [], extents: [] });
+      this.tracks.push({ name, stretches: [], incidents: [], extents: [], starved: [] });
   }
 
   nodeStarted(node: Computer): void {
@@ -84,10 +90,26 @@ export class DrawingRecorder implements Observer {
   }
 
   nodePaused(node: Computer): void {
-    this.#stand(node, "paused");
+    const track = this.tracks[node.place];
+    if (track === undefined || !this.#starvation.continues(node.name, this.#now)) {
+      this.#pausedAt.set(node.name, this.#now);
+      this.#stand(node, "paused");
+      return;
+    }
+    const begin = this.#pausedAt.get(node.name) ?? this.#now;
+    const first = track.stretches.findLastIndex(
+      ({ at, stance }) => at === begin && stance === "paused",
+    );
+    if (first >= 0) track.stretches.splice(first);
+    this.#stand(node, node.raft === null ? "follower" : stanceOf(node.raft));
+    if (track.starved.at(-1)?.begin === begin) track.starved.pop();
+    track.starved.push({ begin, end: null });
   }
 
   nodeResumed(node: Computer): void {
+    this.#starvation.resumed(node.name, this.#now);
+    const starved = this.tracks[node.place]?.starved.at(-1);
+    if (starved !== undefined) starved.end ??= this.#now;
     this.#stand(node, node.raft === null ? "follower" : stanceOf(node.raft));
   }
 

@@ -5,6 +5,7 @@
 import type { Instant, NodeId } from "../../src/core/base/ids.ts";
 import type { RunReport } from "../run.ts";
 import type { Cut, DrawingRecorder, Extent, LaneRole, Stretch, Track } from "./drawing-recorder.ts";
+import { isFrame } from "./format.ts";
 import { describeOutcome } from "./report.ts";
 import { COLOURS, documentOf, END, group, MIDDLE, round, rule, text, withTooltip } from "./svg.ts";
 
@@ -53,7 +54,7 @@ export function drawingOf(
   const logsTop = TOP + tracks.length * TRACK + GAP;
   const answersTop = logsTop + PANEL + GAP;
   const bottom = answersTop + PANEL / 2;
-  const facts = report.violation?.facts ?? [];
+  const facts = (report.violation?.facts ?? []).filter((fact) => !isFrame(fact));
   const height = bottom + 74 + facts.length * 17;
   return documentOf({ title, width: WIDTH, height, left: LEFT }, [
     plannedFaultsOf(sketch, x),
@@ -115,7 +116,7 @@ function ticksOf(end: Instant, x: Scale, bottom: number): string[] {
 }
 
 function trackOf(track: Track, { cuts }: DrawingRecorder, x: Scale, end: Instant): string[] {
-  const { name, stretches, incidents } = track;
+  const { name, stretches, incidents, starved } = track;
   const bars = stretches.map((stretch, nth) => {
     return barOf(name, stretch, x, stretches[nth + 1]?.at ?? end);
   });
@@ -125,6 +126,12 @@ function trackOf(track: Track, { cuts }: DrawingRecorder, x: Scale, end: Instant
   return [
     text(LEFT - 10, 13, name, END),
     ...bars,
+    ...starved.map(({ begin, end: until }) =>
+      withTooltip(
+        `${name} is starved of CPU, ${seconds(begin)} to ${seconds(until ?? end)}`,
+        box(x(begin), -5, x(until ?? end) - x(begin), 4, fill(SHADES.paused)),
+      ),
+    ),
     ...cuts.flatMap((cut) => cutOf(name, cut, x, end)),
     ...marks,
   ];

@@ -11,6 +11,7 @@ import type { CrashKind, CrashLoss } from "../world/disk-view.ts";
 import type { LostWrite } from "../world/lost-writes.ts";
 import { plural } from "./format.ts";
 import type { Computer, Observer, Stage } from "./observer.ts";
+import { Starvation } from "./starvation.ts";
 
 const LINES_MAX = 60;
 /** With the summary around it, the story fits a tall terminal. */
@@ -66,9 +67,6 @@ interface TracedLog {
   transferTo: MemberId | null;
 }
 
-/** A process that pauses again so soon is shown as starved of CPU. */
-const SAME_PAUSE_MICROS = 1000;
-
 /** Collects the rows of `npm run sim`. Pass it to `runPlan`, and read `lines` afterwards. */
 export class Trace implements Observer {
   readonly #rows: Row[] = [];
@@ -79,7 +77,7 @@ export class Trace implements Observer {
   #log = this.#logOf(1);
   readonly #lastIndexes = new Map<NodeId, number>();
   readonly #pauses = new Map<NodeId, Row | undefined>();
-  readonly #resumedAt = new Map<NodeId, number>();
+  readonly #starvation = new Starvation();
 
   attach(stage: Stage): void {
     this.#stage = stage;
@@ -138,11 +136,9 @@ export class Trace implements Observer {
 
   nodePaused(node: Computer): void {
     // A busy process pauses hundreds of times, which would hide all other rows.
-    const resumedAt = this.#resumedAt.get(node.name) ?? Number.NEGATIVE_INFINITY;
-    if ((this.#stage?.now ?? 0) - resumedAt < SAME_PAUSE_MICROS) {
+    if (this.#starvation.continues(node.name, this.#stage?.now ?? 0)) {
       const at = this.#rows.findLastIndex(({ what }) => what === `${node.name} resumes`);
       if (at >= 0) this.#rows.splice(at, 1);
-      this.#resumedAt.delete(node.name);
       const pause = this.#pauses.get(node.name);
       if (pause !== undefined) pause.what = `${node.name} is starved of CPU`;
     } else {
@@ -152,7 +148,7 @@ export class Trace implements Observer {
   }
 
   nodeResumed(node: Computer): void {
-    this.#resumedAt.set(node.name, this.#stage?.now ?? 0);
+    this.#starvation.resumed(node.name, this.#stage?.now ?? 0);
     this.#add(2, `${node.name} resumes`, ".", [node.name]);
   }
 

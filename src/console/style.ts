@@ -25,6 +25,11 @@ dt, dd { line-height: 1.35; }
 [role=alert] { flex-basis: 100%; margin: 4px 0; white-space: normal; overflow-wrap: anywhere; }
 [role=status] { padding: 6px 10px; border-left: 3px solid #d99a00; background: #d99a001a; }
 .columns { display: grid; gap: 12px; grid-template-columns: repeat(auto-fit, minmax(min(520px, 100%), 1fr)); }
+.stack { display: grid; gap: 12px; align-content: start; }
+.finding { margin: 8px 0; padding: 6px 10px; border-left: 3px solid #d99a00; background: #d99a001a; }
+.finding.fault { border-color: var(--bad); background: color-mix(in srgb, var(--bad) 10%, transparent); }
+.finding summary { cursor: pointer; overflow-wrap: anywhere; }
+.finding p { margin-bottom: 2px; }
 section { padding: 14px; background: var(--card); border: 1px solid var(--line); border-radius: 8px; }
 
 .table { max-height: 55vh; margin: 8px 0; overflow: auto; }
@@ -94,10 +99,15 @@ dt { overflow-wrap: anywhere; }
   .records:has(.state) :is(th, td):is(.time, .size) { width: 0; padding: 0; font-size: 0; }
 }
 @media (max-width: 760px) {
+  th, td { padding-inline: 4px; }
+  .table { max-height: 75vh; }
+  .record button::after, .record.open button::after { content: none; }
   .records:has(.state) th.key { width: 0; }
   .records :is(th, td):is(.time, .size, .key, .error) { width: 0; padding: 0; font-size: 0; }
   .records :is(.key, .error) * { display: none; }
-  .records th.partition, .records th.offset { width: 78px; }
+  .records th.partition { width: 40px; font-size: 0; }
+  .records th.partition::after { content: "Part." / ""; font-size: 14px; }
+  .records th.offset, .records:has(.state) th.offset { width: 72px; }
   .records th.state { width: 90px; }
   .record td.state { white-space: normal; }
 }

@@ -79,22 +79,44 @@ describe.skipIf(isExcused)("the simulator's page", () => {
     await page.locator("#speed").selectOption("5");
     const next = new RegExp(`^(?!${first})n\\d: leader`);
     await page.getByRole("button", { name: next }).waitFor();
-    expect(await page.locator("#guide").textContent()).toMatch(/^4 of 5/);
+    expect(await page.locator("#guide").textContent()).toMatch(/^3 of 4/);
     await page.locator("#append").click();
     const address = await page.evaluate("location.hash");
     expect(address).toMatch(/do=\d+crash\d_\d+append/);
     await page.close();
   });
 
-  test("shows the bug that a reader puts in, with the facts that contradict each other", async () => {
+  test("shows the bug that a reader puts in, with its facts and its last messages", async () => {
     const page = await open("#seed=1&nodes=3");
     await page.locator("#bug").selectOption("ack-before-fsync");
     await page.locator("#show-bug").click();
-    await page.locator("#wait").waitFor({ state: "hidden" });
-    await goToEnd(page);
     const verdict = page.locator("#verdict");
+    await verdict.waitFor({ timeout: 100_000 });
     expect(await verdict.textContent()).toContain("A promise is broken");
     expect(await verdict.locator("li").count()).toBeGreaterThan(1);
+    const lastMessage = page.locator("#sequence li:has(i)").last();
+    expect(await lastMessage.textContent()).toContain("append-reply");
+    expect(await page.locator("#sequence li").last().textContent()).toContain("broken");
+    await page.close();
+  });
+
+  test("begins with a leader, and has the buttons for faults on a phone's first screen", async () => {
+    const viewport = { width: 360, height: 640 };
+    const page = await open("#seed=1&nodes=3", { viewport, reducedMotion: "reduce" });
+    expect(await page.getByRole("button", { name: /^n\d: leader/ }).count()).toBe(1);
+    const crash = await page.getByRole("button", { name: "Crash", exact: true }).boundingBox();
+    expect((crash?.y ?? Number.NaN) + (crash?.height ?? 0)).toBeLessThanOrEqual(viewport.height);
+    await page.close();
+  });
+
+  test("labels a second cluster, and does not link it to the first", async () => {
+    const second = { nodes: 1, operations: [] };
+    const plan = { format: 1, seed: "1", nodes: 3, second, operations: [], mishaps: [] };
+    const text = JSON.stringify({ ...plan, healAtMs: 1000 });
+    const page = await open(`#${new URLSearchParams({ plan: text })}`);
+    await goToEnd(page);
+    expect(await page.getByRole("button", { name: /leader, cluster [12], term/ }).count()).toBe(2);
+    expect(await page.locator("#cluster .link").count()).toBe(1);
     await page.close();
   });
 

@@ -20,7 +20,7 @@ export interface Mutant extends Edit {
   readonly breaks: string;
   /** Where the bug was seen: a public report or a paper. */
   readonly source?: string;
-  /** The page offers it. A browser cannot run programs, so its known seed has none. */
+  /** The page offers it. A plan with only partitions and crashes must find it. */
   readonly isOnPage?: boolean;
   /** A plan file that kills it, for a bug that few seeds find. It is tried under several seeds. */
   readonly scenario?: string;

@@ -1,11 +1,17 @@
 // Runs plans for the page, in a worker of its own: the simulator and the production code as they
 // are. scripts/page.mjs bundles this file once as it is, and once for each bug of the page.
 
-import { PROPERTIES } from "../../checks/violation.ts";
+import { ruleOf } from "../../checks/violation.ts";
+import { nodesNamed } from "../../explain/last-events.ts";
+import { isFrame } from "../../observe/format.ts";
+import type { Violation } from "../../observe/observer.ts";
 import { decodePlan, type Plan } from "../../plan/plan.ts";
+import { encodeBriefly } from "../../plan/plan-draft.ts";
 import type { Profile } from "../../plan/profiles.ts";
 import { drawSeed } from "../../plan/swarm.ts";
 import { type RunReport, runPlan } from "../../run.ts";
+import { nameOf } from "../../world/server.ts";
+import { findBrokenPlan } from "./bug-search.ts";
 import { type RecordingFile, timelineOfRecordings } from "./recorded-run.ts";
 import type { Ending, Timeline } from "./timeline.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
@@ -33,8 +39,14 @@ export interface RunRequest {
   readonly openUntilMs: number;
 }
 
+/** Asks for the text of a small plan that fails. */
+export interface SearchRequest {
+  readonly id: number;
+}
+
 export type RunResult =
   | { readonly id: number; readonly timeline: Timeline }
+  | { readonly id: number; readonly plan: string }
   | { readonly id: number; readonly error: string };
 
 /** Runs the plan of an order. Never throws: a plan that cannot run becomes an error. */
@@ -52,21 +64,38 @@ export function makeTimeline({ id, source, actions, openUntilMs }: RunRequest): 
   }
 }
 
-export function endingOf({ violation, counts, events, digest }: RunReport, note: string): Ending {
+export function endingOf(
+  { violation, counts, events, digest, nodes }: RunReport,
+  note: string,
+): Ending {
   const { acked, lost } = counts;
   return {
     isGood: violation === null,
     headline:
       violation === null
         ? `All promises were kept: ${acked} appends were acknowledged, and ${lost} lost.`
-        : `A promise is broken: ${promiseOf(violation.property)}`,
-    facts: violation?.facts ?? [],
+        : `A promise is broken: ${promiseOf(violation)}`,
+    facts: violation?.facts.filter((fact) => !isFrame(fact)) ?? [],
+    ...(violation !== null && {
+      nodes: nodesNamed(
+        violation,
+        Array.from({ length: nodes }, (_, place) => nameOf(place)),
+      ),
+    }),
     note: `${events} events, digest ${digest}: ${note}`,
   };
 }
 
-function promiseOf(property: string): string {
-  return (PROPERTIES as Readonly<Record<string, string>>)[property] ?? property;
+function promiseOf({ property }: Violation): string {
+  return ruleOf(property) ?? property;
+}
+
+function search({ id }: SearchRequest): RunResult {
+  try {
+    return { id, plan: encodeBriefly(findBrokenPlan()) };
+  } catch (error) {
+    return { id, error: (error as Error).message };
+  }
 }
 
 function planFor(
@@ -82,11 +111,12 @@ function planFor(
 }
 
 interface WorkerScope {
-  onmessage: ((event: { readonly data: RunRequest }) => void) | null;
+  onmessage: ((event: { readonly data: RunRequest | SearchRequest }) => void) | null;
   postMessage(result: RunResult): void;
 }
 
 /** Called by the worker's script. */
 export function serve(scope: WorkerScope): void {
-  scope.onmessage = ({ data }) => scope.postMessage(makeTimeline(data));
+  scope.onmessage = ({ data }) =>
+    scope.postMessage("source" in data ? makeTimeline(data) : search(data));
 }

@@ -9,6 +9,7 @@ import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts
 import type { Call } from "../../clients/history.ts";
 import { plural } from "../../observe/format.ts";
 import type { Computer, Observer, Stage } from "../../observe/observer.ts";
+import { Starvation } from "../../observe/starvation.ts";
 import type { CrashKind, CrashLoss } from "../../world/disk-view.ts";
 import type {
   Condition,
@@ -43,6 +44,10 @@ const NOTHING_YET: Omit<NodeState, "at"> = {
   isVoter: false,
 };
 
+const FREEZES = "freezes: its process does not run, and does not know it.";
+const STARVES = "is starved of CPU: its process runs only now and then.";
+const GOES_ON = "goes on. Timeouts and messages of the meantime reach it at once.";
+
 /** More founding logs than a run can have terms. */
 const TERMS_MAX = 1_000_000;
 
@@ -57,6 +62,7 @@ export class TimelineRecorder implements Observer {
   readonly #raft = new Map<number, RaftStatus>();
   /** Of the election timers, by place, on the clock of each node. */
   readonly #deadlines: number[] = [];
+  readonly #starvation = new Starvation();
   #run: ShownRun | null = null;
   #recordedCalls = 0;
 
@@ -84,7 +90,7 @@ export class TimelineRecorder implements Observer {
   // ---- nodes ----
 
   nodeStarted(node: ShownNode): void {
-    this.#state(node, { condition: "starting", leader: null });
+    this.#state(node, { condition: "starting", leader: null, isStarved: false });
     this.#say(node, 1, "starts, and reads what its disk has.");
   }
 
@@ -114,14 +120,34 @@ export class TimelineRecorder implements Observer {
   }
 
   nodePaused(node: ShownNode): void {
-    this.#state(node, { condition: "paused" });
-    this.#say(node, 2, "freezes: its process does not run, and does not know it.");
+    if (this.#starvation.continues(node.name, this.#now)) this.#starves(node);
+    else {
+      this.#state(node, { condition: "paused" });
+      this.#say(node, 2, FREEZES);
+    }
+  }
+
+  /** Hundreds of short pauses become one sentence, and the node keeps its role. */
+  #starves(node: ShownNode): void {
+    const all = this.#explanations;
+    const lastOf = (...whats: string[]) =>
+      all.findLastIndex(({ sentence }) =>
+        whats.some((what) => sentence === `${node.name} ${what}`),
+      );
+    all.splice(lastOf(GOES_ON), 1);
+    const at = lastOf(FREEZES, STARVES);
+    all[at] = { ...(all[at] as Explanation), sentence: `${node.name} ${STARVES}` };
+    this.#state(node, { isStarved: true });
   }
 
   nodeResumed(node: ShownNode): void {
     const raft = this.#raft.get(node.place);
-    this.#state(node, { condition: raft === undefined ? "starting" : conditionOf(raft) });
-    this.#say(node, 1, "goes on. Timeouts and messages of the meantime reach it at once.");
+    this.#state(node, {
+      condition: raft === undefined ? "starting" : conditionOf(raft),
+      isStarved: false,
+    });
+    this.#starvation.resumed(node.name, this.#now);
+    this.#say(node, 1, GOES_ON);
   }
 
   diskLost(node: ShownNode): void {
@@ -158,7 +184,18 @@ export class TimelineRecorder implements Observer {
     const { term, lastIndex: last, durableIndex: durable, commitIndex: commit, isVoter } = raft;
     const leader = this.#placeOf(raft.leader === null ? null : nameOf(raft.leader));
     const condition = node.isPaused ? "paused" : conditionOf(raft);
-    this.#state(node, { condition, term, leader, last, durable, commit, log, isVoter });
+    const cluster = this.#run?.foundings?.of(node as Computer)?.number;
+    if (
+      cluster !== undefined &&
+      cluster > 1 &&
+      cluster !== this.#states[node.place]?.at(-1)?.cluster
+    )
+      this.#say(
+        node,
+        2,
+        `is in a separate cluster, number ${cluster}, with its own log and terms.`,
+      );
+    this.#state(node, { condition, term, leader, last, durable, commit, log, isVoter, cluster });
     for (const sentence of describeTurn(before, raft)) this.#say(node, sentence[0], sentence[1]);
   }
 

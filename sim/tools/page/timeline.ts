@@ -33,6 +33,10 @@ export interface NodeState {
   readonly log: number;
   /** Whether it is a voter of the members in force. */
   readonly isVoter: boolean;
+  /** The number of its cluster, from 1. Absent while it has no log. */
+  readonly cluster?: number | undefined;
+  /** Its process runs only now and then. */
+  readonly isStarved?: boolean;
   /** When its election timer was set, and when it runs out. */
   readonly timer?: readonly [from: number, until: number] | null;
   /** What its protocol says about it, instead of its role and term. */
@@ -101,5 +105,7 @@ export interface Ending {
   readonly headline: string;
   /** Facts that contradict each other, if a promise was broken. */
   readonly facts: readonly string[];
+  /** The names of the nodes that those facts are about. Absent: all. */
+  readonly nodes?: readonly string[];
   readonly note: string;
 }

@@ -51,11 +51,15 @@ export function Cluster(): VNode {
         </p>
       </section>
       <Plot label="Offsets per second" series={throughput ?? []} />
-      <WaitingLetters />
-      <Topics />
-      <Groups />
-      <Transactions open={open} problem={openProblem} />
-      <Limits />
+      <div class="stack">
+        <WaitingLetters />
+        <Topics />
+      </div>
+      <div class="stack">
+        <Groups />
+        <Transactions open={open} problem={openProblem} />
+        <Limits />
+      </div>
     </div>
   );
 }
@@ -66,9 +70,9 @@ function Findings(): VNode {
   return (
     <div>
       {findings?.map(({ level, what, remedy }) => (
-        <details key={what}>
-          <summary class={level === "fault" ? "bad" : "dim"}>
-            {level === "fault" ? "Fault" : "Warning"}: {what}
+        <details key={what} class={`finding ${level}`}>
+          <summary>
+            <strong>{level === "fault" ? "Fault" : "Warning"}:</strong> {what}
           </summary>
           <p>Remedy: {remedy}.</p>
         </details>
@@ -142,6 +146,10 @@ function Groups(): VNode {
   );
 }
 
+function amountOf(limit: string, amount: number): VNode | number {
+  return limit.endsWith("-bytes") ? <Size bytes={amount} /> : amount;
+}
+
 function Limits(): VNode {
   const [limits] = usePolled("limits", {});
   return (
@@ -153,9 +161,9 @@ function Limits(): VNode {
           Limit: ({ name, inUse, max }) => (
             <span class={inUse >= NEARLY_FULL * max ? "bad" : ""}>{name}</span>
           ),
-          "In use": ({ inUse }) => inUse,
-          Idle: ({ size, inUse }) => size - inUse,
-          Maximum: ({ max }) => max,
+          "In use": ({ name, inUse }) => amountOf(name, inUse),
+          Idle: ({ name, size, inUse }) => amountOf(name, size - inUse),
+          Maximum: ({ name, max }) => amountOf(name, max),
         }}
       />
     </section>

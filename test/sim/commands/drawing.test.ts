@@ -90,3 +90,16 @@ test("--draw writes the picture, of one whole run", async () => {
     rmSync(path.dirname(file), { recursive: true, force: true });
   }
 });
+
+test("a leader that is starved of CPU is still drawn as the leader", () => {
+  const sketch = new DrawingRecorder();
+  const starve = { kind: "pause", node: "leader", atMs: 1500, forMs: 500, runsEveryMs: 5 } as const;
+  const report = runPlan(planOf({ ...PLAN, mishaps: [starve] }), sketch.observers);
+  const reported = reportedIn(drawingOf(sketch, report, "a plan"));
+  expect(
+    reported.filter((text) => /leader|paused|starved/.test(text) && text.startsWith("n")),
+  ).toEqual([
+    expect.stringMatching(/^n\d leader, term/),
+    expect.stringMatching(/^n\d is starved of CPU, 1\.500 s to [12]\.\d+ s$/),
+  ]);
+});

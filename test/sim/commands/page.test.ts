@@ -1,16 +1,20 @@
 // The timelines of the simulator's page, and the actions of its user.
 
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { pathToFileURL } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
 import { decodePlan } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
 import { makeTimeline, type RunRequest } from "../../../sim/tools/page/engine.ts";
+import { sequenceOf } from "../../../sim/tools/page/sequence.ts";
 import type { Timeline } from "../../../sim/tools/page/timeline.ts";
 import {
   decodeActions,
   encodeActions,
   type UserAction,
 } from "../../../sim/tools/page/user-actions.ts";
+import { buildSwitched } from "../../mutants/build.ts";
+import { applies, MUTANTS } from "../../mutants/catalogue.ts";
 
 const PLAYGROUND = { kind: "playground", seed: "1", nodes: 3 } as const;
 
@@ -19,7 +23,7 @@ function timelineOf(
   source: RunRequest["source"] = PLAYGROUND,
 ): Timeline {
   const result = makeTimeline({ id: 1, source, actions, openUntilMs: 8000 });
-  if ("error" in result) throw new Error(result.error);
+  if (!("timeline" in result)) throw new Error(JSON.stringify(result));
   return result.timeline;
 }
 
@@ -117,4 +121,39 @@ test("a file that is neither plan nor recording is an error for the page", () =>
     id: 8,
     error: expect.stringMatching(/^a\.png: .*recording/),
   });
+});
+
+test("a node that is starved of CPU has one sentence, not one for each pause", () => {
+  const mishaps = [{ kind: "pause", node: 1, atMs: 1000, forMs: 500, runsEveryMs: 10 }];
+  const plan = { format: 1, seed: "1", nodes: 3, operations: [], mishaps, healAtMs: 2000 };
+  const { explanations } = timelineOf([], { kind: "plan", text: JSON.stringify(plan) });
+  const said = explanations.flatMap(
+    ({ sentence }) => /n1 (freezes|is starved|goes on)/.exec(sentence)?.[1] ?? [],
+  );
+  expect(said).toEqual(["is starved", "goes on"]);
+});
+
+test("the diagram has the last messages of a node in their order, and each heartbeat once", () => {
+  const rows = sequenceOf(timelineOf([{ kind: "isolate", node: 1, atMs: 3000 }]), 5_000_000, [1]);
+  const messages = rows.flatMap((row) => ("message" in row ? row.message : []));
+  expect(messages.every(({ from, to }) => from === 1 || to === 1)).toBe(true);
+  expect(rows.map(({ at }) => at)).toEqual(rows.map(({ at }) => at).sort((a, b) => a - b));
+  expect(
+    rows.some((row) => "message" in row && row.message.kind === "heartbeat" && row.times > 1),
+  ).toBe(true);
+});
+
+test("the page finds a run for each bug that it offers", async () => {
+  const bugs = MUTANTS.filter(({ name, isOnPage }) => isOnPage && applies(name));
+  const { dist, remove } = await buildSwitched(bugs);
+  onTestFinished(remove);
+  const switchOn = (...names: string[]) => Object.assign(globalThis, { mutantsOn: new Set(names) });
+  switchOn();
+  const { findBrokenPlan } = await import(
+    pathToFileURL(`${dist}/sim/tools/page/bug-search.js`).href
+  );
+  for (const { name } of bugs) {
+    switchOn(name);
+    expect(runPlan(findBrokenPlan()).violation, `${name} is the cause`).toBeNull();
+  }
 });

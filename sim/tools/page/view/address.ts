@@ -17,7 +17,7 @@ export const FIRST_PAGE: PageState = {
   source: { kind: "playground", seed: "1", nodes: 3 },
   actions: [],
   bug: null,
-  atMs: 300,
+  atMs: 0,
 };
 
 export function encodeAddress({ source, actions, bug, atMs }: PageState): string {

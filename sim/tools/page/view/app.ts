@@ -13,11 +13,12 @@ import { ExplanationsView, RequestsView } from "./lists.ts";
 import { LogsView } from "./logs.ts";
 import { describePage, fillBugs, fillSources } from "./menus.ts";
 import { drawOverview } from "./overview.ts";
+import { SequenceView } from "./sequence.ts";
 
 /** A playground is run this far ahead of what is shown. */
 const AHEAD_MS = 30_000;
-/** A run that broke a promise is shown from here before its end. */
-const BEFORE_END_MICROS = 1_500_000;
+/** A tenth of a second takes one at the usual speed. */
+const LEAD_IN_MICROS = 100_000;
 /** The overview of a playground is drawn anew this often. */
 const OVERVIEW_MICROS = 50_000;
 
@@ -25,6 +26,7 @@ class App {
   readonly #cluster = new ClusterView(byId("cluster"), (place) => this.#select(place));
   readonly #logs = new LogsView(byId("logs"));
   readonly #explanations = new ExplanationsView(byId("explanations"), (at) => this.#goTo(at));
+  readonly #sequence = new SequenceView(byId("sequence"));
   readonly #requests = new RequestsView(byId("requests"));
   readonly #engine = new EngineClient(
     (timeline) => this.#show(timeline),
@@ -42,8 +44,8 @@ class App {
   #ranUntilMs = 0;
   #isPlaying = !matchMedia("(prefers-reduced-motion: reduce)").matches;
   #isWaiting = true;
-  /** The next timeline is shown from shortly before its end. */
-  #goesToEnd = false;
+  /** Nobody has chosen a moment of the next timeline. */
+  #isNew = this.#at === 0;
   #selected: number | null = null;
   #buttonsKey = "";
   #lastFrame = 0;
@@ -92,26 +94,36 @@ class App {
 
   #change(change: Partial<PageState>): void {
     this.#pageState = { ...this.#pageState, ...change };
-    this.#at = this.#pageState.source.kind === "playground" ? 300_000 : 0;
-    this.#seen = this.#at;
-    this.#timeline = null;
+    [this.#at, this.#seen] = [0, 0];
+    this.#isNew = true;
     this.#isPlaying = true;
-    byId("wait").hidden = false;
+    this.#wait("The cluster runs…");
     this.#run();
   }
 
   #show(timeline: Timeline): void {
     this.#timeline = timeline;
     this.#isWaiting = false;
-    for (const view of [this.#cluster, this.#logs, this.#explanations, this.#requests])
+    for (const view of [
+      this.#cluster,
+      this.#logs,
+      this.#explanations,
+      this.#requests,
+      this.#sequence,
+    ])
       view.show(timeline);
     if ((this.#selected ?? 0) >= timeline.names.length) this.#selected = null;
-    if (this.#goesToEnd) this.#at = Math.max(0, timeline.endsAt - BEFORE_END_MICROS);
-    this.#goesToEnd = false;
+    const { isGood } = timeline.ending;
+    const showsFailure = this.#isNew && !isGood && this.#pageState.source.kind !== "playground";
+    if (showsFailure) [this.#at, this.#isPlaying] = [timeline.endsAt, false];
+    else if (this.#isNew) this.#at = this.#firstMoment(timeline);
+    this.#isNew = false;
+    byId("verdict").hidden = true;
     this.#drawnUntil = 0;
     byId("error").hidden = true;
     byId("wait").hidden = true;
     this.#draw();
+    if (showsFailure) byId("verdict").scrollIntoView();
   }
 
   #fail(why: string): void {
@@ -137,10 +149,27 @@ class App {
 
   /** Shows a run in which the chosen bug breaks a promise. */
   #showBug(): void {
-    const bug = this.#engine.bugs.find(({ name }) => name === this.#pageState.bug);
-    if (bug === undefined) return;
-    this.#goesToEnd = true;
-    this.#change({ source: { kind: "seed", seed: bug.seed, profile: "swarm" }, actions: [] });
+    const { bug } = this.#pageState;
+    if (bug === null) return;
+    this.#wait("Looking for a run that it breaks, and making it small…");
+    this.#engine.search(bug, (text) =>
+      this.#change({ source: { kind: "plan", text }, actions: [] }),
+    );
+  }
+
+  #wait(why: string): void {
+    this.#timeline = null;
+    this.#isWaiting = true;
+    write(byId("wait"), why);
+    byId("wait").hidden = false;
+  }
+
+  /** A run is first shown where it gets interesting: at its first leader or fault. */
+  #firstMoment({ explanations, states }: Timeline): number {
+    const first = explanations.find(({ weight }) => weight > 1)?.at ?? 0;
+    if (this.#pageState.source.kind !== "playground") return Math.max(0, first - LEAD_IN_MICROS);
+    // A playground waits for all its voters, because it cannot lose its leader before.
+    return Math.max(first, ...states.map((list) => list.find(({ isVoter }) => isVoter)?.at ?? 0));
   }
 
   // ---- time ----
@@ -217,6 +246,7 @@ class App {
       if (encodeAddress(pageState) === encodeAddress(this.#pageState)) return;
       this.#change(pageState);
       this.#at = pageState.atMs * 1000;
+      this.#isNew = this.#at === 0;
     });
   }
 
@@ -232,12 +262,12 @@ class App {
   }
 
   #select(place: number): void {
-    this.#selected = this.#selected === place ? null : place;
+    this.#selected = place;
     this.#draw();
   }
 
   #writeAddress(): void {
-    const pageState = { ...this.#pageState, atMs: Math.floor(this.#at / 1000) };
+    const pageState = { ...this.#pageState, atMs: Math.ceil(this.#at / 1000) };
     history.replaceState(null, "", `#${encodeAddress(pageState)}`);
   }
 
@@ -246,7 +276,7 @@ class App {
   #draw(): void {
     const timeline = this.#timeline;
     if (timeline === null) return;
-    const at = this.#at;
+    const at = Math.min(this.#at, timeline.endsAt);
     this.#seen = Math.max(this.#seen, at);
     const states = timeline.states.map((list) => {
       return list[
@@ -256,6 +286,9 @@ class App {
         )
       ] as NodeState;
     });
+    // The first leader is picked, so that the buttons for faults are there from the start.
+    const leader = states.findIndex(({ condition }) => condition === "leader");
+    if (leader >= 0 && this.#isOpen) this.#selected ??= leader;
     this.#cluster.draw(at, states, this.#selected);
     for (const view of [this.#explanations, this.#requests]) view.draw(at);
     this.#logs.draw(states);
@@ -264,6 +297,8 @@ class App {
     this.#drawActions(timeline, states);
     this.#drawTime(timeline);
     this.#drawVerdict(timeline);
+    byId("last-messages").hidden = this.#isPlaying;
+    if (!this.#isPlaying) this.#sequence.draw(at);
   }
 
   #drawActions(timeline: Timeline, states: readonly NodeState[]): void {

@@ -61,7 +61,8 @@ export class ClusterView {
   /** Fits the drawing to the width of the page. */
   fit(): void {
     this.#size = innerWidth < NARROW_PIXELS ? NARROW : WIDE;
-    set(this.#root, "viewBox", `0 0 ${this.#size.width} ${HEIGHT}`);
+    const lowest = Math.max(HEIGHT / 2, ...this.#parts.map((_, place) => this.#at(place)[1]));
+    set(this.#root, "viewBox", `0 0 ${this.#size.width} ${Math.ceil(lowest) + 2 * RADIUS}`);
     for (const [place, { group }] of this.#parts.entries()) this.#place(group, place);
     this.#cuts = "?";
   }
@@ -73,14 +74,15 @@ export class ClusterView {
     if (!isOther) return;
     this.#parts = timeline.names.map((name, place) => this.#makeNode(name, place));
     this.#nodes.replaceChildren(...this.#parts.map(({ group }) => group));
+    this.fit();
   }
 
   draw(at: number, states: readonly NodeState[], selected: number | null): void {
     const timeline = this.#timeline;
     if (timeline === null) return;
     for (const [place, state] of states.entries())
-      this.#drawNode(at, place, state, place === selected);
-    this.#drawLinks(timeline, at);
+      this.#drawNode(at, place, state, place === selected, hasSeveralClusters(states));
+    this.#drawLinks(timeline, at, states);
     this.#drawMessages(timeline, at);
   }
 
@@ -111,7 +113,13 @@ export class ClusterView {
     set(group, "transform", `translate(${this.#at(place).join(" ")})`);
   }
 
-  #drawNode(at: number, place: number, state: NodeState, isSelected: boolean): void {
+  #drawNode(
+    at: number,
+    place: number,
+    state: NodeState,
+    isSelected: boolean,
+    showsCluster: boolean,
+  ): void {
     const parts = this.#parts[place];
     if (parts === undefined) return;
     const { group, ring, role, term } = parts;
@@ -120,7 +128,8 @@ export class ClusterView {
     set(group, "aria-pressed", String(isSelected));
     const log = `${state.last} entries, ${state.commit} committed`;
     const name = this.#timeline?.names[place] ?? "";
-    const more = state.label ?? `term ${state.term}`;
+    const cluster = showsCluster && state.cluster !== undefined ? `cluster ${state.cluster}, ` : "";
+    const more = state.label ?? `${cluster}term ${state.term}${state.isStarved ? ", starved" : ""}`;
     set(group, "aria-label", `${name}: ${condition}, ${state.label ?? `${more}, ${log}`}`);
     set(ring, "stroke", colourOf(state.term));
     const [from, until] = state.timer ?? [0, 0];
@@ -130,17 +139,18 @@ export class ClusterView {
     write(term, more);
   }
 
-  #drawLinks(timeline: Timeline, at: number): void {
+  #drawLinks(timeline: Timeline, at: number, states: readonly NodeState[]): void {
     const cut = new Set<string>();
     for (const { pairs, from, until } of timeline.linkCuts)
       if (from <= at && (until === null || at < until))
         for (const [start, end] of pairs) cut.add(`${start}-${end}`);
-    const key = [...cut].join();
+    const key = [...cut, ...states.map(({ cluster }) => cluster)].join();
     if (key === this.#cuts) return;
     this.#cuts = key;
     const lines = timeline.names.flatMap((_, start) =>
-      timeline.names.slice(start + 1).map((_name, after) => {
+      timeline.names.slice(start + 1).flatMap((_name, after) => {
         const end = start + 1 + after;
+        if (hasSeveralClusters([states[start], states[end]])) return [];
         const [there, back] = [cut.has(`${start}-${end}`), cut.has(`${end}-${start}`)];
         return this.#line(start, end, there && back ? "cut" : there || back ? "half" : "");
       }),
@@ -206,4 +216,8 @@ export class ClusterView {
     const [x, y] = [Math.cos(angle) * this.#size.ring, Math.sin(angle) * RING_Y];
     return [this.#size.width / 2 + x, HEIGHT / 2 - 9 + y];
   }
+}
+
+function hasSeveralClusters(states: readonly (NodeState | undefined)[]): boolean {
+  return new Set(states.flatMap((state) => state?.cluster ?? [])).size > 1;
 }

@@ -8,8 +8,6 @@ import { byId } from "./dom.ts";
 export interface Bug {
   readonly name: string;
   readonly breaks: string;
-  /** A seed whose run shows it. */
-  readonly seed: string;
   readonly at: number;
   readonly length: number;
   readonly text: string;
@@ -22,6 +20,7 @@ export class EngineClient {
   #worker: Worker | null = null;
   #bug: string | null = null;
   #lastId = 0;
+  #found: (plan: string) => void = () => undefined;
 
   constructor(received: (timeline: Timeline) => void, failed: (why: string) => void) {
     this.#received = received;
@@ -30,6 +29,16 @@ export class EngineClient {
 
   /** Only the answer to the last order counts. */
   order(order: Omit<RunRequest, "id">, bug: string | null): void {
+    this.#post(order, bug);
+  }
+
+  /** Calls `found` with the text of a small plan that fails with this bug. */
+  search(bug: string, found: (plan: string) => void): void {
+    this.#found = found;
+    this.#post({}, bug);
+  }
+
+  #post(order: object, bug: string | null): void {
     if (this.#worker === null || bug !== this.#bug) {
       this.#worker?.terminate();
       this.#worker = this.#makeWorker(bug);
@@ -49,6 +58,7 @@ export class EngineClient {
     worker.onmessage = ({ data }: MessageEvent<RunResult>) => {
       if (data.id !== this.#lastId) return;
       if ("timeline" in data) this.#received(data.timeline);
+      else if ("plan" in data) this.#found(data.plan);
       else this.#failed(data.error);
     };
     worker.onerror = ({ message }) => this.#failed(message || "the browser started no worker");

@@ -15,8 +15,8 @@ export function guideOf(
   if (names.length < 3) return "";
   if (path === "") {
     return leader === undefined
-      ? "1 of 5. The arc around a node is its election timer. When it runs out, the node asks for votes."
-      : `2 of 5. ${leader} leads, and its messages reset the timers. Pick ${leader} and press Crash.`;
+      ? "The arc around a node is its election timer. When it runs out, the node asks for votes."
+      : `1 of 4. ${leader} leads. Its messages reset the arcs, which are election timers. Pick ${leader} and press Crash.`;
   }
   if (path === "crash" && down !== undefined) {
     const hasMajority =
@@ -24,9 +24,9 @@ export function guideOf(
     if (leader === undefined && !hasMajority)
       return `The others have not joined yet, so they cannot elect a leader. Pick ${down} and start it again.`;
     return leader === undefined
-      ? "3 of 5. Nothing resets the timers now. The remaining nodes are a majority, and elect a leader."
-      : `4 of 5. ${leader} commits records without ${down}. Pick ${down} and start it again.`;
+      ? "2 of 4. Nothing resets the timers now. The remaining nodes are a majority, and elect a leader."
+      : `3 of 4. ${leader} commits records without ${down}. Pick ${down} and start it again.`;
   }
   if (path !== "crash,start") return "";
-  return "5 of 5. Watch its log catch up below. Then check all promises, or choose a bug under Break it.";
+  return "4 of 4. Watch its log catch up below. Then check all promises, or choose a bug under Break it.";
 }

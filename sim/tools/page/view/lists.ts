@@ -34,17 +34,36 @@ export class ExplanationsView {
     const last = lastBefore(this.#explanations, at, ({ at: when }) => when);
     if (last === this.#last) return;
     this.#last = last;
-    const shown = this.#explanations.slice(Math.max(0, last + 1 - SHOWN), last + 1).reverse();
+    const shown = fold(this.#explanations.slice(0, last + 1));
     this.#root.replaceChildren(
-      ...shown.map((explanation) => {
+      ...shown.map(({ explanation, times }) => {
         const time = html("time", {}, `${(explanation.at / 1e6).toFixed(2)} s`);
         const button = html("button", { type: "button", title: "Go to this moment" }, time);
         button.append(` ${explanation.sentence}`);
+        if (times > 1) button.append(" ", html("small", {}, `${times} times`));
         button.addEventListener("click", () => this.#goTo(explanation.at));
         return html("li", { class: `weight-${explanation.weight}` }, button);
       }),
     );
   }
+}
+
+/** The last lines, latest first. Equal ones become one, unless a fault or a new leader lies between. */
+function fold(all: readonly Explanation[]): { explanation: Explanation; times: number }[] {
+  const lines: ReturnType<typeof fold> = [];
+  let since = 0;
+  for (const explanation of all.toReversed()) {
+    const equal = lines
+      .slice(since)
+      .find((line) => line.explanation.sentence === explanation.sentence);
+    if (equal !== undefined) equal.times++;
+    else if (lines.length === SHOWN) break;
+    else {
+      if (explanation.weight > 1) since = lines.length;
+      lines.push({ explanation, times: 1 });
+    }
+  }
+  return lines;
 }
 
 const OUTCOMES: Readonly<Record<Request["outcome"], string>> = {
