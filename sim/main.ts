@@ -66,7 +66,7 @@ function refuseIgnoredFlags(command: Command): void {
   const ownOutput = ["replay", "without", ...(has("plan") ? [] : ["mutant"])];
   const ignoredWith = {
     json: ownOutput,
-    verbose: [...ownOutput, "rows", "until", "json", ...(has("seeds") ? [] : ["check"])],
+    verbose: ["replay", "without", "rows", "until", "json", ...(has("seeds") ? [] : ["check"])],
     page: ["check"],
     shrink: ["replay", "without", "rows", "until", "json"],
     rows: ["check", "json", "jobs"],
@@ -192,18 +192,22 @@ async function check(options: Options, modes: readonly string[], print: Print): 
     );
   const checked =
     plan === undefined ? { seed: seed ?? "", profile: options.profile } : { file: plan };
-  const name = plan === undefined ? `seed ${seed}` : `plan ${plan}`;
-  return (await checkPlan(name, checked, ENVIRONMENTS, print)) ? 0 : EXIT_DIFFERENT;
+  const named = plan === undefined ? seedRun(seed ?? "", options.profile) : planRun(plan);
+  const isSame = await unlessItHangs(named, print, () =>
+    checkPlan(named.name, checked, ENVIRONMENTS, print),
+  );
+  return isSame ? 0 : EXIT_DIFFERENT;
 }
 
 /** Options that show a single run need exactly one seed or plan. */
 function checkSingleRunOptions(options: Options, modes: readonly string[]): void {
-  const { until, trace, draw, page, without, diff, json, plan } = options;
+  const { until, trace, draw, page, without, diff, json } = options;
   const isOne = modes.every((mode) => mode === "seed" || mode === "plan");
-  const isWhole = (isOne || plan !== undefined) && until === undefined && without === undefined;
+  const endsInOne = modes.every((mode) => ["seed", "plan", "mutant"].includes(mode));
+  const isWhole = endsInOne && until === undefined && without === undefined;
   if (until !== undefined && (!isOne || without !== undefined || json === true))
     throw new UsageError("--until works only with --seed or --plan, and without --json");
-  if (trace !== undefined && (!isOne || without !== undefined))
+  if (trace !== undefined && (!endsInOne || without !== undefined))
     throw new UsageError("--trace works only with --seed or --plan");
   if (draw !== undefined && !isWhole)
     throw new UsageError("--draw works only with --seed or --plan, and without --until");

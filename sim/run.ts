@@ -13,6 +13,7 @@ import type { DigestTape } from "./observe/digest-tape.ts";
 import { type Counts, EventCounter } from "./observe/event-counter.ts";
 import { MachineWatch, type OwnMachine } from "./observe/machine-watch.ts";
 import type { Observer, Violation } from "./observe/observer.ts";
+import { runWatcher } from "./observe/run-watch.ts";
 import { BadPlan, type Plan } from "./plan/plan.ts";
 import { hasPrograms } from "./plan/programs.ts";
 import { type Verdict, World } from "./world.ts";
@@ -31,12 +32,6 @@ export const EXIT_CODES: Readonly<Record<VerdictName, number>> = {
 
 /** Wrong usage of a command line, as in sysexits.h. */
 export const EXIT_USAGE = 64;
-
-/**
- * The global observer of all runs, if they are watched for endless loops (sim/explain/hang-watch.ts).
- * It is global so that another thread can call it, and the builds of mutants find it.
- */
-export const RUN_WATCH: unique symbol = Symbol.for("cairn.sim.watch");
 
 /** The result of a run. Equal plans give equal reports. */
 export interface RunReport {
@@ -100,7 +95,7 @@ export function prepareRun<M extends StateMachine>(
   const values = own?.values ?? PLAIN_VALUES;
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
-  const watch = Reflect.get(globalThis, RUN_WATCH) as Observer | undefined;
+  const watch = runWatcher();
   const watchers = [
     tally,
     marks,

@@ -97,13 +97,14 @@ export async function unlessItHangs<Result>(
 }
 
 function describeHang(run: NamedRun, { plan, violation }: Hang): string[] {
+  const isOriginal = JSON.stringify(plan) === JSON.stringify(run.plan);
   return [
     "",
     ...describeViolation({ verdict: "crash", violation }),
     "",
-    ...(plan === run.plan ? [] : [save({ ...run, plan }, "hangs", true)]),
+    ...(isOriginal ? [] : [save({ ...run, plan }, "hangs", true)]),
     `replay: ${commandOf(run)}`,
-    `FAIL ${run.name}: ${plan === run.plan ? "it" : "a variant of its plan"} does not end`,
+    `FAIL ${run.name}: ${isOriginal ? "it" : "a variant of its plan"} does not end`,
   ];
 }
 
@@ -154,7 +155,7 @@ function describeShrunk(original: Plan, plan: Plan): string[] {
       .filter((row) => !row.endsWith("[]"));
   });
   return [
-    `The plan has shrunk from ${sizeOf(original)} to ${plural(sizeOf(plan), "event")}: ${listOf(parts)}. What follows is its run.`,
+    `The smaller plan has ${listOf(parts)}${sizeOf(plan) < sizeOf(original) ? ` (${sizeOf(plan)} of ${sizeOf(original)} events)` : ""}. What follows is its run.`,
     ...(lines.length > PLAN_LINES_MAX ? [] : lines),
   ];
 }

@@ -4,7 +4,9 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
+import { type DescribeHang, watchForHangs } from "../explain/hang-watch.ts";
 import { plural } from "../observe/format.ts";
+import { describeViolation } from "../observe/report.ts";
 import type { Plan } from "../plan/plan.ts";
 import { encodeBriefly } from "../plan/plan-draft.ts";
 import { shrink } from "../shrink/shrink.ts";
@@ -74,8 +76,21 @@ export async function simulate(
         : options.seed === undefined
           ? null
           : drawProtocolPlan(options.seed, protocol.processes);
-    if (plan !== null) return show(protocol, plan, options, print);
-    return search(protocol, program, options, print);
+    const describeHang: DescribeHang = ({ plan: hung, violation }) => {
+      writeFileSync(options.out, encodeBriefly(hung));
+      return [
+        ...describeViolation({ verdict: "crash", violation }),
+        `replay: ${program} --plan ${options.out}`,
+        `FAIL seed ${hung.seed}: it does not end`,
+      ];
+    };
+    // A caller that collects the output does not expect the process to end.
+    const stop = print === printLine ? watchForHangs(describeHang) : undefined;
+    const work =
+      plan === null
+        ? search(protocol, program, options, print)
+        : show(protocol, plan, options, print);
+    return work.finally(stop);
   });
 }
 

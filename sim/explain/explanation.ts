@@ -17,6 +17,9 @@ import { withSourceLines } from "./stacks.ts";
 
 const NOTATION = "t2 is term 2; 7/t2 and 7@2 are entry 7 of term 2";
 
+/** A start rebuilds these files, so the log need not keep them synced. */
+const NEVER_SYNCED = /\.index$|^reserve$/;
+
 /** Pass `observers` to a run of the failing plan, and then its report to `lines`. */
 export class Explanation {
   readonly #trace = new Trace();
@@ -35,15 +38,20 @@ export class Explanation {
     const { plan, nodes } = this.#stage;
     const before =
       violation.fuzzer === undefined
-        ? this.#ofCluster(violation, nodes)
+        ? this.#ofCluster(violation, report.verdict === "liveness", nodes)
         : ofFuzzer(plan, violation.fuzzer.name, violation);
     const facts = withSourceLines(violation.facts);
     return [...before, "", ...describeViolation({ ...report, violation: { ...violation, facts } })];
   }
 
-  #ofCluster(violation: Violation, computers: readonly Computer[]): string[] {
+  #ofCluster(violation: Violation, isStuck: boolean, computers: readonly Computer[]): string[] {
     const all = computers.map(({ name }) => name);
-    const nodes = nodesNamed(violation, all);
+    const named = nodesNamed(violation, all);
+    // A node that is stuck usually waits for its leader.
+    const leaders = computers.flatMap(({ name, raft }) =>
+      isStuck && named.includes(name) && raft?.leader ? nameOf(raft.leader) : [],
+    );
+    const nodes = all.filter((name) => named.includes(name) || leaders.includes(name));
     const story = this.#trace.story();
     return [
       ...(story.length === 0 ? [] : ["What happened:", ...story, ""]),
@@ -107,6 +115,7 @@ function describeNode({ name, host, raft, isPaused }: Computer, founding: number
 function describeUnsynced({ disk }: Computer): string[] {
   const durable = disk.durableImage();
   const losses = [...disk.writtenImage()].flatMap(([file, bytes]) => {
+    if (NEVER_SYNCED.test(file)) return [];
     const kept = durable.get(file);
     if (kept === undefined) return `the name ${file}`;
     const first = bytes.findIndex((byte, at) => byte !== (kept[at] ?? 0));

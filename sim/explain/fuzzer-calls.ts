@@ -36,7 +36,7 @@ import {
 import { type Fuzzer, replaySolo } from "../fuzzers/solo-runs.ts";
 import { replaceGlobal } from "../observe/determinism-guard.ts";
 import { describeChanges, describeOperation } from "../observe/event-formatter.ts";
-import { describeFields, describeValue } from "../observe/format.ts";
+import { describeFields, describeInstant, describeValue } from "../observe/format.ts";
 import { SimDisk } from "../world/sim-disk.ts";
 import { type PastEvent, PastEvents } from "./last-events.ts";
 
@@ -90,11 +90,13 @@ class CallRecorder {
   }
 
   #watchRaft(): void {
-    this.#wrap<Raft>(Raft, "step", (raft, [, event], proceed) => {
+    this.#wrap<Raft>(Raft, "step", (raft, [at, given], proceed) => {
       const before = this.#statuses.get(raft) ?? raft.status();
       const say = (kind: string, what: string) => this.#say(before.self, kind, what);
       if (!this.#statuses.has(raft)) say("start", describeStatus(before));
-      say("take", describeEvent(event as RaftEvent).replace(/^received /, ""));
+      const event = given as RaftEvent;
+      if (event.kind === "deadline") say("timer", `deadline at ${describeInstant(at as number)}`);
+      else say("take", describeEvent(event).replace(/^received /, ""));
       proceed();
       const now = raft.status();
       this.#statuses.set(raft, now);
@@ -150,7 +152,8 @@ class CallRecorder {
       if (typeof value !== "function" || ONLY_LOOKS.test(method)) continue;
       this.#wrap<object>(owner, method, (part, args, proceed) => {
         const name = this.#nameOf(part, owner);
-        if (!method.startsWith("take")) this.#say(name, "call", describeCall(method, args));
+        const kind = /^(advance|alarm)$/.test(method) ? "timer" : "call";
+        if (!method.startsWith("take")) this.#say(name, kind, describeCall(method, args));
         const result = proceed();
         const what = typeof result === "object" ? describeFields(result ?? {}) : `${result ?? ""}`;
         if (what !== "") this.#say(name, "result", `${method}: ${what}`);

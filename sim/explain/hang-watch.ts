@@ -6,9 +6,10 @@ import { closeSync, writeSync } from "node:fs";
 import { setInterval as realSetInterval } from "node:timers";
 import { isMainThread, Worker } from "node:worker_threads";
 import { framesOf } from "../observe/format.ts";
-import type { Observer, Stage, Violation } from "../observe/observer.ts";
+import type { Violation } from "../observe/observer.ts";
+import { RUN_WATCH, type RunWatcher, type WatchedRun } from "../observe/run-watch.ts";
 import type { Plan } from "../plan/plan.ts";
-import { EXIT_CODES, RUN_WATCH } from "../run.ts";
+import { EXIT_CODES } from "../run.ts";
 import { withSourceLines } from "./stacks.ts";
 
 /** Seconds of CPU. The longest single event of a correct run takes about one. */
@@ -32,20 +33,20 @@ export interface Hang {
 /** Returns the last words of the process. The run's globals are still replaced, so it has no timers. */
 export type DescribeHang = (hang: Hang) => readonly string[];
 
-class RunWatch implements Observer {
+class RunWatch implements RunWatcher {
   readonly pulse = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
   describe: DescribeHang | null = null;
   descriptor = 1;
-  #stage: Stage | null = null;
+  #run: WatchedRun | null = null;
   #lastAt = 0;
 
-  attach(stage: Stage): void {
-    this.#stage = stage;
+  attach(run: WatchedRun): void {
+    this.#run = run;
     this.beat();
   }
 
   afterTurn(): void {
-    const now = this.#stage?.now ?? 0;
+    const now = this.#run?.now ?? 0;
     if (now !== this.#lastAt) this.beat();
     this.#lastAt = now;
   }
@@ -60,13 +61,13 @@ class RunWatch implements Observer {
 
   /** The thread calls this in the middle of the loop, so the stack is that of the loop. */
   interrupted(why: string): void {
-    const stage = this.#stage;
-    if (stage === null || this.describe === null) return;
+    const run = this.#run;
+    if (run === null || this.describe === null) return;
     Error.stackTraceLimit = 20;
     const frames = withSourceLines(framesOf(new Error()).slice(1));
-    const node = stage.nodes.find(({ isInTurn }) => isInTurn === true)?.name ?? null;
-    const violation = { property: "run-ends", facts: [why, ...frames], at: stage.now, node };
-    writeSync(this.descriptor, `${this.describe({ plan: stage.plan, violation }).join("\n")}\n`);
+    const node = run.nodes.find(({ isInTurn }) => isInTurn === true)?.name ?? null;
+    const violation = { property: "run-ends", facts: [why, ...frames], at: run.now, node };
+    writeSync(this.descriptor, `${this.describe({ plan: run.plan, violation }).join("\n")}\n`);
     // Node.js would add that it waits for a debugger, which is the thread.
     closeSync(2);
     process.exit(EXIT_CODES.crash);

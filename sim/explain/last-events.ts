@@ -12,10 +12,10 @@ export interface PastEvent extends Pick<FormattedEvent, "kind" | "what"> {
   readonly node: string | null;
 }
 
-const LAST_MAX = 24;
+const LAST_MAX = 20;
 const LANDMARKS_MAX = 10;
-const MENTIONS_MAX = 14;
-const AT_INSTANT_MAX = 4;
+const MENTIONS_MAX = 12;
+const AT_INSTANT_MAX = 6;
 /** A long run keeps only its end. */
 const KEPT_MAX = 200_000;
 
@@ -25,7 +25,7 @@ const LANDMARK_WORDS = /truncat|install|: failed, (?!ENOENT)|^term \d|becomes (l
 /** These say little, and there are many. */
 const ROUTINE = /^take-frame |^disk-(submit|done) (read|space|size|list)(?!.*: failed, (?!ENOENT))/;
 /** The order of these matters, so each one is shown even if an equal one follows. */
-const NEVER_FOLDED = /^(disk-|turn$)/;
+const NEVER_FOLDED = /^(disk-|turn$|call$)/;
 
 const INSTANCE_ID = /\/[0-9a-f]{32}/g;
 
@@ -56,12 +56,13 @@ export function describeLastEvents(
   facts: readonly string[],
   describe: (event: PastEvent) => string,
 ): string[] {
-  const events = withoutDoneSubmits(
-    all.filter(({ node }) => node === null || nodes.includes(node)),
-  );
+  const events = withoutDoneSubmits(all.filter((event) => concerns(event, nodes)));
   const text = textOf(facts);
   const last = lastDistinct(events, LAST_MAX);
-  const earlier = events.slice(0, events.indexOf([...last.keys()].at(-1) as PastEvent));
+  const earlier = events.slice(
+    0,
+    events.findIndex((event) => last.has(event)),
+  );
   const related = new Map([
     ...earlier.filter(isLandmark).slice(-LANDMARKS_MAX).map(once),
     ...atInstants(earlier, text).map(once),
@@ -71,14 +72,24 @@ export function describeLastEvents(
     const lines = events.flatMap((event) => {
       const times = chosen.get(event) ?? 0;
       const line = () => describe(event).replace(INSTANCE_ID, "");
-      return times === 0 ? [] : line() + (times > 1 ? ` (${times} times)` : "");
+      return times === 0 ? [] : line() + (times > 1 ? ` (the last of ${times})` : "");
     });
     return lines.length === 0 ? [] : [heading, ...lines];
   };
   return [
     ...section("  earlier: faults, elections, and what the facts mention", related),
-    ...section("  at the end: all but reads of the disk, and repeated ones only once", last),
+    ...section(
+      "  at the end: all but reads of the disk, and of repeated ones the first and the last",
+      last,
+    ),
   ];
+}
+
+/** A fault belongs to no node, but may name the place of one. */
+function concerns({ node, kind, what }: PastEvent, nodes: readonly string[]): boolean {
+  if (node !== null) return nodes.includes(node);
+  const place = kind === "fault" ? /, node (\d+)/.exec(what)?.[1] : undefined;
+  return place === undefined || nodes.includes(`n${place}`);
 }
 
 /** An operation of the disk is shown when it is done, or else when it was submitted. */
@@ -99,18 +110,27 @@ function once(event: PastEvent): [PastEvent, number] {
   return [event, 1];
 }
 
-/** The last events, latest first, each with how often it was repeated. Heartbeats would hide all else. */
+/**
+ * The last events, until `count` different ones. Of a repeated one, such as a heartbeat, only the first
+ * and the last stay: the first may have caused something. The last has the number of all, others have 1.
+ */
 function lastDistinct(events: readonly PastEvent[], count: number): Map<PastEvent, number> {
-  const times = new Map<PastEvent, number>();
-  const byShape = new Map<string, PastEvent>();
+  const repeats = new Map<string | PastEvent, PastEvent[]>();
   for (const event of events.toReversed()) {
-    const shape = `${event.node} ${event.kind} ${event.what.replace(/(round |#|Id )\d+/g, "")}`;
-    const later = NEVER_FOLDED.test(event.kind) ? undefined : byShape.get(shape);
-    if (later === undefined && times.size === count) break;
-    if (later === undefined) byShape.set(shape, event);
-    times.set(later ?? event, 1 + (times.get(later ?? event) ?? 0));
+    const shape = NEVER_FOLDED.test(event.kind) ? event : shapeOf(event);
+    const later = repeats.get(shape);
+    if (later !== undefined) later.push(event);
+    else if (repeats.size === count) break;
+    else repeats.set(shape, [event]);
   }
+  const times = new Map<PastEvent, number>();
+  for (const all of repeats.values())
+    times.set(all.at(-1) as PastEvent, 1).set(all[0] as PastEvent, all.length > 2 ? all.length : 1);
   return times;
+}
+
+function shapeOf({ node, kind, what }: PastEvent): string {
+  return `${node} ${kind} ${what.replace(kind === "timer" ? /\d+/g : /(round |#|Id )\d+/g, "")}`;
 }
 
 function isLandmark({ kind, what }: PastEvent): boolean {

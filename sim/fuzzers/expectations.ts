@@ -29,8 +29,11 @@ export function demandSame(what: string, own: unknown, expected: unknown): void 
 /** The facts of a violation: the headline, the details, and the stack. */
 export function factsOfFailure(subject: string, error: Error): string[] {
   const [first, ...details] = error.message.split("\n");
+  const frames = framesOf(error).filter(
+    (frame) => !/\/(solo-runs|observers|world)\.[jt]s:/.test(frame),
+  );
   if (!(error instanceof BrokenPromise))
-    return [`${subject} fails with ${error.name}: ${first}`, ...details, ...framesOf(error)];
-  const checks = framesOf(error).filter((frame) => !/^at (\w+\.)?demand(Same)? /.test(frame));
+    return [`${subject} fails with ${error.name}: ${first}`, ...details, ...frames];
+  const checks = frames.filter((frame) => !/^at (\w+\.)?demand(Same)? /.test(frame));
   return [`${subject} breaks a rule: ${first}`, ...details, ...checks.slice(0, CHECK_FRAMES)];
 }

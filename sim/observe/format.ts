@@ -1,5 +1,6 @@
 // Formats counts and operations for reports and traces.
 
+import type { Draft, EntryHead } from "../../src/core/entries/entry.ts";
 import type { PlannedTask } from "../clients/operator.ts";
 import type { Target } from "../plan/plan.ts";
 
@@ -80,10 +81,24 @@ export function describeValue(value: unknown, depth = 0): string {
     const left = items.length - ITEMS_MAX;
     return `[${(left > 1 ? items.toSpliced(ITEMS_MAX - 1, left, `${left} more`) : items).join(", ")}]`;
   }
-  if ("index" in value && "term" in value && "bodyCrc" in value && depth > 1)
-    return `entry ${value.index}@${value.term}`;
+  if ("bodyCrc" in value && "kind" in value) return describeEntry(value as Draft, depth);
   if (value.constructor !== Object && depth > 0) return `a ${value.constructor?.name}`;
   return depth > DEPTH_MAX ? "{…}" : `{${describeFields(value, depth)}}`;
+}
+
+/** An entry or its draft, without what only its bytes need. */
+function describeEntry(entry: Draft & Partial<EntryHead>, depth: number): string {
+  const { index, term, kind, count, producerId, epoch, sequence, partition, control } = entry;
+  const place = index === undefined ? "" : `entry ${index}@${term}`;
+  if (place !== "" && depth > 1) return place;
+  const parts = [
+    place,
+    control === undefined ? kind : describeFields(control, depth),
+    count > 0 ? `count ${count}` : "",
+    partition === undefined ? "" : `partition ${describeValue(partition, depth)}`,
+    producerId > 0 ? `producer ${producerId} epoch ${epoch} sequence ${sequence}` : "",
+  ];
+  return `{${parts.filter((part) => part !== "").join(", ")}}`;
 }
 
 /** The fields that are not empty, for example `trim, before 7, keptFrom 3`. */

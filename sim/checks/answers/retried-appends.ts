@@ -5,6 +5,7 @@
 import { NO_TERM, type RequestId } from "../../../src/core/base/ids.ts";
 import type { Draft, EntryHead } from "../../../src/core/entries/entry.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeInstant } from "../../observe/format.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
@@ -14,7 +15,7 @@ export class RetriedAppends extends Checker {
   /** By place: the appends of producers that may still be in the mailbox. */
   readonly #untaken: Map<RequestId, Draft>[] = [];
   readonly #waitsFor = new Map<RequestId, EntryHead>();
-  readonly #refused = new Map<EntryHead, Computer>();
+  readonly #refused = new Map<EntryHead, { node: Computer; how: string }>();
 
   constructor(truth: GroundTruth) {
     super();
@@ -54,13 +55,15 @@ export class RetriedAppends extends Checker {
     if (answer.kind !== "fault" || ["outcome-unknown", "cancelled"].includes(answer.fault.code))
       return;
     const head = this.#waitsFor.get(answer.requestId);
-    if (head !== undefined) this.#refused.set(head, node);
+    if (head === undefined) return;
+    const how = `with ${answer.fault.code}, at ${describeInstant(this.stage.now)}`;
+    this.#refused.set(head, { node, how });
   }
 
   atEnd(): void {
     const { committed } = this.#truth;
-    for (const [{ index, term }, node] of this.#refused) {
-      const first = `${node.name} refused an append that was entry ${index}@${term} of its log`;
+    for (const [{ index, term }, { node, how }] of this.#refused) {
+      const first = `${node.name} refused an append that was entry ${index}@${term} of its log, ${how}`;
       if (committed.at(index)?.term === term)
         this.fail("refusal-final", node, first, committed.describe(index));
     }

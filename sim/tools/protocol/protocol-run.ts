@@ -7,6 +7,7 @@ import type { Instant, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { withDeterminismGuard } from "../../observe/determinism-guard.ts";
 import { Digest } from "../../observe/digest.ts";
+import { runWatcher } from "../../observe/run-watch.ts";
 import type { Plan, PlannedFault, Target } from "../../plan/plan.ts";
 import { ArmedCrashes } from "../../world/armed-crashes.ts";
 import { CommonFaults, isCommon } from "../../world/common-faults.ts";
@@ -93,7 +94,7 @@ export class ProtocolRun {
   readonly hosts: readonly ProcessHost[];
   readonly calls: ProtocolCall[] = [];
   readonly #protocol: AnyProtocol;
-  readonly #plan: Plan;
+  readonly plan: Plan;
   readonly #timeline = new Timeline();
   readonly #digest = new Digest();
   readonly #observers: readonly ProtocolObserver[];
@@ -114,7 +115,7 @@ export class ProtocolRun {
   constructor(protocol: AnyProtocol, plan: Plan, observers: readonly ProtocolObserver[]) {
     const prng = new Prng(plan.seed);
     this.#protocol = protocol;
-    this.#plan = plan;
+    this.plan = plan;
     this.#observers = observers;
     this.#network = new SimNetwork(
       this.#timeline,
@@ -148,23 +149,30 @@ export class ProtocolRun {
     return this.#timeline.now;
   }
 
+  get nodes(): readonly ProcessHost[] {
+    return this.hosts;
+  }
+
   run(): ProtocolReport {
     this.#notify("attach", this);
+    const watcher = runWatcher();
+    watcher?.attach(this);
     this.#schedule();
     for (const host of this.hosts) host.start();
     while (this.#failure === null && this.#timeline.next !== Number.POSITIVE_INFINITY) {
       try {
         this.#timeline.advance();
+        watcher?.afterTurn();
       } catch (error) {
         this.#crashed(error);
       }
     }
     const { verdict, violation } = this.#failure ?? { verdict: "pass", violation: null };
     const [digest, steps] = [this.#digest.toString(), this.#steps];
-    const missed = this.#plan.mishaps.filter(
+    const missed = this.plan.mishaps.filter(
       (fault) => !this.#struck.has((fault.kind === "crash" && fault.effect) || fault),
     );
-    return { seed: this.#plan.seed, verdict, violation, digest, steps, missed, calls: this.calls };
+    return { seed: this.plan.seed, verdict, violation, digest, steps, missed, calls: this.calls };
   }
 
   view(): ProtocolView<Process> {
@@ -180,7 +188,7 @@ export class ProtocolRun {
   // ---- the plan ----
 
   #schedule(): void {
-    const { mishaps, operations, healAtMs } = this.#plan;
+    const { mishaps, operations, healAtMs } = this.plan;
     for (const fault of mishaps)
       if (fault.atMs < healAtMs) this.#timeline.at(fault.atMs * 1000, () => this.#strike(fault));
     for (const operation of operations) {

@@ -75,7 +75,7 @@ describe("a failure", () => {
     acknowledgeEarly();
     const { code, text } = await sim("--seed 17 --shrink 1");
     expect(code).toBe(1);
-    expect(text).toMatch(/^The plan has shrunk from \d+ to \d+ events?/m);
+    expect(text).toMatch(/^The smaller plan has .* \(\d+ of \d+ events\)/m);
     const [, node] = /promise-append does not hold, at .* on (n\d)/.exec(text) ?? [];
     const events = `^Last events of ${node}.*${node} +take +from n\\d: append-request.*${node} +send +to n\\d: append-reply`;
     expect(text).toMatch(new RegExp(`${events}.*^ {2}The rule: A node confirms`, "ms"));
@@ -142,6 +142,16 @@ describe("an endless loop", () => {
     expect([code, text]).toEqual([3, expect.stringContaining('"mishaps"')]);
   });
 
+  test("fails a user's protocol with its seed", async () => {
+    const program = `
+      import { simulate } from "./dist/sim/sim.js";
+      process.exitCode = await simulate({ processes: 3, process: function spins() { for (;;); } });`;
+    writeFileSync(path.join(folder, "protocol.mjs"), program);
+    const { code, text } = await start(["protocol.mjs"], "3").ended;
+    expect(text).toMatch(/at .*spins.*protocol\.mjs:3.*^FAIL seed 1: it does not end/ms);
+    expect(code).toBe(3);
+  });
+
   test("is named by a batch that is interrupted", async () => {
     const mark = path.join(folder, "loops");
     loopInWriter(`process.getBuiltinModule("fs").writeFileSync("loops", "yes"); for (;;);`);
@@ -182,5 +192,6 @@ test("heartbeats do not hide the last events, and an old event of a named entry 
   ];
   const lines = describeLastEvents(events, ["n0"], ["n0 has lost 7@2"], ({ what }) => what);
   expect(lines.filter((line) => line.startsWith("entr"))).toEqual(["entries 5-9"]);
-  expect(lines.slice(-2)).toEqual(["commit 149", "heartbeat round 499 (500 times)"]);
+  const heartbeats = ["heartbeat round 0", "heartbeat round 499 (the last of 500)"];
+  expect(lines.slice(-3)).toEqual(["commit 149", ...heartbeats]);
 });

@@ -189,7 +189,7 @@ describe("the command line", () => {
       ["--without", "crash", "--seed", "1"],
       ["--seeds", "3", "--until", "1s"],
       ["--seed", "1", "--until", "soon"],
-      ["--mutant", "ack-before-fsync", "--trace", "x.log"],
+      ["--seeds", "2", "--trace", "x.log"],
       ["--diff", "1", "--without", "no-such-mishap"],
     ])
       expect((await run(...flags)).code, flags.join(" ")).toBe(64);
