@@ -2,7 +2,7 @@
 // exceed the limit before they use the memory.
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import { viewOf } from "../core/base/encoding/bytes.ts";
+import { chunkSizeOf } from "../core/base/encoding/gzip-chunk.ts";
 import type { Packing } from "../core/ports/packing.ts";
 import { decodeZstdFrame } from "./zstd.ts";
 
@@ -24,13 +24,3 @@ export const REAL_PACKING: Packing = {
     }),
   decodeZstdFrame,
 };
-
-/** Deflate shrinks data at most by this factor. */
-const RATIO_MAX = 1032;
-
-/** A gzip stream ends with its length. A result that fits one chunk needs no second copy. */
-function chunkSizeOf(packed: Uint8Array, bytesMax: number): number {
-  const declared = viewOf(packed).getUint32(packed.length - 4, true);
-  const likely = Math.min(declared, bytesMax, RATIO_MAX * packed.length);
-  return Math.max(constants.Z_DEFAULT_CHUNK, likely + 1);
-}

@@ -15,6 +15,7 @@ import {
 } from "../../../src/core/entries/kafka-batch.ts";
 import { decodeBatch, timeOf } from "../../../src/core/entries/record-batch.ts";
 import { BATCH_BYTES_MAX } from "../../../src/core/entries/topics.ts";
+import type { ClientRequest } from "../../../src/core/ports/client-requests.ts";
 import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { type Answer, splitJoined } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -26,20 +27,32 @@ type Seen = readonly (number | string | boolean | Uint8Array | null | undefined)
 
 export class JoinedBatches extends Checker {
   readonly #truth: GroundTruth;
+  /** The unanswered fetches that take packs as they are stored, by node and request. */
+  readonly #takesStored = new Set<string>();
 
   constructor(truth: GroundTruth) {
     super();
     this.#truth = truth;
   }
 
+  offered(node: Computer, request: ClientRequest): void {
+    if (
+      request.kind === "fetch-partitions" &&
+      request.parts.some(({ joins }) => joins === "stored")
+    )
+      this.#takesStored.add(`${node.name} ${request.requestId}`);
+  }
+
   answered(node: Computer, answer: Answer): void {
+    const takesStored = this.#takesStored.delete(`${node.name} ${answer.requestId}`);
     if (!("joined" in answer)) return;
     for (const { result } of answer.joined.parts) {
       for (const batch of "code" in result ? [] : result.entries) {
         if (batch.kind !== "joined") continue;
         const { id, offset } = batch.partition;
         const says = `${node.name} joins ${batch.entryCount} entries of partition ${id} from offset ${offset}`;
-        const mayBeCompressed = isCompressed(batch) && this.#truth.topics.hadCodec(id);
+        const mayBeCompressed =
+          isCompressed(batch) && (takesStored || this.#truth.topics.hadCodec(id));
         const difference = findDifference(batch) ?? findBrokenBound(batch, mayBeCompressed);
         if (difference !== null) this.fail("records-unaltered", node, says, difference);
       }

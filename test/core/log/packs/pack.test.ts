@@ -5,12 +5,16 @@ import { describe, expect, test } from "vitest";
 import { findBrokenBound, findDifference } from "../../../../sim/checks/answers/joined-batches.ts";
 import { SIM_PACKING } from "../../../../sim/clients/sim-packing.ts";
 import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
+import { Malformed } from "../../../../src/api/proto/fields.ts";
+import { batchesOf } from "../../../../src/api/service/reads/records.ts";
 import { correctedPack } from "../../../../src/backup/offline/salvage/pack-repair.ts";
+import { addRecords, type LogRecord } from "../../../../src/client/reads/reader.ts";
 import { concat, readU32, writeU32 } from "../../../../src/core/base/encoding/bytes.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
 import type { Entry } from "../../../../src/core/entries/entry.ts";
 import type { JoinedBatch, JoinFormat } from "../../../../src/core/entries/joining/joined-batch.ts";
 import { readKafkaHead } from "../../../../src/core/entries/kafka-batch.ts";
+import type { ReadBatch } from "../../../../src/core/entries/record-batch.ts";
 import {
   type IntactPack,
   PACKED_FRAME_BYTES_MAX,
@@ -159,6 +163,39 @@ describe("a ready batch", () => {
         },
       ),
     );
+  });
+
+  test("gives the client the same records as stored as its entries do", () => {
+    const recordsOf = (batches: ReadBatch[]) => {
+      const records: LogRecord[] = [];
+      for (const batch of batches)
+        expect(addRecords(records, batch, 0, null, 0)).toBeTypeOf("number");
+      // Buffers and other views of the same bytes are alike.
+      return JSON.stringify(records, function (this: Record<string, unknown>, name, value) {
+        return this[name] instanceof Uint8Array ? [...this[name]] : value;
+      });
+    };
+    const codecs = new Set<number>();
+    fc.assert(
+      fc.property(fc.oneof(several(usual), fc.constant(events(40))), (all) => {
+        const entries = entriesOf(all);
+        const stored = served(entries, "stored", false) as JoinedBatch;
+        codecs.add(readKafkaHead(stored.body).compression);
+        const sent = (batches: readonly (Entry | JoinedBatch)[]) =>
+          batchesOf(batches, SIM_PACKING, Infinity) as ReadBatch[];
+        expect(recordsOf(sent([stored]))).toBe(recordsOf(sent(entries)));
+      }),
+    );
+    expect([...codecs].sort()).toEqual([0, 1]);
+  });
+
+  test("is malformed for the client if it is cut off as stored", () => {
+    const stored = served(entriesOf(events(40)), "stored", false) as JoinedBatch;
+    const [batch] = batchesOf([stored], SIM_PACKING, Infinity) as [ReadBatch];
+    for (let length = 0; length < batch.body.length; length++) {
+      const cut = { ...batch, body: batch.body.subarray(0, length) };
+      expect(addRecords([], cut, 0, null, 0)).toBeInstanceOf(Malformed);
+    }
   });
 
   test("is compressed only for a topic that names a codec", () => {
