@@ -1,15 +1,20 @@
 // Appends in a row share one stream, and each has its own result, as if it had a call of its own.
 
-import { EventEmitter } from "node:events";
+import { spawn } from "node:child_process";
+import { EventEmitter, once } from "node:events";
+import { ChannelCredentials, Client } from "@grpc/grpc-js";
 import { expect, test } from "vitest";
 
+import { batchRequest } from "../../bench/cluster-run.ts";
 import type { CallWatcher } from "../../src/adapters/grpc/grpc-interceptor.ts";
+import { RPC } from "../../src/api/proto/rpcs.ts";
 import {
   type AppendCall,
   AppendStream,
   AppendStreams,
 } from "../../src/client/appends/append-stream.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
+import { repository } from "../e2e/program.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const CALL = "Append";
@@ -57,6 +62,42 @@ test("a few appends are calls, and those that follow share a stream until a paus
   await until(() => ended.includes(STREAM));
   await append(client);
   expect(begun.at(-1)).toBe(CALL);
+});
+
+test("a program runs until its append on a stream is answered, and then exits with the stream open", async () => {
+  const { address } = await servers.start("n1");
+  // No timer of the client fires, so nothing ends the stream.
+  const program = `
+    import { connect } from "cairnlog/client";
+    const client = connect({ addresses: ["${address}"], attemptTimeoutMs: 60_000 });
+    const { setTimeout } = globalThis;
+    globalThis.setTimeout = (act, ms, ...rest) => setTimeout(act, ms >= 5000 ? 2 ** 30 : ms, ...rest);
+    for (let nth = 0; nth < 30; nth++) await client.append([{ value: "a" }]);`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", program], {
+    cwd: repository,
+    stdio: ["ignore", "ignore", "inherit"],
+    timeout: 60_000,
+  });
+  expect(await once(child, "exit")).toEqual([0, null]);
+  expect(servers.cluster.texts).toHaveLength(30);
+});
+
+test("a server that stops does not wait for a stream between appends", async () => {
+  const server = await servers.start("n1");
+  const credentials = ChannelCredentials.createInsecure();
+  const grpc = new Client(server.address, credentials);
+  const asIs = (bytes: Buffer) => bytes;
+  const call = grpc.makeBidiStreamRequest(RPC.AppendStream.path, asIs, asIs);
+  const failed = (what: unknown) => new CairnError("unreachable", String(what));
+  // It has no alarms, so no pause ends the stream.
+  const time = { now: () => 0, pause: () => Promise.resolve() };
+  const ports = { late: failed, errorOf: failed, unanswered: () => failed("unanswered") };
+  const stream = new AppendStream({ ...ports, time, open: () => call }, 0);
+  await stream.send(batchRequest(1), 60_000);
+  const [[status]] = await Promise.all([once(call, "status"), server.grpc.close(600_000)]);
+  expect(status.code).toBe(0);
+  expect(stream.isOpen).toBe(false);
+  grpc.close();
 });
 
 test("an append that is refused ends the stream, with its own error", async () => {

@@ -1,12 +1,13 @@
-// Appends that follow each other quickly go over one stream. A call for each would cost both sides
+// Appends that follow each other go over one stream. A call for each would cost both sides
 // more than the append itself: every call has headers and a status, which is one more message.
 //
-// A stream carries one append at a time, so an error belongs to that append. It ends soon after the
-// last one, because an open stream keeps the program running.
+// A stream carries one append at a time, so an error belongs to that append. Between appends it
+// keeps neither the program running, nor a server that wants to stop or to replace the connection.
 
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 import type { ClientTime } from "../client-time.ts";
 import { alarmOnSilence } from "../connection/silence.ts";
+import { type TransportCall, transportCallOf } from "../connection/transport-call.ts";
 import type { CairnError } from "../errors.ts";
 
 export type AppendCall = ClientDuplexStream<Buffer, Buffer>;
@@ -23,10 +24,16 @@ export interface AppendStreamPorts {
 
 /** So many appends in a row use calls of their own: a program that appends once needs no stream. */
 const CALLS_FIRST = 8;
-/** After a pause of this length appends are in a row no more, and the stream ends. */
-const PAUSE_MS = 100;
-/** Then another one begins. Servers give calls 5 s when they replace an old connection. */
-const AGE_MS_MAX = 2_000;
+/**
+ * After `pauseMs` without an append, appends are in a row no more, and the stream ends. After `ageMsMax`
+ * another one begins, because only the headers of a call name the cluster and carry the password.
+ */
+const LIMITS = {
+  usual: { pauseMs: 5_000, ageMsMax: 10_000 },
+  // A simulated call has no connection below it, so it does not hear that its server wants to stop.
+  simulated: { pauseMs: 100, ageMsMax: 2_000 },
+};
+const limitsOf = ({ dial }: ClientTime) => (dial === undefined ? LIMITS.usual : LIMITS.simulated);
 /** How long appends use calls after a stream without a response: a proxy may not pass it on. */
 const AFTER_SILENCE_MS = 10_000;
 
@@ -45,11 +52,12 @@ export class AppendStreams {
   /** A stream for the next append; null if it should use a call of its own. */
   next(): AppendStream | null {
     const now = this.#ports.time.now();
-    this.#inARow = now - this.#lastAt < PAUSE_MS ? this.#inARow + 1 : 0;
+    const { pauseMs, ageMsMax } = limitsOf(this.#ports.time);
+    this.#inARow = now - this.#lastAt < pauseMs ? this.#inARow + 1 : 0;
     this.#lastAt = now;
     const stream = this.#stream;
     if (stream?.isBusy === true) return null;
-    if (stream?.isOpen === true && now < stream.openedAt + AGE_MS_MAX) return stream;
+    if (stream?.isOpen === true && now < stream.openedAt + ageMsMax) return stream;
     stream?.end();
     if (stream?.hasFailed === true) this.#callsUntil = now + AFTER_SILENCE_MS;
     const isDue = this.#inARow >= CALLS_FIRST && now >= this.#callsUntil;
@@ -67,6 +75,8 @@ export class AppendStream {
   readonly openedAt: number;
   readonly #ports: AppendStreamPorts;
   readonly #call: AppendCall;
+  /** Known from the first response on. */
+  #below: TransportCall | null = null;
   #waiting: Waiting | null = null;
   #usedAt: number;
   #isOpen = true;
@@ -79,6 +89,7 @@ export class AppendStream {
     this.#usedAt = now;
     this.#call = ports.open();
     this.#call.on("data", (response: Buffer) => {
+      if (!this.#hasResponded) this.#followConnection();
       this.#hasResponded = true;
       this.#take()?.resolve(response);
     });
@@ -91,7 +102,10 @@ export class AppendStream {
       this.#isOpen = false;
     });
     // After an error nothing waits any more.
-    this.#call.on("status", () => this.#take()?.reject(ports.unanswered()));
+    this.#call.on("status", () => {
+      this.#isOpen = false;
+      this.#take()?.reject(ports.unanswered());
+    });
     this.#endWhenUnused();
   }
 
@@ -129,6 +143,7 @@ export class AppendStream {
           reject(error);
         },
       };
+      this.#below?.transport?.addActiveCall?.(this.#below);
       this.#call.write(request);
     });
   }
@@ -139,7 +154,20 @@ export class AppendStream {
     this.#call.end();
   }
 
+  /** Ends the stream when the server sends GOAWAY. An append that waits still gets its response. */
+  #followConnection(): void {
+    this.#below = transportCallOf(this.#call);
+    const session = this.#below?.http2Stream.session;
+    if (session === undefined) return;
+    // An HTTP/2 stream must not be closed during an event of its session.
+    const leave = (): void => void setImmediate(() => this.end());
+    if (session.closed) leave();
+    session.once("goaway", leave);
+    this.#below?.http2Stream.once("close", () => session.off("goaway", leave));
+  }
+
   #take(): Waiting | null {
+    this.#below?.transport?.removeActiveCall?.(this.#below);
     const waiting = this.#waiting;
     this.#waiting = null;
     this.#usedAt = this.#ports.time.now();
@@ -147,9 +175,11 @@ export class AppendStream {
   }
 
   #endWhenUnused(): void {
-    this.#ports.time.alarm?.(PAUSE_MS, () => {
+    const { time } = this.#ports;
+    const { pauseMs } = limitsOf(time);
+    time.alarm?.(pauseMs, () => {
       if (!this.#isOpen) return;
-      const isUnused = this.#ports.time.now() >= this.#usedAt + PAUSE_MS;
+      const isUnused = time.now() >= this.#usedAt + pauseMs;
       if (isUnused && !this.isBusy) this.end();
       else this.#endWhenUnused();
     });

@@ -4,24 +4,12 @@
 
 import type { ClientHttp2Stream } from "node:http2";
 import type { ClientTime } from "../client-time.ts";
+import { transportCallOf } from "./transport-call.ts";
 
 /** The upload of a longer request is watched. */
 export const LARGE_REQUEST_BYTES: number = 64 * 1024;
 /** How often within its timeout an upload is looked at. */
 const UPLOAD_POLLS = 4;
-
-interface TransportCall {
-  readonly http2Stream: ClientHttp2Stream;
-  readonly decoder?: { readonly readMessageRemaining?: number };
-  readonly transport?: { readonly keepaliveTimer?: NodeJS.Timeout | null };
-}
-
-interface Layer extends Partial<TransportCall> {
-  readonly call?: Layer;
-  readonly nextCall?: Layer;
-  readonly child?: Layer | null;
-  readonly underlyingCalls?: readonly Layer[];
-}
 
 /** As `time.alarm`. `requestBytes` is the size of a request that `call` has just been given. */
 export function alarmOnSilence(
@@ -71,11 +59,4 @@ class Upload {
     this.#bytesRead = session.socket.bytesRead;
     return before !== null && this.#bytesRead > before;
   }
-}
-
-function transportCallOf(call: object | undefined): TransportCall | null {
-  let layer: Layer | undefined = call;
-  while (layer !== undefined && layer.http2Stream === undefined)
-    layer = layer.call ?? layer.nextCall ?? layer.child ?? layer.underlyingCalls?.at(-1);
-  return (layer as TransportCall | undefined) ?? null;
 }
