@@ -7,6 +7,7 @@ import { parseArgs } from "node:util";
 import { Metrics } from "../../src/adapters/telemetry/metrics.ts";
 import { NodeMetrics } from "../../src/adapters/telemetry/node-metrics.ts";
 import { LIMITS } from "../../src/agent/config/limits.ts";
+import { Refusal } from "../../src/agent/config/setting-values.ts";
 import { SETTINGS } from "../../src/agent/config/settings.ts";
 import { APPLIED, FAMILIES, FIXED, UNAPPLIED } from "../../src/agent/kafka-start/variables.ts";
 import { ACCESS } from "../../src/api/service/access.ts";
@@ -34,9 +35,10 @@ const KAFKA_NAMES = new Map(
 function settingRow(name: string): Row {
   const setting = [...SETTINGS].find(([each]) => each === name)?.[1];
   if (setting === undefined) throw new Error(`setting-groups.ts: ${name} is no setting`);
-  const { argument, help, schema, option } = setting;
+  const { argument, help, parse, option } = setting;
   // A numeric setting names its range when it refuses a value.
-  const refusal = schema.safeParse(-1).error?.issues[0]?.message ?? "";
+  const parsed = parse(-1);
+  const refusal = parsed instanceof Refusal ? parsed.why : "";
   const range = /:|LIST/.test(argument) ? undefined : /from (\d+ to \d+)$/.exec(refusal)?.[1];
   const values = range?.replace(`to ${Number.MAX_SAFE_INTEGER}`, "or more");
   const kafka = KAFKA_NAMES.get(name);

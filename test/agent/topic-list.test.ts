@@ -1,11 +1,12 @@
 import { expect, test } from "vitest";
+import type { Refusal } from "../../src/agent/config/setting-values.ts";
 import { topicList } from "../../src/agent/config/topic-list.ts";
 
 test.each<[unknown]>([
   ["a:3:cleanup=compact,delete:retention=1d, b:cleanup=compact,deleted"],
   [["a:3:cleanup=compact,delete:retention=1d", "b:cleanup=compact", "deleted"]],
 ])("%j declares three topics", (given) => {
-  expect(topicList.parse(given)).toMatchObject([
+  expect(topicList(given)).toMatchObject([
     { name: "a", partitions: 3, settings: { cleanup: "compact,delete", retentionMs: 86_400_000 } },
     { name: "b", settings: { cleanup: "compact" } },
     { name: "deleted" },
@@ -23,5 +24,5 @@ test.each<[unknown, string]>([
   ["a:retention=7", "retention: expected a time"],
   [[{ a: "3" }], "expected NAME"],
 ])("%j is refused", (given, why) => {
-  expect(topicList.safeParse(given).error?.issues[0]?.message).toContain(why);
+  expect((topicList(given) as Refusal).why).toContain(why);
 });

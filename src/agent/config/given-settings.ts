@@ -10,7 +10,7 @@ import { settingMeantBy } from "../kafka-start/variables.ts";
 import { parseConfigFile } from "./config-file.ts";
 import { identityOfLog } from "./data-dir.ts";
 import { isKubernetesVariable } from "./kubernetes-variables.ts";
-import { DATA_DIR } from "./setting-values.ts";
+import { DATA_DIR, Refusal } from "./setting-values.ts";
 import {
   environmentName,
   fieldName,
@@ -61,9 +61,9 @@ export class GivenSettings {
     const configFile = this.#check("config-file");
     if (typeof configFile === "string") this.#readFile(configFile);
     if (!this.has("node-name")) this.#giveDefaultName();
-    const values = [...SETTINGS].map(([name, { schema, standard }]) => {
+    const values = [...SETTINGS].map(([name, { parse, standard }]) => {
       const value = name === "config-file" ? configFile : this.#check(name);
-      return [fieldName(name), value ?? (standard === undefined ? null : schema.parse(standard))];
+      return [fieldName(name), value ?? (standard === undefined ? null : parse(standard))];
     });
     this.values = Object.fromEntries(values);
   }
@@ -85,9 +85,8 @@ export class GivenSettings {
   /** What a value means if it is not taken as typed. Null if that makes no difference. */
   otherMeaningOf(name: SettingName): unknown {
     const { value, otherwise } = this.#given.get(name) ?? {};
-    return value === otherwise
-      ? null
-      : (SETTINGS.get(name)?.schema.safeParse(otherwise).data ?? null);
+    const meaning = value === otherwise ? null : SETTINGS.get(name)?.parse(otherwise);
+    return meaning instanceof Refusal ? null : (meaning ?? null);
   }
 
   originOf(name: SettingName): string {
@@ -106,8 +105,8 @@ export class GivenSettings {
    */
   #giveDefaultName(): void {
     const isSingle = !NAMING_MEMBERS.some((name) => this.has(name));
-    const dataDir = DATA_DIR.schema.safeParse(this.#given.get("data-dir")?.value).data;
-    const identity = isSingle && dataDir !== undefined ? identityOfLog(dataDir) : null;
+    const dataDir = DATA_DIR.parse(this.#given.get("data-dir")?.value);
+    const identity = isSingle && typeof dataDir === "string" ? identityOfLog(dataDir) : null;
     if (identity !== null) this.#give("node-name", identity.nodeName, "default: as in data-dir");
     else this.#give("node-name", hostname(), "default: this machine's host name");
   }
@@ -120,16 +119,16 @@ export class GivenSettings {
   /** The checked value, or null if it was not given or is wrong. */
   #check(name: SettingName): unknown {
     const given = this.#given.get(name);
-    const schema = SETTINGS.get(name)?.schema;
-    if (given === undefined || schema === undefined) return null;
+    const parse = SETTINGS.get(name)?.parse;
+    if (given === undefined || parse === undefined) return null;
     const { origin, otherwise } = given;
     const value = typeof given.value === "string" ? given.value.trim() : given.value;
     const place = origin === environmentName(name) ? "environment" : "elsewhere";
     const fault = typeof value === "string" ? validateText(value, place) : null;
-    const parsed = schema.safeParse(value);
-    const best = parsed.success ? parsed : schema.safeParse(otherwise);
-    if (fault === null && best.success) return best.data;
-    const what = fault ?? parsed.error?.issues[0]?.message ?? "invalid value";
+    const parsed = parse(value);
+    const best = parsed instanceof Refusal ? parse(otherwise) : parsed;
+    if (fault === null && !(best instanceof Refusal)) return best;
+    const what = fault ?? (parsed as Refusal).why;
     this.refuse(name, `${what}, got ${describeValue(otherwise)}`);
     return null;
   }

@@ -1,8 +1,7 @@
 // Lists of Kafka listeners and their protocols, written as in Kafka's own configuration.
 
-import { z } from "zod";
 import { splitAddress } from "./member-names.ts";
-import { refuse } from "./setting-values.ts";
+import { type Parser, Refusal } from "./setting-values.ts";
 
 export interface Place {
   /** Empty to listen on all addresses, of IPv4 and IPv6. */
@@ -43,34 +42,33 @@ function byName<Value>(
   separator: string,
   rule: string,
   parse: (text: string) => Value | undefined,
-): z.ZodType<ReadonlyMap<string, Value>> {
+): Parser<ReadonlyMap<string, Value>> {
   const pattern = new RegExp(`^([\\w-]{1,64})\\s*${separator}\\s*(\\S+)$`);
-  return z.unknown().transform((value, context) => {
+  return (value) => {
     let items = typeof value === "string" ? value.split(",") : value;
     if (typeof items === "object" && items !== null && !Array.isArray(items))
       items = Object.entries(items).map((pair) => pair.join(separator));
-    if (!Array.isArray(items) || items.length === 0) return refuse(context, rule);
+    if (!Array.isArray(items) || items.length === 0) return new Refusal(rule);
     if (items.length > LISTENERS_MAX)
-      return refuse(context, `expected at most ${LISTENERS_MAX} listeners`);
+      return new Refusal(`expected at most ${LISTENERS_MAX} listeners`);
     const found = new Map<string, Value>();
     for (const item of items) {
       if (/\$[{(\w]/.test(String(item)))
-        return refuse(
-          context,
+        return new Refusal(
           "Cairn does not expand variables: write the host itself, or let the shell expand it in a flag",
         );
       const [, typed = "", text = ""] = pattern.exec(String(item).trim()) ?? [];
       const [name, parsed] = [typed.toUpperCase(), parse(text)];
-      if (parsed === undefined) return refuse(context, rule);
-      if (found.has(name)) return refuse(context, `the listener ${name} is listed twice`);
+      if (parsed === undefined) return new Refusal(rule);
+      if (found.has(name)) return new Refusal(`the listener ${name} is listed twice`);
       found.set(name, parsed);
     }
     return found;
-  });
+  };
 }
 
 /** A host may be left out; it is empty then. */
-export const listenerList: z.ZodType<ReadonlyMap<string, Place>> = byName(
+export const listenerList: Parser<ReadonlyMap<string, Place>> = byName(
   "://",
   "expected NAME://host:port,... with ports from 1 to 65535",
   (text) => {
@@ -80,7 +78,7 @@ export const listenerList: z.ZodType<ReadonlyMap<string, Place>> = byName(
   },
 );
 
-export const protocolMap: z.ZodType<ReadonlyMap<string, Protocol>> = byName(
+export const protocolMap: Parser<ReadonlyMap<string, Protocol>> = byName(
   ":",
   `expected NAME:PROTOCOL,... with the protocols ${PROTOCOL_NAMES.join(", ")}`,
   protocolNamed,

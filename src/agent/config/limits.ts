@@ -1,9 +1,8 @@
 // The limits of an agent that operators can change: `--limits connections=100,calls=64`, or a map
 // in the configuration file. `npm run docs` copies their comments into the reference.
 
-import { z } from "zod";
 import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
-import { refuse } from "./setting-values.ts";
+import { Refusal } from "./setting-values.ts";
 
 interface Limit {
   readonly standard: number;
@@ -90,26 +89,26 @@ export const DEFAULT_LIMITS = Object.fromEntries(
 const RULE = "expected name=number,name=number,...";
 
 /** Takes the text of a flag or a map from names to numbers. memory-shares.ts adds the others. */
-export const limits = z.unknown().transform((value, context): Partial<Limits> => {
+export function limits(value: unknown): Partial<Limits> | Refusal {
   const pairs = pairsOf(value);
-  if (pairs === null) return refuse(context, RULE);
+  if (pairs === null) return new Refusal(RULE);
   const given: Partial<Record<LimitName, number>> = {};
   const seen = new Set<string>();
   for (const [name, text] of pairs) {
     const limit = names.find((known) => known === name);
     if (limit === undefined)
-      return refuse(context, `unknown limit ${name}; the limits are ${names.join(", ")}`);
-    if (seen.has(name)) return refuse(context, `${name} is given twice`);
+      return new Refusal(`unknown limit ${name}; the limits are ${names.join(", ")}`);
+    if (seen.has(name)) return new Refusal(`${name} is given twice`);
     seen.add(name);
     const { low, high } = LIMITS[limit];
     const number = parseLimit(limit, text);
     if (Number.isNaN(number) || number < low || number > high) {
-      return refuse(context, `${name}: expected a whole number from ${low} to ${high}`);
+      return new Refusal(`${name}: expected a whole number from ${low} to ${high}`);
     }
     given[limit] = number;
   }
   return given;
-});
+}
 
 function parseLimit(name: LimitName, text: string): number {
   if (name.endsWith("-ms")) return parseTime(text);

@@ -1,8 +1,7 @@
-// The kinds of values that settings have. Each schema takes the text of a flag or a variable, and
+// The kinds of values that settings have. Each parser takes the text of a flag or a variable, and
 // what YAML or a program can give instead of that text.
 
 import path from "node:path";
-import { z } from "zod";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitHostPort } from "../../core/base/address.ts";
 import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
@@ -17,20 +16,25 @@ import { OWN_TAGS } from "../../core/node/membership/candidates.ts";
 import { clusterIdOf, GOSSIP_PORT, isName, NAME_RULE, splitAddress } from "./member-names.ts";
 import { fileNamed } from "./typed-text.ts";
 
+/** Why a parser does not accept a value. */
+export class Refusal {
+  readonly why: string;
+
+  constructor(why: string) {
+    this.why = why;
+  }
+}
+
+export type Parser<Value> = (given: unknown) => Value | Refusal;
+
 export interface Kind<Value = unknown> {
   /** The argument's name in --help. Empty for a switch. */
   readonly argument: string;
-  readonly schema: z.ZodType<Value>;
+  readonly parse: Parser<Value>;
 }
 
-export function kind<Value>(argument: string, schema: z.ZodType<Value>): Kind<Value> {
-  return { argument, schema };
-}
-
-/** Refuses the value that a schema's transform was given. */
-export function refuse(context: z.RefinementCtx, message: string): never {
-  context.addIssue({ code: "custom", message });
-  return z.NEVER;
+export function kind<Value>(argument: string, parse: Parser<Value>): Kind<Value> {
+  return { argument, parse };
 }
 
 export interface PeerAddress {
@@ -38,72 +42,73 @@ export interface PeerAddress {
   readonly address: string;
 }
 
-const text = (message: string) => z.string({ error: message }).trim().min(1, { error: message });
-const named = (message: string) =>
-  text(message).transform((value, context): string => {
-    const found = fileNamed(value);
-    if ("file" in found) return found.file;
-    return refuse(context, found.fault);
-  });
-const file = named("expected a file name");
+/** Takes a text that is not blank, and passes it on without surrounding spaces. */
+function text<Value>(rule: string, parse: (text: string) => Value | Refusal): Parser<Value> {
+  return (given) =>
+    typeof given === "string" && given.trim() !== "" ? parse(given.trim()) : new Refusal(rule);
+}
+
+function fileOf(value: string): string | Refusal {
+  const found = fileNamed(value);
+  return "file" in found ? found.file : new Refusal(found.fault);
+}
+
+const file = text("expected a file name", fileOf);
 
 const STORE_RULE = "expected s3://bucket/path or a folder";
 
 /** A folder becomes an absolute path, because backups name it. */
-const store = text(STORE_RULE).transform((value, context): string => {
+const store = text(STORE_RULE, (value): string | Refusal => {
   if (isBucketAddress(value))
-    return /^s3:\/\/[^/]/.test(value) ? value.replace(/\/+$/, "") : refuse(context, STORE_RULE);
-  const found = fileNamed(value);
-  return "file" in found ? path.resolve(found.file) : refuse(context, found.fault);
+    return /^s3:\/\/[^/]/.test(value) ? value.replace(/\/+$/, "") : new Refusal(STORE_RULE);
+  const folder = fileOf(value);
+  return folder instanceof Refusal ? folder : path.resolve(folder);
 });
 
-const onOff = z.union(
-  [
-    z.boolean(),
-    z.stringFormat("yes", /^(?:true|1|yes|on)$/i).transform(() => true),
-    z.stringFormat("no", /^(?:false|0|no|off)$/i).transform(() => false),
-  ],
-  { error: "expected true or false" },
-);
+function onOff(value: unknown): boolean | Refusal {
+  if (typeof value === "boolean") return value;
+  if (typeof value === "string" && /^(?:true|1|yes|on)$/i.test(value)) return true;
+  if (typeof value === "string" && /^(?:false|0|no|off)$/i.test(value)) return false;
+  return new Refusal("expected true or false");
+}
 
 const DURATION_RULE = "expected a number with s, m, h or d, such as 15m";
 
 /** 10 seconds to 10 years, in ms. */
-const duration = z.string({ error: DURATION_RULE }).transform((value, context): number => {
-  const ms = parseTime(value.trim(), Number.NaN);
+const duration = text(DURATION_RULE, (value): number | Refusal => {
+  const ms = parseTime(value, Number.NaN);
   if (ms >= 10_000 && ms <= 3650 * 86_400_000) return ms;
-  const message = Number.isNaN(ms) ? DURATION_RULE : "expected 10s to 3650d";
-  return refuse(context, message);
+  return new Refusal(Number.isNaN(ms) ? DURATION_RULE : "expected 10s to 3650d");
 });
 
-const memberName = z
-  .string({ error: `expected a name: ${NAME_RULE}` })
-  .refine(isName, { error: `expected a name: ${NAME_RULE}` });
+function memberName(value: unknown): string | Refusal {
+  if (typeof value === "string" && isName(value)) return value;
+  return new Refusal(`expected a name: ${NAME_RULE}`);
+}
 
 const PEERS_RULE = "expected id=host:port,id=host:port,...";
 
 /** Takes the text of a flag, a list of such texts, or a map from id to host:port. */
-const peers = z.unknown().transform((value, context): PeerAddress[] => {
+function peers(value: unknown): PeerAddress[] | Refusal {
   const pairs = pairsOf(value);
-  if (pairs === null || pairs.length === 0) return refuse(context, PEERS_RULE);
+  if (pairs === null || pairs.length === 0) return new Refusal(PEERS_RULE);
   const seen = new Map<string, string>();
   for (const [id, address] of pairs) {
-    if (!isName(id)) return refuse(context, `${PEERS_RULE}; "${id}" is not a name: ${NAME_RULE}`);
+    if (!isName(id)) return new Refusal(`${PEERS_RULE}; "${id}" is not a name: ${NAME_RULE}`);
     if (splitAddress(address) === null) {
-      return refuse(
-        context,
+      return new Refusal(
         `${PEERS_RULE}; "${address}" of ${id} is not host:port with a port from 1 to 65535`,
       );
     }
-    if (seen.has(id)) return refuse(context, `the member ${id} is listed twice`);
+    if (seen.has(id)) return new Refusal(`the member ${id} is listed twice`);
     for (const [other, taken] of seen) {
       if (taken === address)
-        return refuse(context, `${other} and ${id} have the same address ${address}`);
+        return new Refusal(`${other} and ${id} have the same address ${address}`);
     }
     seen.set(id, address);
   }
   return [...seen].map(([id, address]) => ({ id, address }));
-});
+}
 
 function pairsOf(value: unknown): [string, string][] | null {
   if (typeof value === "string") return splitPairs(value.split(","));
@@ -132,21 +137,21 @@ export interface BindAddress {
 
 const BIND_RULE = "expected a host name or an IP address, or host:port for gossip";
 
-const bindAddress = text(BIND_RULE).transform((value, context): BindAddress => {
+const bindAddress = text(BIND_RULE, (value): BindAddress | Refusal => {
   const isBareV6 = /^[0-9A-Fa-f]*:[0-9A-Fa-f:.]*:[0-9A-Fa-f.]*$/.test(value);
   const parts = splitHostPort(isBareV6 ? `[${value}]` : value, 0);
   const hasPort = !isBareV6 && /:\d+$/.test(value);
   if (parts !== null && (!hasPort || parts.port > 0)) {
     return { host: parts.host, gossipPort: hasPort ? parts.port : null };
   }
-  return refuse(context, BIND_RULE);
+  return new Refusal(BIND_RULE);
 });
 
-const plainAddress = z.unknown().transform((value, context): { host: string; port: number } => {
+function plainAddress(value: unknown): { host: string; port: number } | Refusal {
   const address = typeof value === "string" ? splitAddress(value) : null;
   if (address !== null) return address;
-  return refuse(context, "expected host:port with a port from 1 to 65535");
-});
+  return new Refusal("expected host:port with a port from 1 to 65535");
+}
 
 /** Leaves room for the node's own tags in META_BYTES_MAX. */
 const CHOSEN_TAGS_BYTES_MAX = 200;
@@ -154,7 +159,7 @@ const CHOSEN_TAGS_BYTES_MAX = 200;
 const JOIN_RULE = "expected host:port,host:port,... of members' gossip";
 
 /** Takes the text of a flag or a list of such texts. */
-const startJoinAddrs = z.unknown().transform((value, context): string[] => {
+function startJoinAddrs(value: unknown): string[] | Refusal {
   const items = typeof value === "string" ? value.split(",") : value;
   const addresses = Array.isArray(items) ? items.map((item) => String(item).trim()) : [];
   if (
@@ -163,46 +168,44 @@ const startJoinAddrs = z.unknown().transform((value, context): string[] => {
   ) {
     return addresses;
   }
-  return refuse(context, JOIN_RULE);
-});
+  return new Refusal(JOIN_RULE);
+}
 
 const TAGS_RULE = "expected name=value,name=value,...";
 
 /** Takes the text of a flag, a list of such texts, or a map. */
-const tags = z.unknown().transform((value, context): Record<string, string> => {
+function tags(value: unknown): Record<string, string> | Refusal {
   const pairs = pairsOf(value);
-  if (pairs === null || pairs.some(([name]) => name === "")) return refuse(context, TAGS_RULE);
+  if (pairs === null || pairs.some(([name]) => name === "")) return new Refusal(TAGS_RULE);
   const taken = pairs.find(([name]) => OWN_TAGS.includes(name));
   if (taken !== undefined)
-    return refuse(context, `the tag ${taken[0]} is set by the node itself: choose another name`);
+    return new Refusal(`the tag ${taken[0]} is set by the node itself: choose another name`);
   const chosen = Object.fromEntries(pairs);
   const length = encodeTags(new Map(pairs)).length;
   if (length > CHOSEN_TAGS_BYTES_MAX) {
-    return refuse(context, `the tags take ${length} bytes; the limit is ${CHOSEN_TAGS_BYTES_MAX}`);
+    return new Refusal(`the tags take ${length} bytes; the limit is ${CHOSEN_TAGS_BYTES_MAX}`);
   }
   return chosen;
-});
+}
 
 /** 32 hex digits are used as they are, any other name by its hash. */
-const clusterId = z
-  .union([z.string(), z.number().transform(String)], { error: "expected a name or 32 hex digits" })
-  .refine((value) => value.trim() !== "" && value.length <= 200, {
-    error: "expected a name of 1 to 200 characters, or 32 hex digits",
-  })
-  .transform((value) =>
-    // Macs write é as two characters, and others as one.
-    /^[0-9a-fA-F]{32}$/.test(value)
-      ? value.toLowerCase()
-      : clusterIdOf(`name ${value.normalize()}`),
-  );
+function clusterId(given: unknown): string | Refusal {
+  const value = Number.isFinite(given) ? String(given) : given;
+  if (typeof value !== "string") return new Refusal("expected a name or 32 hex digits");
+  if (value.trim() === "" || value.length > 200)
+    return new Refusal("expected a name of 1 to 200 characters, or 32 hex digits");
+  if (/^[0-9a-fA-F]{32}$/.test(value)) return value.toLowerCase();
+  // Macs write é as two characters, and others as one.
+  return clusterIdOf(`name ${value.normalize()}`);
+}
 
 const RACK_RULE = "expected a name of 1 to 255 bytes, such as eu-west-1a";
 
-const rack = text(RACK_RULE)
-  .refine((value) => Buffer.byteLength(value) <= 255, { error: RACK_RULE })
-  .refine((value) => value !== ANY_RACK, {
-    error: `consumers use "${ANY_RACK}" to read from any follower: choose another name`,
-  });
+const rack = text(RACK_RULE, (value): string | Refusal => {
+  if (Buffer.byteLength(value) > 255) return new Refusal(RACK_RULE);
+  if (value !== ANY_RACK) return value;
+  return new Refusal(`consumers use "${ANY_RACK}" to read from any follower: choose another name`);
+});
 
 /** The unit of a number with this argument, for errors. */
 const UNITS = {
@@ -227,46 +230,52 @@ export function amount(
   low: number,
   high: number = Number.MAX_SAFE_INTEGER,
 ): Kind<number> {
-  const error = `expected ${UNITS[argument]} from ${low} to ${high}`;
-  const digits = z.string({ error }).transform((given) => PARSERS[argument](given));
-  const isInRange = (value: number) => Number.isSafeInteger(value) && value >= low && value <= high;
-  return kind(
-    argument,
-    z.union([z.number({ error }), digits], { error }).refine(isInRange, { error }),
-  );
+  return kind(argument, (given) => {
+    const value = typeof given === "string" ? PARSERS[argument](given) : given;
+    if (typeof value === "number" && Number.isSafeInteger(value) && value >= low && value <= high)
+      return value;
+    return new Refusal(`expected ${UNITS[argument]} from ${low} to ${high}`);
+  });
 }
 
 /** Also takes -1, "unlimited" or a huge number, which leave the setting unset. */
-export function orUnlimited({ argument, schema }: Kind<number>): Kind<number | null> {
-  const unset = (value: unknown) => {
+export function orUnlimited({ argument, parse }: Kind<number>): Kind<number | null> {
+  return kind(argument, (value) => {
     const isUnlimited = value === "unlimited" || Number(value) === -1 || Number(value) >= 1e15;
-    return isUnlimited ? undefined : value;
-  };
-  return kind(
-    argument,
-    z.preprocess(unset, schema.optional()).transform((limit) => limit ?? null),
-  );
+    return isUnlimited || value === undefined ? null : parse(value);
+  });
 }
 
 /** The value of a setting of the cluster. */
 export function clusterValue(name: ClusterSettingName): Kind<number> {
-  const schema = z.unknown().transform((given, context): number => {
+  const parse: Parser<number> = (given) => {
     const value = parseSetting(name, given);
-    return typeof value === "number" ? value : refuse(context, value);
-  });
+    return typeof value === "number" ? value : new Refusal(value);
+  };
   const { unit, words = [] } = CLUSTER_SETTINGS[name];
   const word = words.join("|");
-  return kind({ ms: "TIME", bytes: "SIZE", count: "N", switch: "on|off", word }[unit], schema);
+  return kind({ ms: "TIME", bytes: "SIZE", count: "N", switch: "on|off", word }[unit], parse);
 }
 
 /** A text that matches `pattern`. */
-export function matching(argument: string, pattern: RegExp, error: string): Kind<string> {
-  return kind(argument, z.string().regex(pattern, { error }));
+export function matching(argument: string, pattern: RegExp, rule: string): Kind<string> {
+  return kind(argument, (value) =>
+    typeof value === "string" && pattern.test(value) ? value : new Refusal(rule),
+  );
+}
+
+/** One of `words`. */
+export function oneOf<Word extends string>(
+  argument: string,
+  words: readonly Word[],
+  rule: string,
+): Kind<Word> {
+  return kind(argument, (value) => words.find((word) => word === value) ?? new Refusal(rule));
 }
 
 export const FILE = kind("FILE", file);
 export const DIR = kind("DIR", file);
-export const DATA_DIR = kind("DIR", named("expected a directory"));
+export const DATA_DIR = kind("DIR", text("expected a directory", fileOf));
 /** A flag without an argument. */
 export const SWITCH = kind("", onOff);
 export const BOOL = kind("BOOL", onOff);
@@ -274,8 +283,8 @@ export const TIME = kind("TIME", duration);
 export const NAME = kind("NAME", memberName);
 export const CLUSTER_ID = kind("ID", clusterId);
 export const STORE = kind("ADDRESS", store);
-export const ENDPOINT = kind("URL", text("expected a URL"));
-export const S3_NAME = kind("NAME", text("expected a name"));
+export const ENDPOINT = kind("URL", text("expected a URL", String));
+export const S3_NAME = kind("NAME", text("expected a name", String));
 export const ADDRESS = kind("HOST:PORT", plainAddress);
 export const BIND_ADDRESS = kind("HOST[:PORT]", bindAddress);
 export const PEERS = kind("LIST", peers);

@@ -2,7 +2,6 @@
 // and the configuration file, the options of `createNode`, the fields of AgentConfig and the
 // reference. config.ts checks how the settings fit together.
 
-import { z } from "zod";
 import { FEATURE_LEVEL_DEFAULT, FEATURE_LEVEL_MAX } from "../../core/base/features.ts";
 import {
   CLUSTER_SETTING_NAMES,
@@ -29,9 +28,11 @@ import {
   kind,
   matching,
   NAME,
+  oneOf,
   orUnlimited,
   PEERS,
   RACK,
+  type Refusal,
   S3_NAME,
   STORE,
   SWITCH,
@@ -69,7 +70,7 @@ function choice<const Word extends string>(
   standard: Word,
 ): Setting<Word> & { standard: Word } {
   const what = `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
-  return setting(kind(argument, z.enum(words, { error: `expected ${what}` })), what, { standard });
+  return setting(oneOf(argument, words, `expected ${what}`), what, { standard });
 }
 
 /** The settings of the cluster count here only while the log has no value for them. */
@@ -236,7 +237,7 @@ export const SETTINGS = new Map(Object.entries(TABLE)) as ReadonlyMap<SettingNam
 
 /** The checked value of a setting, else its default, else null. */
 export type ValueOf<Name extends SettingName> =
-  | z.output<Table[Name]["schema"]>
+  | Exclude<ReturnType<Table[Name]["parse"]>, Refusal>
   | (Table[Name] extends { standard: unknown } ? never : null);
 
 type FieldName<Name> = Name extends `${infer First}-${infer Rest}`

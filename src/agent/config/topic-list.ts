@@ -1,6 +1,5 @@
 // Parses the setting `topics`, such as `orders:3:retention=7d,prices:cleanup=compact`.
 
-import { z } from "zod";
 import { Failure } from "../../core/base/failure.ts";
 import {
   CLUSTER_DEFAULT,
@@ -13,7 +12,7 @@ import {
 } from "../../core/entries/topics.ts";
 import type { DeclaredTopic } from "../../core/node/protocol.ts";
 import { type SettingFlags, settingsOf } from "../../terminal/notation/topic-settings.ts";
-import { refuse } from "./setting-values.ts";
+import { Refusal } from "./setting-values.ts";
 
 const RULE = "expected NAME[:PARTITIONS][:SETTING=VALUE],... such as orders:3:retention=7d,audit";
 /** The leader creates all of them in one turn. */
@@ -31,26 +30,23 @@ const FLAGS = new Map<string, keyof SettingFlags>([
 ]);
 
 /** Takes a text with commas, or a list of texts. */
-export const topicList: z.ZodType<readonly DeclaredTopic[]> = z
-  .unknown()
-  .transform((value, context) => {
-    // The comma of `cleanup=compact,delete` does not begin another topic.
-    const separator = /(?<!=compact|=delete),|,(?!\s*(?:compact|delete)\s*(?:[:,]|$))/;
-    const items = typeof value === "string" ? value.split(separator) : value;
-    if (!Array.isArray(items) || items.some((item) => typeof item !== "string"))
-      return refuse(context, RULE);
-    if (items.length > TOPICS_MAX) return refuse(context, `expected at most ${TOPICS_MAX} topics`);
-    try {
-      const topics = items.map(parseTopic);
-      const names = topics.map(({ name }) => name.toLowerCase());
-      const twice = names.find((name, at) => names.indexOf(name) < at);
-      return twice === undefined ? topics : refuse(context, `the topic ${twice} is listed twice`);
-    } catch (error) {
-      if (error instanceof Failure)
-        return refuse(context, error.message.replace(/^--|, got .*/g, ""));
-      throw error;
-    }
-  });
+export function topicList(value: unknown): readonly DeclaredTopic[] | Refusal {
+  // The comma of `cleanup=compact,delete` does not begin another topic.
+  const separator = /(?<!=compact|=delete),|,(?!\s*(?:compact|delete)\s*(?:[:,]|$))/;
+  const items = typeof value === "string" ? value.split(separator) : value;
+  if (!Array.isArray(items) || items.some((item) => typeof item !== "string"))
+    return new Refusal(RULE);
+  if (items.length > TOPICS_MAX) return new Refusal(`expected at most ${TOPICS_MAX} topics`);
+  try {
+    const topics = items.map(parseTopic);
+    const names = topics.map(({ name }) => name.toLowerCase());
+    const twice = names.find((name, at) => names.indexOf(name) < at);
+    return twice === undefined ? topics : new Refusal(`the topic ${twice} is listed twice`);
+  } catch (error) {
+    if (error instanceof Failure) return new Refusal(error.message.replace(/^--|, got .*/g, ""));
+    throw error;
+  }
+}
 
 function parseTopic(text: string): DeclaredTopic {
   const [name = "", ...parts] = text.split(":").map((part) => part.trim());
