@@ -115,9 +115,31 @@ async function bundle(name, modules, external, format = {}) {
     external,
     cwd: root,
     platform: "node",
-    plugins: [keepModuleUrls(name)],
+    plugins: [lazyYaml(name), keepModuleUrls(name)],
     output: { dir, comments: false, minify: false, keepNames: true, ...format },
   });
+}
+
+/**
+ * Replaces src/client/lazy-yaml.ts with CommonJS, whose `require` is both lazy and visible to a program's
+ * bundler. An ES module cannot contain that, so the library gets it as a file of its own.
+ */
+function lazyYaml(name) {
+  const fileName = "lazy-yaml.cjs";
+  const source = 'exports.yaml = () => require("yaml");\n';
+  const id = path.join(dist, "src/client", fileName);
+  const isApart = name === "library";
+  return {
+    name: "lazy-yaml",
+    buildStart() {
+      if (isApart) this.emitFile({ type: "asset", fileName, source });
+    },
+    resolveId: {
+      filter: { id: /\/lazy-yaml\.js$/ },
+      handler: () => (isApart ? { id: `./${fileName}`, external: true } : id),
+    },
+    load: { filter: { id: /lazy-yaml\.cjs$/ }, handler: () => source },
+  };
 }
 
 /**

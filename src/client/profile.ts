@@ -3,11 +3,11 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
-import { parse, YAMLError } from "yaml";
 
 import { splitHostPort } from "../core/base/address.ts";
 import type { ClientCredentials } from "./connection/credentials.ts";
 import { CairnError } from "./errors.ts";
+import { yaml } from "./lazy-yaml.ts";
 
 export const PROFILE_PATH: string = path.join(".cairn", "profile.yaml");
 
@@ -132,6 +132,7 @@ function parseProfile(file: string): Profile {
 }
 
 function readYaml(file: string): unknown {
+  const { parse, YAMLError } = yaml();
   try {
     return parse(readFileSync(file, "utf8"));
   } catch (error) {
