@@ -2,19 +2,20 @@
 // OpenTelemetry SDK if there is one, and a log line per call at level debug.
 
 import type { Logger } from "pino";
-import { MeasuredDisk } from "../adapters/disk/measured-disk.ts";
 import { LogWatcher, MetricsWatcher, TraceWatcher } from "../adapters/grpc/call-watchers.ts";
 import type { CallWatcher } from "../adapters/grpc/grpc-interceptor.ts";
 import { isAlive } from "../adapters/grpc/grpc-standard.ts";
 import type { Observers } from "../adapters/kafka/request-watcher.ts";
 import type { OffloadStore } from "../adapters/object-store/offload-store.ts";
-import { CountingTelemetry, Metrics } from "../adapters/telemetry/metrics.ts";
-import { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
-import { NodeMetrics, type NodeSources } from "../adapters/telemetry/node-metrics.ts";
+import type { Metrics } from "../adapters/telemetry/metrics.ts";
+import type { MetricsServer } from "../adapters/telemetry/metrics-server.ts";
+import type { NodeSources } from "../adapters/telemetry/node-metrics.ts";
 import type { Disk } from "../core/ports/disk.ts";
 import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
+
+export type MetricsParts = typeof import("./metrics-parts.ts");
 
 interface Probes {
   readonly isReady: () => boolean;
@@ -27,12 +28,20 @@ export class AgentMetrics {
   readonly watchers: readonly CallWatcher[];
   readonly observers: Observers;
   readonly #address: AgentConfig["metricsAddr"];
+  readonly #parts: MetricsParts | null;
   readonly #metrics: Metrics | null;
   #server: MetricsServer | null = null;
 
-  constructor({ metricsAddr: address }: AgentConfig, version: string, logger: Logger) {
+  /** `parts` is null if no address is set. */
+  constructor(
+    { metricsAddr: address }: AgentConfig,
+    parts: MetricsParts | null,
+    version: string,
+    logger: Logger,
+  ) {
+    this.#parts = parts;
     this.#address = address;
-    this.#metrics = address === null ? null : new Metrics(version);
+    this.#metrics = parts && new parts.Metrics(version);
     this.observers = { metrics: this.#metrics, logger };
     const counting = this.#metrics === null ? [] : [new MetricsWatcher(this.#metrics)];
     this.watchers = [...counting, new TraceWatcher(version), new LogWatcher(logger)];
@@ -40,12 +49,14 @@ export class AgentMetrics {
 
   /** Returns the telemetry, counted if there are metrics. */
   counted(telemetry: Telemetry): Telemetry {
-    return this.#metrics === null ? telemetry : new CountingTelemetry(this.#metrics, telemetry);
+    const [parts, metrics] = [this.#parts, this.#metrics];
+    return parts && metrics ? new parts.CountingTelemetry(metrics, telemetry) : telemetry;
   }
 
   /** Returns the disk, measured if there are metrics. */
   measured(disk: Disk): Disk {
-    return this.#metrics === null ? disk : new MeasuredDisk(disk, this.#metrics);
+    const [parts, metrics] = [this.#parts, this.#metrics];
+    return parts && metrics ? new parts.MeasuredDisk(disk, metrics) : disk;
   }
 
   /** Counts the requests to the store if there are metrics. */
@@ -62,10 +73,10 @@ export class AgentMetrics {
 
   /** Serves the metrics if an address is set. Throws a CommandError if it cannot listen. */
   async listen(sources: NodeSources, probes: Probes, telemetry: Telemetry): Promise<void> {
-    const [address, metrics] = [this.#address, this.#metrics];
-    if (address === null || metrics === null) return;
-    const node = new NodeMetrics(metrics.registry, sources);
-    this.#server = new MetricsServer({
+    const [address, parts, metrics] = [this.#address, this.#parts, this.#metrics];
+    if (address === null || parts === null || metrics === null) return;
+    const node = new parts.NodeMetrics(metrics.registry, sources);
+    this.#server = new parts.MetricsServer({
       ...address,
       metrics: () => {
         node.collect();

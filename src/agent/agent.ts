@@ -24,11 +24,11 @@ import { CommandError, describeError, EXIT } from "../terminal/exit.ts";
 import { onStopSignal } from "../terminal/signals.ts";
 import { printNote } from "../terminal/terminal.ts";
 import { denialOf, howToOwn, whyUnusable } from "../terminal/text-file.ts";
-import { AgentBackups } from "./agent-backups.ts";
+import type { AgentBackups } from "./agent-backups.ts";
 import { checkFirstStart } from "./agent-check.ts";
 import type { AgentDiscovery } from "./agent-discovery.ts";
 import { type AgentLog, LastTurns, openAgentLog, Recorders } from "./agent-log.ts";
-import { AgentMetrics } from "./agent-metrics.ts";
+import { AgentMetrics, type MetricsParts } from "./agent-metrics.ts";
 import { Checkup } from "./checkup/checkup.ts";
 import { memoryShareOf, ProcessWatch, WATCH_EVERY_MS } from "./checkup/process-watch.ts";
 import { settingWarnings } from "./checkup/start-warnings.ts";
@@ -36,7 +36,7 @@ import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config
 import { missingFolders, removeEmpty } from "./config/data-dir.ts";
 import { ANONYMOUS } from "./config/kafka-listeners.ts";
 import { explainFailure } from "./failure-advice.ts";
-import { sizeHeap } from "./heap-size.ts";
+import { keepHeapSmall, tuneV8 } from "./heap-size.ts";
 import { IdleMemory, ownMemory } from "./idle-memory.ts";
 import { announceWhenReady } from "./kafka-start/first-readiness.ts";
 import { setMark } from "./kafka-start/mark.ts";
@@ -69,7 +69,7 @@ export async function runAgent(
 ): Promise<void> {
   maybeUseNativeCrc32c();
   const config = loadAgentConfig(flags, process.env, givenBy);
-  sizeHeap(config.memory.totalBytes, config.electionTimeoutMs);
+  keepHeapSmall(config.memory.totalBytes, config.electionTimeoutMs);
   // Before anything is created. It is checked again once no other process can fill the directory.
   checkFirstStart(config);
   const security = await AgentSecurity.open(config);
@@ -92,7 +92,7 @@ export async function runAgent(
   const isInFile =
     config.configFile !== null && statSync(config.configFile, { throwIfNoEntry: false })?.isFile();
   const nextConfig = () => (isInFile ? loadAgentConfig(flags, process.env) : config);
-  const shared = { log, version, watch, nextConfig };
+  const shared = { log, version, watch, nextConfig, ...(await loadOptionalParts(config)) };
   try {
     await setMark(dataDir, config.followsSettings === true);
     await finishRestore(config.dataDir);
@@ -127,8 +127,22 @@ function isToRestart({ kind }: Stopped): boolean {
   return kind === "superseded" || kind === "loads-backup";
 }
 
+/** Null unless the settings need them. */
+interface OptionalParts {
+  readonly metrics: MetricsParts | null;
+  readonly Backups: typeof AgentBackups | null;
+}
+
+/** PERF: metrics load prom-client, and backups zod. */
+async function loadOptionalParts({ metricsAddr, backup }: AgentConfig): Promise<OptionalParts> {
+  return {
+    metrics: metricsAddr && (await import("./metrics-parts.ts")),
+    Backups: backup && (await import("./agent-backups.ts")).AgentBackups,
+  };
+}
+
 /** What outlives a node that starts again in this process. */
-interface ProcessParts {
+interface ProcessParts extends OptionalParts {
   readonly log: AgentLog;
   readonly version: string;
   readonly watch: ProcessWatch;
@@ -164,7 +178,7 @@ class Agent {
     config: AgentConfig,
     security: AgentSecurity,
     store: OffloadStore | null,
-    { log, version, watch, nextConfig }: ProcessParts,
+    { log, version, watch, nextConfig, metrics, Backups }: ProcessParts,
   ) {
     this.#config = config;
     this.#mustAnnounce = config.followsSettings === true;
@@ -172,7 +186,7 @@ class Agent {
     this.#security = security;
     this.#log = log;
     this.#logger = log.logger;
-    this.#metrics = new AgentMetrics(config, version, this.#logger);
+    this.#metrics = new AgentMetrics(config, metrics, version, this.#logger);
     this.#repeated = new RepeatedNotices(new PinoTelemetry(this.#logger));
     const telemetry = this.#metrics.counted({
       notice: (notice) => {
@@ -190,7 +204,7 @@ class Agent {
       idle.poll(this.#node.host.status()?.commitIndex ?? 0);
     });
     const { backup } = config;
-    this.#backups = backup === null ? null : new AgentBackups(config, backup, telemetry);
+    this.#backups = backup && Backups && new Backups(config, backup, telemetry);
     const { serverTls, peerTls, authorizer } = security;
     this.#node = new NodeAssembly(config, {
       serverTls,
@@ -246,6 +260,7 @@ class Agent {
     await this.#node.servers.listen();
     const probes = { isReady: () => this.#node.isReady, hasStarted: () => !this.#mustAnnounce };
     await this.#metrics.listen(this.#sources(), probes, this.#telemetry);
+    tuneV8(this.#config.memory.totalBytes);
     this.#starting = this.#start(joins);
     const serving = this.#starting.then(() => this.#serve());
     serving.catch(() => undefined); // Awaited below; until then nobody listens.

@@ -64,6 +64,7 @@ export function limitGarbage(memoryBytes: number, electionTimeoutMs: number): vo
 }
 
 export function ownHeap(): Heap {
+  // Gives new contexts the function `gc`, which is the only way to ask for a minor collection.
   setFlagsFromString("--expose-gc");
   // Otherwise freed buffers would still count right after a collection.
   setFlagsFromString("--no-concurrent-array-buffer-sweeping");

@@ -1,5 +1,6 @@
-// Sizes V8's heap for the memory that the agent has. V8's own defaults follow the machine, and favour
-// speed. Its limits are fixed when the process starts, but how fast the heap grows can still be set.
+// Sets V8's flags for an agent and the memory that it has. V8's own defaults follow the machine. Its limits
+// are fixed when the process starts, but how fast the heap grows and when code is optimised can still be set.
+// The libraries set no flag, because the process is not theirs.
 
 import { setFlagsFromString } from "node:v8";
 import { isSmall } from "./config/memory-shares.ts";
@@ -13,19 +14,51 @@ import { ownMemory } from "./idle-memory.ts";
  */
 const GROWING_PERCENT = { usual: 200, small: 50 };
 
-export function sizeHeap(memoryBytes: number, electionTimeoutMs: number): void {
-  const percent = GROWING_PERCENT[isSmall(memoryBytes) ? "small" : "usual"];
-  setFlagsFromString(`--heap-growing-percent=${percent}`);
-  // Cached entries live long, so V8 would create all entries in its old generation. Those of reads
-  // would then stay, with their buffers, until a full collection.
-  setFlagsFromString("--no-allocation-site-pretenuring");
+/** These were measured on Node.js 24 only. V8 prints an error for a flag that it does not know. */
+export const FLAGS_OF_NODE_24: Readonly<Record<"always" | "unlessSmall", readonly string[]>> = {
+  always: [
+    // Makes new buffers cause a minor collection sooner. By default a full one comes first, again and
+    // again during a replay. The flag no longer sizes the young generation of a running process.
+    "--scavenger-max-new-space-capacity-mb=4",
+  ],
+  // The compiler and its code take up to 27 MiB.
+  unlessSmall: [
+    // Optimises a function with the cheap compiler after 30 calls. A small load needs long for the usual 400.
+    "--invocation-count-for-maglev=30",
+    // Otherwise a function waits for 500 more calls whenever it sees a new kind of object.
+    "--minimum-invocations-after-ic-update=30",
+  ],
+};
+
+/** Does nothing unless the memory is small. Call it first, because the start itself makes the heap grow. */
+export function keepHeapSmall(memoryBytes: number, electionTimeoutMs: number): void {
   if (!isSmall(memoryBytes)) return;
+  sizeHeap(memoryBytes);
   keepYoungGenerationSmall();
   limitGarbage(memoryBytes, electionTimeoutMs);
 }
 
+/** For an agent. Call it when the modules are loaded: after a flag has changed, V8 rejects cached code. */
+export function tuneV8(memoryBytes: number): void {
+  sizeHeap(memoryBytes);
+  if (!process.versions.node.startsWith("24.")) return;
+  const { always, unlessSmall } = FLAGS_OF_NODE_24;
+  for (const flag of isSmall(memoryBytes) ? always : [...always, ...unlessSmall])
+    setFlagsFromString(flag);
+}
+
+function sizeHeap(memoryBytes: number): void {
+  const percent = GROWING_PERCENT[isSmall(memoryBytes) ? "small" : "usual"];
+  // Sets the distance between full collections.
+  setFlagsFromString(`--heap-growing-percent=${percent}`);
+  // Cached entries live long, so V8 would create all entries in its old generation. Those of reads
+  // would then stay, with their buffers, until a full collection.
+  setFlagsFromString("--no-allocation-site-pretenuring");
+}
+
 /** Under load it would grow to 32 MiB, and to more in newer versions of Node.js. */
 function keepYoungGenerationSmall(): void {
+  // A factor of 1 keeps the generation at its present size.
   const stopGrowth = (): void => setFlagsFromString("--semi-space-growth-factor=1");
   stopGrowth();
   // V8 resets the flag whenever it creates a heap for a thread. The generation may double meanwhile.

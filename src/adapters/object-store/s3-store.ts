@@ -4,10 +4,10 @@
 // It uses only requests that all such servers know: no multipart uploads, no deletes of several
 // objects, and no checksums in trailers, which many refuse.
 
-import http from "node:http";
 import https from "node:https";
 import type { PutObjectCommandInput, S3Client, S3ClientConfig } from "@aws-sdk/client-s3";
 import { concat } from "../../core/base/encoding/bytes.ts";
+import { http } from "../node-http.ts";
 import { lookup } from "../sockets/name-lookups.ts";
 import { chunksOf, hashOf } from "./object-cipher.ts";
 import {

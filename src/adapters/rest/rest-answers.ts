@@ -1,8 +1,9 @@
 // Errors of the REST endpoints, as JSON. Most are faults of the log; some come from HTTP itself.
 
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { GRPC, type HttpError, httpAnswerOf } from "../../api/service/fault-status.ts";
 import type { Fault } from "../../core/base/faults.ts";
+import { http } from "../node-http.ts";
 import { hasBody } from "../sockets/http-rules.ts";
 
 /** A refusal for which the log has no fault. `reason` is stable, as in the error of a fault. */
@@ -92,7 +93,7 @@ function answerEarly(request: IncomingMessage, response: ServerResponse, text: s
 export function rawAnswerOf({ status, error }: HttpRefusal): string {
   const body = `${JSON.stringify({ error })}\n`;
   const head = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    `HTTP/1.1 ${status} ${http.STATUS_CODES[status]}`,
     `Date: ${new Date().toUTCString()}`,
     "Connection: close",
     "Content-Type: application/json",

@@ -1,7 +1,7 @@
 // The REST endpoints, on a port of their own and off by default. TLS, access rights and answers are
 // those of the gRPC port. rest-requests.ts parses the requests.
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
@@ -15,6 +15,7 @@ import type { Fault } from "../../core/base/faults.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { requestIdOf } from "../grpc/grpc-gate.ts";
 import { REQUEST_ID } from "../grpc/grpc-status.ts";
+import { http } from "../node-http.ts";
 import { ConnectionTable } from "../sockets/connection-table.ts";
 import { preconditionOf, targetOf } from "../sockets/http-rules.ts";
 import { listenOn, whenItSends } from "../sockets/listening.ts";
@@ -110,7 +111,7 @@ export class RestServer {
       new PasswordLogins(options.passwords, this.#refusals, options.handshakeMsMax);
     this.#bodies = new BodyReader(options);
     const { requestMsMax } = options;
-    this.#server = createServer({
+    this.#server = http.createServer({
       headersTimeout: requestMsMax,
       requestTimeout: requestMsMax,
       connectionsCheckingInterval: Math.max(100, Math.floor(requestMsMax / 4)),

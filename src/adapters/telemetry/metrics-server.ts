@@ -2,8 +2,9 @@
 // neither TLS nor access rules, so it is off by default and belongs on loopback or a private
 // network. It shows no records.
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { type Condition, explainProblem } from "../../core/base/problems.ts";
+import { http } from "../node-http.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
 import { closeIfUnread } from "../sockets/stalled-clients.ts";
@@ -32,7 +33,7 @@ export class MetricsServer {
 
   constructor(options: MetricsServerOptions) {
     this.#options = options;
-    this.#server = createServer({
+    this.#server = http.createServer({
       headersTimeout: REQUEST_MS_MAX,
       requestTimeout: REQUEST_MS_MAX,
       connectionsCheckingInterval: REQUEST_MS_MAX,

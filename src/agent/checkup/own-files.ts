@@ -4,16 +4,15 @@
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
-import { readPolicyLines } from "../../adapters/access/policy-lines.ts";
 import type { Users } from "../../adapters/kafka/users.ts";
 import { readObjectKeys } from "../../adapters/object-store/open.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { describeError, Failure } from "../../core/base/failure.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
-import { AgentBackups } from "../agent-backups.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { openStoreOf } from "../node-assembly.ts";
-import { type AccessRules, openRules, readPems } from "../security/agent-security.ts";
+import type { AccessRules } from "../security/access-rules.ts";
+import { openRules, readPems } from "../security/agent-security.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import type { TlsPems } from "../security/tls-files.ts";
 import { readUsers } from "../security/users-file.ts";
@@ -69,7 +68,7 @@ export interface OwnFiles {
   hasAuthorityKey?: boolean;
   /** The names of files with secrets that every user may read. */
   readableKeys?: readonly string[];
-  rules?: AccessRules;
+  rules?: AccessRules | null;
   users?: Users;
   gossipKeys?: readonly string[];
   offloadKeys?: readonly string[];
@@ -106,6 +105,7 @@ export const FILE_STEPS: StartSteps = {
   },
   "backup settings": async (config) => {
     if (config.backup === null) return {};
+    const { AgentBackups } = await import("../agent-backups.ts");
     return {
       backupKeys: await new AgentBackups(config, config.backup, {
         notice: () => undefined,
@@ -139,7 +139,7 @@ export function digestsOf(config: AgentConfig, files: OwnFiles): Record<string, 
   const { rules, users, serverTls, peerTls } = files;
   const lines = rules && [
     rules.model.text.replace(/#.*|\s/g, ""),
-    ...readPolicyLines(rules.policy.text).map(({ kind, fields }) => [kind, fields]),
+    ...rules.lines.map(({ kind, fields }) => [kind, fields]),
   ];
   const sets: Partial<Record<ProblemCode, readonly unknown[] | null | undefined>> = {
     "rules-differ": config.allowEveryone ? [] : lines,

@@ -1,21 +1,12 @@
 // An agent's certificates, for clients and for peers, and its access rules. They are checked at the
 // start, and reloaded when their files change.
 
-import {
-  type CasbinAuthorizer,
-  DEFAULT_MODEL,
-  DEFAULT_POLICY,
-  type NamedText,
-  openCasbinAuthorizer,
-  PolicyError,
-} from "../../adapters/access/casbin-authorizer.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
-import { validateRule, warningOfRule } from "../../api/service/access.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
-import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
-import { readText } from "../../terminal/text-file.ts";
+import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
+import type { AccessRules, RuleFiles } from "./access-rules.ts";
 import { expiryOf } from "./certificate-expiry.ts";
 import { advertisedHosts, hostsMissingIn } from "./certificate-hosts.ts";
 import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";
@@ -29,21 +20,16 @@ export interface CertificateUser {
   replaceCertificates(pems: TlsPems): void;
 }
 
-export interface AccessRules {
-  readonly model: NamedText;
-  readonly policy: NamedText;
-  readonly casbin: CasbinAuthorizer;
-}
-
 export class AgentSecurity {
   readonly #config: AgentConfig;
   readonly #pems: Record<Kind, TlsPems | null>;
-  #rules: AccessRules;
+  /** Null if everyone is allowed and no file has rules. */
+  #rules: AccessRules | null;
   #telemetry: Telemetry | null = null;
   #reloader: Reloader | null = null;
   #warnings: ExpiryWarnings | null = null;
 
-  private constructor(config: AgentConfig, rules: AccessRules) {
+  private constructor(config: AgentConfig, rules: AccessRules | null) {
     this.#config = config;
     this.#pems = { server: readPems(config, "server"), peer: readPems(config, "peer") };
     this.#rules = rules;
@@ -51,10 +37,12 @@ export class AgentSecurity {
 
   /** Throws a CommandError that names the setting and the file. */
   static async open(config: AgentConfig): Promise<AgentSecurity> {
-    return new AgentSecurity(config, await openRules(config));
+    const { allowEveryone, aclModelFile, aclPolicyFile } = config;
+    const hasRules = !allowEveryone || aclModelFile !== null || aclPolicyFile !== null;
+    return new AgentSecurity(config, hasRules ? await openRules(config) : null);
   }
 
-  get rules(): AccessRules {
+  get rules(): AccessRules | null {
     return this.#rules;
   }
 
@@ -69,15 +57,16 @@ export class AgentSecurity {
   /** Decides by the current rules, unless everyone is allowed. */
   get authorizer(): Authorizer {
     if (this.#config.allowEveryone) return { allows: () => true };
+    const rules = () => this.#rules as AccessRules;
     return {
-      allows: (subject, object, action) => this.#rules.casbin.allows(subject, object, action),
+      allows: (subject, object, action) => rules().casbin.allows(subject, object, action),
       isPolicy: true,
       ruleFor: (subject, object, action) => {
-        const { by } = this.#rules.casbin.explain(subject, object, action);
-        return by && `${this.#rules.policy.file}:${by.line}: ${by.text}`;
+        const { by } = rules().casbin.explain(subject, object, action);
+        return by && `${rules().policy.file}:${by.line}: ${by.text}`;
       },
-      hasRules: (subject) => this.#rules.casbin.hasRules(subject),
-      isRole: (name) => this.#rules.casbin.isRole(name),
+      hasRules: (subject) => rules().casbin.hasRules(subject),
+      isRole: (name) => rules().casbin.isRole(name),
     };
   }
 
@@ -140,15 +129,15 @@ export class AgentSecurity {
 
   async #reloadRules(): Promise<string | null> {
     const rules = await openRules(this.#config);
-    const { model, policy } = this.#rules;
-    if (rules.model.text === model.text && rules.policy.text === policy.text) return null;
+    const { model, policy } = this.#rules ?? {};
+    if (rules.model.text === model?.text && rules.policy.text === policy?.text) return null;
     this.#rules = rules;
     this.#warnOfRules();
     return `${rules.casbin.ruleCount} rules`;
   }
 
   #warnOfRules(): void {
-    for (const why of this.#rules.casbin.warnings) {
+    for (const why of this.#rules?.casbin.warnings ?? []) {
       this.#telemetry?.notice({ level: "warn", what: "access-rules-doubtful", facts: { why } });
     }
   }
@@ -200,28 +189,6 @@ function describePems({ cert, ca }: TlsPems): string {
 }
 
 /** Throws a CommandError that names the file, and the line if there is one. */
-export async function openRules(
-  config: Pick<AgentConfig, "aclModelFile" | "aclPolicyFile">,
-): Promise<AccessRules> {
-  const model = textOf("model", config.aclModelFile, DEFAULT_MODEL);
-  const policy = textOf("policy", config.aclPolicyFile, DEFAULT_POLICY);
-  try {
-    return {
-      model,
-      policy,
-      casbin: await openCasbinAuthorizer(model, policy, validateRule, warningOfRule),
-    };
-  } catch (error) {
-    const lines = error instanceof PolicyError ? error.message.split("\n") : [describeError(error)];
-    throw new CommandError(
-      lines.map((line) => `acl: ${line}`),
-      EXIT.usage,
-    );
-  }
-}
-
-/** The text of a file with its name, or the built-in text. */
-function textOf(what: "model" | "policy", file: string | null, builtIn: string): NamedText {
-  if (file === null) return { file: `built-in ${what}`, text: builtIn };
-  return { file, text: readText(file, `acl-${what}-file`) };
+export async function openRules(config: RuleFiles): Promise<AccessRules> {
+  return (await import("./access-rules.ts")).readRules(config);
 }

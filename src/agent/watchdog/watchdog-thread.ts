@@ -82,6 +82,7 @@ async function killUnlessDebugged(silentMs: number): Promise<void> {
  * cannot call `process.abort`, so this calls V8's.
  */
 function crash(): void {
+  // Lets a script call the functions of V8 whose names begin with %.
   process.getBuiltinModule("node:v8").setFlagsFromString("--allow-natives-syntax");
   process.getBuiltinModule("node:vm").runInThisContext('%AbortJS("the main thread hangs")');
 }

@@ -1,7 +1,7 @@
 // Lets the commands that handle a whole log run in the container of a small node.
 
 import { hostMemory, isSmall } from "../../agent/config/memory-shares.ts";
-import { sizeHeap } from "../../agent/heap-size.ts";
+import { keepHeapSmall } from "../../agent/heap-size.ts";
 
 /**
  * A command plans with this share of its memory. It frees buffers of many sizes at a high rate, and
@@ -12,5 +12,5 @@ const PLANNED_SHARE = 0.5;
 /** Collects garbage early if the process has little memory. A command may pause for any time. */
 export function fitIntoMemory(): void {
   const { bytes } = hostMemory();
-  if (isSmall(bytes)) sizeHeap(PLANNED_SHARE * bytes, Number.POSITIVE_INFINITY);
+  if (isSmall(bytes)) keepHeapSmall(PLANNED_SHARE * bytes, Number.POSITIVE_INFINITY);
 }
