@@ -48,6 +48,7 @@ import {
 } from "./load.ts";
 import type { Size } from "./row.ts";
 import { type Row, row } from "./row.ts";
+import { compared, type Figure } from "./turns.ts";
 import { measureWatchers } from "./watchers.ts";
 
 const CONCURRENCIES = [1, 16, 64, 256] as const;
@@ -152,6 +153,7 @@ export async function runAgainst(
   directory: string,
   size: Size,
   only: readonly string[] | null,
+  rounds: number = size === "quick" ? 3 : 7,
 ): Promise<Row[]> {
   const mainFile = path.resolve(directory, "dist/src/main.js");
   if (!existsSync(mainFile)) throw new Error(`${mainFile} is missing: build that directory first`);
@@ -168,7 +170,6 @@ export async function runAgainst(
     idleMs: 3_000,
     isBeside: false,
   };
-  const rounds = isQuick ? 3 : 7;
   const each = parts.reduce((sum, [, { steps }]) => sum + steps(sizes), 0);
   const progress = new Progress("cluster", 2 * rounds * each, 0);
   let done = 0;
@@ -185,26 +186,16 @@ export async function runAgainst(
       const mib = cairn.pids.reduce((sum, pid) => sum + residentMiB(pid), 0);
       measured[at]?.push(row("cluster", "memory of the three, afterwards", mib, "MiB"));
     }
-    return compared(measured[0] ?? [], measured[1] ?? [], directory);
+    const figures = measured.map((rows) =>
+      rows.map((one): Figure => [one.case, one.value, one.unit]),
+    );
+    return compared("cluster", figures, directory);
   };
   try {
     return await onBed(false, (own) => onBed(false, (other) => compare([own, other]), mainFile));
   } finally {
     progress.stop();
   }
-}
-
-function compared(ours: readonly Row[], theirs: readonly Row[], directory: string): Row[] {
-  const medianOfCase = (rows: readonly Row[], name: string) =>
-    medianOf(
-      rows.filter((one) => one.case === name),
-      ({ value }) => value,
-    );
-  const cases = new Map(ours.map((one) => [one.case, one.unit]));
-  return [...cases].map(([name, unit]) => {
-    const theirValue = medianOfCase(theirs, name);
-    return row("cluster", name, medianOfCase(ours, name), unit, directory, theirValue);
-  });
 }
 
 function sayEtcd({ etcd, etcdVersion }: Bed): void {

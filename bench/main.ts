@@ -39,6 +39,12 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     hasLong: true,
     parts: async () => (await import("./kafka/kafka.ts")).KAFKA_PARTS,
   },
+  small: {
+    what: "nodes at rest, the delay of one record on cold nodes, and replays by Cairn's client; needs Linux and kcat",
+    load: async () => (await import("./small/small.ts")).runSmallBench,
+    hasLong: true,
+    parts: async () => Object.keys((await import("./small/small.ts")).SMALL_PARTS),
+  },
   footprint: {
     what: "the memory of one and of three nodes with 256 MB under a small team's load, with all features on, with large messages, and of the runbooks' commands; needs kcat",
     load: async () => (await import("./footprint/footprint.ts")).runFootprintBench,
@@ -92,10 +98,10 @@ const BENCHES: Readonly<Record<string, Listed>> = {
     load: async () => sized((await import("./workers/workers.ts")).runWorkersBench),
   },
   start: {
-    what: "the start of a lone agent, and a test file with startCluster",
+    what: "the start of a lone agent, of the image's agent, and of a test file with startCluster",
     load: async () => {
       const { runStartBench } = await import("./start.ts");
-      return (size, _, { against }) => runStartBench(size === "quick", against);
+      return (size, _, flags) => runStartBench(size === "quick", flags);
     },
   },
   sim: {
@@ -133,7 +139,7 @@ async function main(): Promise<void> {
     .option("--only <parts>", "some parts of a bench that has parts, as a,b,c")
     .option(
       "--against <directory>",
-      "cluster, footprint, kafka and start: compare with the build there",
+      "cluster, footprint, kafka, small and start: compare with the build there",
     )
     .option(
       "--cgroup <directory>",
@@ -142,7 +148,11 @@ async function main(): Promise<void> {
     .option("--alone", "kafka only: measure Cairn without Kafka")
     .option("--fsync", "kafka only: Kafka fsyncs each append, too")
     .option("--warm-up <seconds>", "kafka only: the load before the first round (360)", positive)
-    .option("--rounds <n>", "kafka only: the pairs of readings for each row (9)", positive)
+    .option(
+      "--rounds <n>",
+      "kafka, small, start, and cluster with --against: the readings for each row",
+      positive,
+    )
     .option("--wait-for <file>", "kafka only: after the warm-up, wait until this file exists")
     .option("--minutes <n>", "topics only: the length of the steady load (15)", positive)
     .option(
@@ -169,7 +179,7 @@ async function main(): Promise<void> {
     process.exitCode = EXIT_USAGE;
     return;
   }
-  const { json, quick, long, against, only: wanted } = command.opts<Options>();
+  const { json, quick, long, against, rounds, only: wanted } = command.opts<Options>();
   const only = wanted?.split(",") ?? null;
   const wrong = await wrongUsage(name, bench, command.opts<Options>());
   if (wrong !== null) {
@@ -183,7 +193,7 @@ async function main(): Promise<void> {
   const rows =
     against === undefined || name !== "cluster"
       ? await run(size, only, command.opts<Options>())
-      : await (await import("./cluster.ts")).runAgainst(against, size, only);
+      : await (await import("./cluster.ts")).runAgainst(against, size, only, rounds);
   const text = json ? rows.map((row) => JSON.stringify(row)).join("\n") : table(rows);
   if (rows.length > 0) process.stdout.write(`${text}\n`);
 }
@@ -195,8 +205,8 @@ async function wrongUsage(
   { long, against, only }: Options,
 ): Promise<string | null> {
   if (long && bench.hasLong !== true) return `${name} has no long runs`;
-  if (against !== undefined && !["cluster", "footprint", "kafka", "start"].includes(name))
-    return "--against goes with cluster, footprint, kafka and start";
+  if (against !== undefined && !["cluster", "footprint", "kafka", "small", "start"].includes(name))
+    return "--against goes with cluster, footprint, kafka, small and start";
   const parts = (await bench.parts?.()) ?? [];
   const unknown = only?.split(",").find((part) => !parts.includes(part));
   if (unknown === undefined) return null;

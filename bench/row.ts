@@ -13,6 +13,8 @@ export interface Row {
   readonly referenceValue: number | null;
   /** value / referenceValue; null without a reference. */
   readonly ratio: number | null;
+  /** The least and the greatest ratio of a round, if two builds took turns. */
+  readonly ratioRange?: readonly [number, number];
 }
 
 /** A row with its ratio. */
@@ -40,9 +42,10 @@ export function table(rows: readonly Row[]): string {
     one.case,
     `${readable(one.value)} ${one.unit}`,
     one.ratio === null ? "" : `${one.ratio.toFixed(2)} x`,
+    one.ratioRange?.map((ratio) => ratio.toFixed(2)).join(" to ") ?? "",
     one.reference === null ? "" : `${one.reference} (${readable(one.referenceValue ?? 0)})`,
   ]);
-  const widths = [0, 1, 2, 3].map((at) =>
+  const widths = [0, 1, 2, 3, 4].map((at) =>
     Math.max(...cells.map((line) => (line[at] ?? "").length)),
   );
   return cells

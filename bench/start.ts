@@ -1,4 +1,4 @@
-// What a test waits for before it can begin: a new lone agent, or `startCluster`. Each round starts new
+// What a test waits for before it can begin: a new lone agent, the image's agent, or `startCluster`. Each round starts new
 // processes. With another build, the two take turns.
 
 import { execFileSync, spawn } from "node:child_process";
@@ -10,61 +10,70 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { findFreePorts } from "../src/adapters/sockets/free-ports.ts";
 import { connect } from "../src/client/client.ts";
-import { Progress } from "../src/terminal/terminal.ts";
-import { REPOSITORY } from "./kafka/brokers.ts";
-import { type Row, row } from "./row.ts";
+import { commandOf } from "./kafka/brokers.ts";
+import type { Row } from "./row.ts";
+import { buildsOf, inTurns, type TurnFlags } from "./turns.ts";
 
-const CASES: Readonly<Record<string, (build: string) => number | Promise<number>>> = {
-  "a lone agent for tests, to its first acknowledgement": loneAgentMs,
-  "a test file with startCluster, 1 node": (build) => testFileMs(build, 1),
-  "a test file with startCluster, 3 nodes": (build) => testFileMs(build, 3),
-};
-
-export async function runStartBench(isQuick: boolean, against?: string): Promise<Row[]> {
-  const builds = against === undefined ? [REPOSITORY] : [REPOSITORY, path.resolve(against)];
-  const rounds = isQuick ? 1 : 5;
-  const progress = new Progress("start", Object.keys(CASES).length, 0);
-  const rows: Row[] = [];
+export async function runStartBench(
+  isQuick: boolean,
+  { against, rounds = isQuick ? 1 : 9 }: TurnFlags,
+): Promise<Row[]> {
+  const builds = buildsOf(against);
+  const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
   try {
-    for (const [what, measure] of Object.entries(CASES)) {
-      progress.update(rows.length, what);
-      const times = builds.map((): number[] => []);
-      for (let round = 0; round < rounds; round++)
-        for (const [at, build] of builds.entries()) times[at]?.push(await measure(build));
-      const [own = 0, other] = times.map((all) => all.sort((a, b) => a - b)[rounds >> 1]);
-      rows.push(row("start", what, own, "ms", against, other));
-    }
-    return rows;
+    const images = new Map(
+      builds.map((build, at) => [build, imageOf(build, path.join(folder, `${at}`))]),
+    );
+    return await inTurns("start", builds, rounds, async (build) => [
+      ["a lone agent for tests, to its first acknowledgement", await loneAgentMs(build), "ms"],
+      ["the same as in the image", await loneAgentMs(build, images.get(build)), "ms"],
+      ["a test file with startCluster, 1 node", testFileMs(build, 1), "ms"],
+      ["a test file with startCluster, 3 nodes", testFileMs(build, 3), "ms"],
+    ]);
   } finally {
-    progress.stop();
+    rmSync(folder, { recursive: true, force: true });
   }
 }
 
-async function loneAgentMs(build: string): Promise<number> {
-  const { bin } = JSON.parse(readFileSync(path.join(build, "package.json"), "utf8"));
+/** Returns the variables of the build's image. If that has a compile cache, this fills one in `cache`. */
+function imageOf(build: string, cache: string): NodeJS.ProcessEnv {
+  const fill = path.join(build, "deploy/image/fill-compile-cache.mjs");
+  // COMPAT 0.6: its image has no cache.
+  if (!existsSync(fill)) return {};
+  const env = { NODE_COMPILE_CACHE: cache };
+  execFileSync(process.execPath, [fill, commandOf(build)], { env: { ...process.env, ...env } });
+  return env;
+}
+
+/** With `image`, the agent has these variables, and serves metrics. */
+async function loneAgentMs(build: string, image?: NodeJS.ProcessEnv): Promise<number> {
   // Up to 0.5, the settings are on one page with the rest of the reference.
   const pages = ["reference/settings.md", "reference.md"].map((page) =>
     path.join(build, "docs", page),
   );
   const reference = readFileSync(pages.find((page) => existsSync(page)) ?? "", "utf8");
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
-  const [port, kafkaPort] = await findFreePorts(2);
+  const [port, kafkaPort, metricsPort] = await findFreePorts(3);
   const words = [
-    ...[path.join(build, bin.cairn), "agent", "--bootstrap", "--allow-everyone"],
+    ...[commandOf(build), "agent", "--bootstrap", "--allow-everyone"],
     ...["--data-dir", folder, "--rpc-port", `${port}`],
     ...["--kafka-addr", `127.0.0.1:${kafkaPort}`, "--kafka-plaintext"],
+    ...(image === undefined ? [] : ["--metrics-addr", `127.0.0.1:${metricsPort}`]),
     // COMPAT 0.2: it always waits.
     ...(reference.includes("bootstrap-wait-ms") ? ["--bootstrap-wait-ms=0"] : []),
   ];
   const began = performance.now();
-  const agent = spawn(process.execPath, words, { stdio: ["ignore", "ignore", "ignore", "ipc"] });
+  const agent = spawn(process.execPath, words, {
+    env: { ...process.env, ...image },
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+  });
   const ended = once(agent, "exit");
   const client = connect({ addresses: [`127.0.0.1:${port}`] });
   try {
     await Promise.race([once(agent, "message"), ended]);
     if (agent.exitCode !== null) throw new Error(`this has failed: node ${words.join(" ")}`);
     // The pauses between an append's retries would count.
-    while ((await client.status()).role !== "leader") await sleep(10);
+    while ((await client.status()).role !== "leader") await sleep(2);
     await client.append([{ value: "first" }]);
     return performance.now() - began;
   } finally {
