@@ -32,10 +32,10 @@ export async function measureReplays(
 ): Promise<Row[]> {
   const records = size === "quick" ? 100_000 : 200_000;
   const [writer, history] = [builds.at(-1) as string, mkdtempSync(path.join(shared, "history-"))];
-  const replays = (what: string, aheadMs: number) =>
+  const replays = (what: string, files: string, aheadMs: number) =>
     inTurns("small", builds, rounds, async (build) => {
       const folder = mkdtempSync(path.join(shared, "copy-"));
-      cpSync(history, folder, { recursive: true });
+      cpSync(files, folder, { recursive: true });
       const nodes = await Nodes.start(build, shared, 1, { folder, flags: FLAGS, aheadMs });
       const task = { kind: "replay", topic: TOPIC, records, passes: PASSES } as const;
       const rates = await nodes.run(task).finally(() => nodes.stop());
@@ -47,10 +47,15 @@ export async function measureReplays(
     });
   progress(`appending ${records} single records`);
   await append(writer, shared, history, records);
-  const rows = await replays("replay of single appends", 0);
-  progress("waiting for packs");
-  await pack(writer, shared, history, records);
-  return [...rows, ...(await replays("replay of packs", AHEAD_MS))];
+  const packed = mkdtempSync(path.join(shared, "packed-"));
+  cpSync(history, packed, { recursive: true });
+  // That node rests for two minutes before it packs.
+  progress("replaying, and waiting for packs");
+  const [rows] = await Promise.all([
+    replays("replay of single appends", history, 0),
+    pack(writer, shared, packed, records),
+  ]);
+  return [...rows, ...(await replays("replay of packs", packed, AHEAD_MS))];
 }
 
 async function append(

@@ -40,7 +40,7 @@ import { ALL_PARTITIONS, COMPACTED, type History, valuesIn } from "./history.ts"
 
 type Question<Event = LogEvent> = Event extends { readId: number } ? Omit<Event, "readId"> : never;
 
-const JOINS = [undefined, "kafka", "cairn"] as const;
+const JOINS = [undefined, "kafka", "cairn", "stored"] as const;
 const COMPRESSIONS: readonly Compression[] = ["producer", "producer", "uncompressed", "codec"];
 
 export class Copy {
@@ -141,7 +141,7 @@ export class Copy {
     for (const batch of answer.entries) {
       if (batch.kind !== "joined") continue;
       const hasCodec = this.packPolicy?.(batch.partition.id) === "codec";
-      const wrong = findDifference(batch) ?? findBrokenBound(batch, hasCodec);
+      const wrong = findDifference(batch) ?? findBrokenBound(batch, hasCodec || joins === "stored");
       demand(wrong === null, "a joined batch is like its entries", { wrong });
     }
     const read = { ...answer, entries: splitJoined(answer.entries) };
