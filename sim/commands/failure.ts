@@ -1,6 +1,6 @@
 // Prints a failure: shrinks its plan for a few seconds, saves that plan, and explains its run.
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { quoted } from "../../src/core/base/encoding/shell-word.ts";
 import { Explanation } from "../explain/explanation.ts";
@@ -26,6 +26,8 @@ const SHRINK_RUNS_MIN = 12;
 const LONG_RUN_EVENTS = 50_000;
 /** A longer plan is only saved. */
 const PLAN_LINES_MAX = 14;
+/** Only a clone has this file. */
+const UNBUNDLED_RUN = new URL("../run-async.js", import.meta.url);
 
 /** A run, as the command line names it. */
 export interface NamedRun {
@@ -97,12 +99,16 @@ export async function unlessItHangs<Result>(
 }
 
 function describeHang(run: NamedRun, { plan, violation }: Hang): string[] {
+  const isBundled = violation.facts.some((fact) => fact.includes("bundle/library/"));
   const isOriginal = JSON.stringify(plan) === JSON.stringify(run.plan);
   return [
     "",
     ...describeViolation({ verdict: "crash", violation }),
     "",
     ...(isOriginal ? [] : [save({ ...run, plan }, "hangs", true)]),
+    ...(isBundled && existsSync(UNBUNDLED_RUN)
+      ? ["more:   --verbose for the stack by source file"]
+      : []),
     `replay: ${commandOf(run)}`,
     `FAIL ${run.name}: ${isOriginal ? "it" : "a variant of its plan"} does not end`,
   ];
@@ -168,8 +174,7 @@ async function explain(plan: Plan, { facts }: Violation): Promise<string[]> {
 
 /** A single run uses a bundle, whose stacks name no source files. A clone also has the modules. */
 async function unbundledRun(): Promise<RunPlan> {
-  const url = new URL("../run-async.js", import.meta.url).href;
-  return import(url).then(
+  return import(UNBUNDLED_RUN.href).then(
     (module: typeof import("../run-async.ts")) => module.runPlanAsync,
     () => runPlanAsync,
   );

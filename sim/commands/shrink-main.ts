@@ -141,7 +141,11 @@ async function shrinkOne(
   const end = shrunk.isMinimal
     ? ""
     : `; it ran out of ${limit === "--runs" ? "runs" : "time"} (${limit})`;
+  const { violation } = shrunk.report;
+  const shown = violation && { ...violation, facts: withSourceLines(violation.facts) };
+  const failure = describeViolation({ ...shrunk.report, violation: shown });
   if (!shrunk.isSmaller && !shrunk.isMinimal) {
+    for (const line of failure) print(line);
     print(`UNCHANGED ${name}: ${describeSteps(shrinking)}${end}`);
     return EXIT_CODES.unknown;
   }
@@ -153,10 +157,7 @@ async function shrinkOne(
     print(
       `unbroken ${(await runPlanAsync(shrunk.plan)).verdict}: the same plan without the mutant`,
     );
-  const { violation } = shrunk.report;
-  const shown = violation && { ...violation, facts: withSourceLines(violation.facts) };
-  for (const line of ["", ...describeViolation({ ...shrunk.report, violation: shown })])
-    print(line);
+  for (const line of ["", ...failure]) print(line);
   const mutant = options.mutant === undefined ? "" : ` --mutant ${options.mutant}`;
   if (!shrunk.isMinimal)
     print(`go on:  ${SIM_COMMAND} shrink --plan ${quoted(file)}${mutant} --out ${quoted(file)}`);

@@ -85,7 +85,8 @@ describe("npm run sim -- shrink", () => {
     writeFileSync(file, JSON.stringify({ ...busy, healAtMs: 305, settleMs: 1 }));
     const none = await run("shrink", "--plan", file, "--out", out, "--runs", "1");
     expect(none.code).toBe(4);
-    expect(none.lines.join()).toMatch(/^UNCHANGED .* ran out of runs \(--runs\)$/);
+    expect(none.lines[0]).toContain("does not hold");
+    expect(none.lines.at(-1)).toMatch(/^UNCHANGED .* ran out of runs \(--runs\)$/);
     const some = await run("shrink", "--plan", file, "--out", out, "--runs", "6");
     expect(some.lines.at(-1)).toMatch(/^SHRUNK .* ran out of runs \(--runs\)$/);
     expect(some.lines.at(-3)).toContain(`shrink --plan ${out}`);
