@@ -106,7 +106,9 @@ function describeNode({ name, host, raft, isPaused }: Computer, founding: number
     `  ${name} ${role === "leader" ? "leads" : `is a ${role} ${follows} in`} term ${term}. ` +
       `Its log ends at ${lastIndex}@${lastTerm}, is durable up to ${durableIndex} ` +
       `and committed up to ${commitIndex}.${troubles.join("")}`,
-    ...(role === "leader" ? [`    It uses ${describeMembership(raft.membership)}.`] : []),
+    ...(role === "leader" || leader === null
+      ? [`    It uses ${describeMembership(raft.membership)}.`]
+      : []),
     ...peers,
   ];
 }
