@@ -61,6 +61,17 @@ jobs:
       - run: npm run mutants -- --guarantees
       - run: npm run model -- --all
 
+  mutation-score:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container: node:24-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: npm run mutants:unseen -- --count 480 --jobs 2
+
   deep:
     runs-on: ubuntu-24.04
     timeout-minutes: 240

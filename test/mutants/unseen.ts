@@ -1,65 +1,108 @@
-// `npm run mutants:unseen`: measures how many seeds the simulator needs for bugs that its checks
-// and plans were not written for.
+// `npm run mutants:unseen`: measures which share of the core's mechanical mutants the seeds kill. Nobody
+// has written a checker for them, so unlike the canaries they show what the simulator misses.
 
-import { readFileSync } from "node:fs";
+import { randomInt } from "node:crypto";
+import { rmSync } from "node:fs";
 import path from "node:path";
 import { Command } from "commander";
-
-import {
-  type Print,
-  parseCount,
-  parseProfile,
-  printLine,
-  runCommand,
-  UsageError,
-} from "../../sim/commands/command-line.ts";
+import { parseCount, printLine, runCommand, UsageError } from "../../sim/commands/command-line.ts";
+import { fuzzersOf } from "../../sim/plan/plan.ts";
 import { DEFAULT_PROFILE, type Profile } from "../../sim/plan/profiles.ts";
-import { hunt, select, sweep } from "./hunt.ts";
-import { type Edit, repositoryRoot } from "./mutant.ts";
-
-const FILES = ["test/mutants/unseen.json", "test/mutants/unseen-subtle.json"];
-
-/** The summary counts the bugs that were found within so many seeds. */
-const STEPS = [3, 30, 200, 2000] as const;
+import { drawSeed } from "../../sim/plan/swarm.ts";
+import { copyWithSwitches, Runner } from "./mechanical/runner.ts";
+import { drawSample, type Sample } from "./mechanical/sample.ts";
+import { type Fate, Search } from "./mechanical/search.ts";
+import type { Job, Unit } from "./mechanical/worker.ts";
+import { repositoryRoot } from "./mutant.ts";
 
 interface Options {
-  readonly file: readonly string[];
-  readonly only?: readonly string[];
+  readonly folder: string;
+  readonly count: number;
+  readonly sample?: string;
   readonly seeds: number;
   readonly from: number;
-  readonly profile: Profile;
+  readonly jobs: number;
 }
 
-function readEdits(file: string): Edit[] {
+/** There is one seed of the fuzzers for so many default seeds. */
+const SEEDS_PER_FUZZER_SEED = 5;
+
+async function measure(options: Options): Promise<number> {
+  const { count, jobs, sample: seed = String(randomInt(1e9)) } = options;
+  const root = repositoryRoot();
+  const folder = options.folder.replace(/^src\/core\/?/, "");
+  printLine(`drawing the sample ${seed}`);
+  const sample = await drawSample(path.join(root, "dist/src/core"), { seed, count, folder });
+  if (sample.mutants.length === 0)
+    throw new UsageError(`--folder ${options.folder}: no mutants; try raft, log or node/duties`);
+  const copy = copyWithSwitches(root, sample.mutants);
+  const runners = Array.from({ length: jobs }, () => new Runner(copy, sample.mutants.length));
+  const cleanUp = (): void => {
+    for (const runner of runners) runner.stop();
+    rmSync(copy, { recursive: true, force: true });
+  };
+  process.once("exit", cleanUp).once("SIGINT", () => process.exit(130));
   try {
-    return JSON.parse(readFileSync(path.resolve(repositoryRoot(), file), "utf8")) as Edit[];
-  } catch (error) {
-    throw new UsageError(`--file ${file}: ${(error as Error).message}`);
+    const runs = runners.map((runner) => (job: Job) => runner.run(job));
+    const search = new Search(sample.mutants, runs, printLine);
+    const fates = await search.fates(unitsOf(options));
+    for (const alarm of search.alarms) printLine(`fails without a mutant: ${alarm}`);
+    report(sample, fates);
+    return search.alarms.length > 0 ? 1 : 0;
+  } finally {
+    cleanUp();
   }
 }
 
-async function measure(options: Options, print: Print): Promise<number> {
-  const { only, seeds, from, profile } = options;
-  const edits = select(options.file.flatMap(readEdits), only);
-  const { kills, hasAlarm } = await hunt(edits, sweep(edits, from, seeds), profile, print);
-  for (const step of [...STEPS.filter((each) => each < seeds), seeds]) {
-    const found = [...kills.values()].filter((seed) => Number(seed) < from + step).length;
-    const percent = Math.round((100 * found) / edits.length);
-    print(`within ${String(step).padStart(5)} seeds: ${found} of ${edits.length} (${percent} %)`);
+function unitsOf({ seeds, from }: Options): Unit[] {
+  const of = (profile: Profile, count: number): Unit[] =>
+    Array.from({ length: count }, (_, nth) => String(from + nth)).flatMap((seed) => {
+      const parts = ["cluster", ...fuzzersOf(drawSeed(seed, profile))] as const;
+      return parts.map((part) => ({ profile, seed, part }));
+    });
+  return [
+    ...of("fuzzers", Math.ceil(seeds / SEEDS_PER_FUZZER_SEED)),
+    ...of(DEFAULT_PROFILE, seeds),
+  ];
+}
+
+function report({ population }: Sample, fates: readonly Fate[]): void {
+  const short = (code: string): string => code.replace(/\s+/g, " ").slice(0, 100);
+  const survivors = fates.filter(({ killedBy }) => killedBy === null);
+  for (const { mutant, reachedIn, changesIn } of survivors) {
+    const change = `${short(mutant.from)} => ${short(mutant.to)}`;
+    printLine(`${mutant.place}: ${change} (${reachedIn} runs reach it, it acts in ${changesIn})`);
   }
-  return hasAlarm ? 1 : 0;
+  const row = (...cells: (string | number)[]): void =>
+    printLine(cells.map((cell) => String(cell).padStart(12)).join(""));
+  row("part", "mutants", "sample", "killed", "not reached");
+  for (const [part, all] of population) {
+    const own = fates.filter(({ mutant }) => mutant.part === part);
+    const killed = own.filter(({ killedBy }) => killedBy !== null);
+    row(
+      part,
+      all,
+      own.length,
+      killed.length,
+      own.filter(({ reachedIn }) => reachedIn === 0).length,
+    );
+  }
+  const killed = fates.length - survivors.length;
+  const share = killed / fates.length;
+  const margin = 1.96 * Math.sqrt((share * (1 - share)) / fates.length);
+  const percent = `${Math.round(100 * share)} % ± ${Math.round(100 * margin)}`;
+  printLine(`score: ${killed} of ${fates.length} mutants killed (${percent})`);
 }
 
-function unseenMain(args: readonly string[], print: Print): Promise<number> {
-  const command = new Command("npm run mutants:unseen --")
-    .description("Measures how soon the simulator finds bugs that it was not written for.")
-    .option("--file <files...>", "the bugs: a JSON list of name, file, find, replace", FILES)
-    .option("--only <names...>", "these bugs")
-    .option("--seeds <count>", "at most this many seeds", parseCount, 2000)
-    .option("--from <seed>", "the first seed", parseCount, 1)
-    .option("--profile <name>", "which faults, as in npm run sim", parseProfile, DEFAULT_PROFILE)
-    .addHelpText("after", "\nExit: 0 measured, 1 a seed fails without any bug, 64 usage");
-  return runCommand(command, args, print, () => measure(command.opts<Options>(), print));
-}
-
-process.exitCode = await unseenMain(process.argv.slice(2), printLine);
+const command = new Command("npm run mutants:unseen --")
+  .description("Measures which share of the core's mechanical mutants the simulator kills.")
+  .option("--folder <path>", "only below this folder of src/core, such as raft/leader", "")
+  .option("--count <count>", "the size of the sample", parseCount, 240)
+  .option("--sample <name>", "draw this sample again (default: a new one)")
+  .option("--seeds <count>", "default seeds; a fifth as many run the fuzzers", parseCount, 100)
+  .option("--from <seed>", "the first seed", parseCount, 1)
+  .option("--jobs <count>", "number of processes", parseCount, 1)
+  .addHelpText("after", "\nExit: 0 measured, 1 a seed fails without any mutant, 64 usage");
+process.exitCode = await runCommand(command, process.argv.slice(2), printLine, () =>
+  measure(command.opts<Options>()),
+);

@@ -1,0 +1,200 @@
+// Finds out which mutants the seeds kill, with far fewer runs than one for each mutant and seed:
+//
+//   1. Each unit runs without mutants. Its switches show which mutants could change it.
+//   2. Each mutant runs alone in the units that it changes most for their cost. Most die here.
+//   3. The survivors run together in every unit. A failure is bisected.
+//
+// A mutant is killed only by a run in which no other is on.
+
+import type { Sampled } from "./sample.ts";
+import { isExact } from "./switches.ts";
+import type { Job, Outcome, Unit } from "./worker.ts";
+
+export type Run = (job: Job) => Promise<Outcome>;
+
+export interface Fate {
+  readonly mutant: Sampled;
+  /** The broken property; null for a survivor. */
+  readonly killedBy: string | null;
+  /** The units that reach it, and those in which it gives another value. */
+  readonly reachedIn: number;
+  readonly changesIn: number;
+}
+
+interface Measured {
+  readonly unit: Unit;
+  readonly clean: Outcome;
+}
+
+interface Candidate {
+  readonly mutant: Sampled;
+  killedBy: string | null;
+  /** The units that have passed although it acted. */
+  readonly passed: Set<Measured>;
+  /** The units that have passed while other mutants kept it from acting. */
+  readonly hidden: Set<Measured>;
+  /** How often it has failed only together with others. */
+  jointFailures: number;
+}
+
+const TOGETHER_MAX = 50;
+const ALONE_SECONDS = 0.5;
+/** What any run costs. */
+const OVERHEAD_SECONDS = 0.05;
+/** A mutant that has acted in so many units need not run again where it was hidden. */
+const ENOUGH_CHANCES = 10;
+
+export class Search {
+  /** The units that fail without any mutant. They are left out. */
+  readonly alarms: string[] = [];
+  readonly #candidates: readonly Candidate[];
+  readonly #runs: readonly Run[];
+  readonly #progress: (line: string) => void;
+  readonly #units: Measured[] = [];
+
+  /** Each of `runs` takes one job at a time. */
+  constructor(mutants: readonly Sampled[], runs: readonly Run[], progress: (line: string) => void) {
+    this.#candidates = mutants.map((mutant) => {
+      return { mutant, killedBy: null, passed: new Set(), hidden: new Set(), jointFailures: 0 };
+    });
+    this.#runs = runs;
+    this.#progress = progress;
+  }
+
+  async fates(units: readonly Unit[]): Promise<Fate[]> {
+    await this.#each("without mutants", units, (run, unit) => this.#measure(run, unit));
+    this.#units.sort((one, other) => one.clean.cpuSeconds - other.clean.cpuSeconds);
+    await this.#each("alone", this.#candidates, (run, one) => this.#alone(run, one, ALONE_SECONDS));
+    await this.#each("together", this.#units, (run, unit) => this.#together(run, unit));
+    return this.#candidates.map((candidate) => ({
+      mutant: candidate.mutant,
+      killedBy: candidate.killedBy,
+      reachedIn: this.#units.filter(({ clean }) => candidate.mutant.id in clean.traces).length,
+      changesIn: this.#units.filter(({ clean }) => changesOf(clean, candidate) > 0).length,
+    }));
+  }
+
+  async #each<Item>(
+    title: string,
+    items: readonly Item[],
+    work: (run: Run, item: Item) => Promise<void>,
+  ): Promise<void> {
+    const queue = items.entries();
+    const drain = async (run: Run): Promise<void> => {
+      for (const [nth, item] of queue) {
+        const killed = this.#candidates.filter(({ killedBy }) => killedBy !== null).length;
+        if (nth % Math.ceil(items.length / 10) === 0)
+          this.#progress(`${title}: ${nth} of ${items.length}; ${killed} mutants killed`);
+        await work(run, item);
+      }
+    };
+    await Promise.all(this.#runs.map(drain));
+  }
+
+  async #measure(run: Run, unit: Unit): Promise<void> {
+    const clean = await run({ unit, on: [], hitsMax: Infinity, cpuSecondsMax: Infinity });
+    if (clean.failure === null) this.#units.push({ unit, clean });
+    else this.alarms.push(`seed ${unit.seed} (${unit.profile}, ${unit.part}): ${clean.failure}`);
+  }
+
+  async #try(run: Run, measured: Measured, group: readonly Candidate[]): Promise<Outcome> {
+    const { unit, clean } = measured;
+    const on = group.map(({ mutant }) => mutant.id);
+    const hits = this.#units.flatMap((each) => on.map((id) => each.clean.traces[id]?.hits ?? 0));
+    const hitsMax = 1e6 + 50 * hits.reduce((most, each) => Math.max(most, each), 0);
+    const outcome = await run({ unit, on, hitsMax, cpuSecondsMax: 10 + 6 * clean.cpuSeconds });
+    for (const candidate of group) {
+      const isAlone = group.length === 1;
+      if (outcome.failure !== null) candidate.killedBy ??= isAlone ? outcome.failure : null;
+      else if (isAlone || changesOf(outcome, candidate) > 0) candidate.passed.add(measured);
+      else candidate.hidden.add(measured);
+    }
+    return outcome;
+  }
+
+  /** Takes the best unit of each kind first, because a fuzzer sees other things than a cluster. */
+  async #alone(run: Run, candidate: Candidate, seconds: number): Promise<void> {
+    const costOf = ({ clean }: Measured): number => OVERHEAD_SECONDS + clean.cpuSeconds;
+    const worthOf = (each: Measured): number =>
+      Math.log(2 + changesOf(each.clean, candidate)) / costOf(each);
+    const best = this.#units.filter((each) => isOpen(each, candidate));
+    best.sort((one, other) => worthOf(other) - worthOf(one));
+    const counts = new Map<string, number>();
+    const ranked = best.map((measured) => {
+      const rank = counts.get(measured.unit.part) ?? 0;
+      counts.set(measured.unit.part, rank + 1);
+      return { measured, rank };
+    });
+    let left = seconds;
+    for (const [nth, { measured }] of ranked.sort((a, b) => a.rank - b.rank).entries()) {
+      left -= costOf(measured);
+      if (candidate.killedBy !== null || (left < 0 && nth > 0)) return;
+      await this.#try(run, measured, [candidate]);
+    }
+  }
+
+  async #together(run: Run, measured: Measured): Promise<void> {
+    const done = new Set<Candidate>();
+    for (;;) {
+      const group = groupOf(
+        this.#candidates.filter((one) => isOpen(measured, one) && !done.has(one)),
+      );
+      if (group.length === 0) return;
+      const outcome = await this.#try(run, measured, group);
+      if (outcome.failure === null) {
+        if (group.every((one) => isOpen(measured, one))) for (const one of group) done.add(one);
+        continue;
+      }
+      const blamed = await this.#blame(run, measured, group, outcome);
+      done.add(blamed);
+      if (blamed.killedBy === null && ++blamed.jointFailures <= 2)
+        await this.#alone(run, blamed, 5 * blamed.jointFailures);
+    }
+  }
+
+  /** The mutant without which the run passes. Leaving out those that act last keeps it the same for longest. */
+  async #blame(
+    run: Run,
+    measured: Measured,
+    group: readonly Candidate[],
+    failed: Outcome,
+  ): Promise<Candidate> {
+    const acted = group.filter((one) => changesOf(failed, one) > 0);
+    const timeOf = ({ mutant }: Candidate): number => failed.traces[mutant.id]?.firstChange ?? 0;
+    const suspects = (acted.length > 0 ? acted : group).toSorted((a, b) => timeOf(a) - timeOf(b));
+    const fails = async (some: readonly Candidate[]): Promise<boolean> =>
+      (await this.#try(run, measured, some)).failure !== null;
+    const leastTried = suspects.reduce((a, b) => (b.passed.size <= a.passed.size ? b : a));
+    if (leastTried.killedBy !== null || (await fails([leastTried]))) return leastTried;
+    let [passing, failing] = [0, suspects.length];
+    while (failing - passing > 1) {
+      const middle = (passing + failing) >> 1;
+      if (await fails(suspects.slice(0, middle))) failing = middle;
+      else passing = middle;
+    }
+    const blamed = suspects[passing] as Candidate;
+    if (blamed.killedBy === null && blamed !== leastTried) await fails([blamed]);
+    return blamed;
+  }
+}
+
+function changesOf({ traces }: Outcome, { mutant }: Candidate): number {
+  return traces[mutant.id]?.changes ?? 0;
+}
+
+/** Whether a run of this unit could still kill the mutant. */
+function isOpen(measured: Measured, candidate: Candidate): boolean {
+  const { mutant, killedBy, passed, hidden } = candidate;
+  if (killedBy !== null || passed.has(measured)) return false;
+  if (changesOf(measured.clean, candidate) > 0)
+    return !hidden.has(measured) || passed.size < ENOUGH_CHANCES;
+  return !isExact(mutant) && mutant.id in measured.clean.traces && !hidden.has(measured);
+}
+
+/** Neighbours in the code hide each other most, so they are kept apart. So are those that fail in company. */
+function groupOf(open: readonly Candidate[]): Candidate[] {
+  const calm = open.filter(({ jointFailures }) => jointFailures < 2);
+  const some = calm.length > 0 ? calm : open;
+  const groups = Math.ceil(some.length / TOGETHER_MAX);
+  return some.filter((_, nth) => nth % groups === 0);
+}
