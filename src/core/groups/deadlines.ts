@@ -1,5 +1,6 @@
 // The deadlines of all groups in a heap, so that an alarm visits only the groups that are due.
 
+import { assert } from "../base/assert.ts";
 import { type Instant, NEVER } from "../base/ids.ts";
 
 interface Alarm {
@@ -36,6 +37,7 @@ export class Deadlines {
     this.#swap(alarm, last);
     heap.pop();
     this.#byName.delete(name);
+    assert(heap.length === this.#byName.size, "the heap has one alarm for each name");
     if (last !== alarm) this.#settle(last);
   }
 

@@ -2,6 +2,7 @@
 // cache would lose every block between two answers once there are more partitions than fit. This one
 // evicts finished blocks first, and admits further downloads only while unread ones leave room.
 
+import { assert } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { after, type Instant, millis } from "../base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../entries/entry.ts";
@@ -141,6 +142,7 @@ export class ObjectCache {
     this.#unlist(piece);
     for (const key of piece.blocks.keys()) this.#byKey.delete(key);
     this.#bytes -= piece.cost;
+    assert(this.#unreadBytes <= this.#bytes, "unread blocks are in the cache", this.#unreadBytes);
   }
 
   /** A reader has gone if others have read a whole cache since it came. A timeout would hit slow ones. */

@@ -187,6 +187,14 @@ export class RaftLog {
     if (floor > this.#floor) this.#floor = floor as LogIndex;
   }
 
+  /** See Raft.check. */
+  check(commitIndex: LogIndex): void {
+    const kept = commitIndex - this.#floor;
+    assert(kept >= 0 && kept <= this.#recentMax, "a ring has only recent committed entries", kept);
+    const terms = this.#runs.length;
+    assert(terms <= this.#lastIndex - this.#startIndex + 1, "each run of terms has an entry", terms);
+  }
+
   /** The frame sizes of the entries (after, to]. Both indexes must be recent. */
   bytesBetween(after: LogIndex, to: LogIndex): number {
     return (
@@ -269,6 +277,7 @@ export class RaftLog {
   }
 
   #grow(): void {
+    assert(this.#lastIndex - this.#floor >= this.#mask, "a ring grows only when it is full");
     const old = [this.#endOffset, this.#timestamp, this.#endByte] as const;
     const oldMask = this.#mask;
     const capacity = (oldMask + 1) * 2;

@@ -274,7 +274,8 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
 
   /** For the simulator, between steps: fails if a value that is kept has become outdated. */
   check(): void {
-    const { journal, outbox } = this.#server;
+    const { journal, outbox, log, commitIndex } = this.#server;
+    log.check(commitIndex);
     assert(this.deadline === this.#nextDeadline(), "the deadline of Raft is known");
     assert(!outbox.isHolding || !journal.isHardStateDurable, "messages wait only for the vote");
     const isWritten = !this.#mayHaveOutput && journal.oldestWriteAt === NEVER;

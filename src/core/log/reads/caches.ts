@@ -1,6 +1,7 @@
 // The caches of the read path. They evict the oldest value that was not used since it last came up
 // for eviction ("second chance"). Unlike an exact order of use, this leaves the map alone on a hit.
 
+import { assert } from "../../base/assert.ts";
 import { viewOf } from "../../base/encoding/bytes.ts";
 import type { Flow } from "../flow.ts";
 
@@ -22,6 +23,7 @@ export class Cache<Key, Value> {
   set(key: Key, value: Value): void {
     if (this.#slots.size >= this.#sizeMax && !this.#slots.has(key)) this.#evict();
     this.#slots.set(key, { value, isUsed: this.#slots.has(key) });
+    assert(this.#slots.size <= Math.max(1, this.#sizeMax), "a cache keeps to its size");
   }
 
   clear(): void {

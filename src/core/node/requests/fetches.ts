@@ -5,6 +5,7 @@
 // is read alone. It shows how large records are, and so how many partitions the rest of the answer has
 // room for. Those are read side by side, in waves that double, which the disk takes with one trip each.
 
+import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -113,6 +114,17 @@ export class Fetches {
 
   get size(): number {
     return this.#open.size;
+  }
+
+  /** Between two turns, nothing is left of the fetches that have ended. */
+  check(): void {
+    const live = new Set([...this.#open.values(), ...this.#kept.values()]);
+    for (const [id, slots] of this.#waiting) {
+      const areLive = [...slots].every((slot) => slot.fetch.slots[slot.nth] === slot && live.has(slot.fetch));
+      assert(slots.size > 0 && areLive, "only parts of live fetches wait for a partition", id);
+    }
+    const bytes = [...live].reduce((sum, fetch) => sum + fetch.bytes, 0);
+    assert(this.#gatheredBytes === bytes, "only live fetches hold records", this.#gatheredBytes);
   }
 
   request(now: Instant, request: FetchRequest): void {

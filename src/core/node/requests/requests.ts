@@ -163,6 +163,7 @@ export class Requests implements Duty {
 
   check(): void {
     this.#parts.appends.answers.check();
+    this.#parts.fetches.check();
   }
 
   /**

@@ -128,6 +128,8 @@ export class Leader {
   check(): void {
     const isInJoint = isJoint(this.#server.membership);
     assert(this.#changeId === null || isInJoint, "a change waits only in a joint configuration");
+    const uncommitted = this.#server.log.lastIndex - this.#server.commitIndex;
+    assert(this.#pending.length <= uncommitted, "only uncommitted entries await a verdict");
     this.#reads.check();
     this.#peers.check();
   }
