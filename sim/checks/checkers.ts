@@ -16,6 +16,7 @@ import { RetriedAppends } from "./answers/retried-appends.ts";
 import { DiscoveryWatch } from "./clusters/discovery-watch.ts";
 import { EachLog, type LogCheckers } from "./clusters/each-log.ts";
 import { LostMajority, mayLoseMajority } from "./clusters/lost-majority.ts";
+import { CleanStops } from "./disk/clean-stops.ts";
 import { DamagedStarts } from "./disk/damaged-starts.ts";
 import { FeatureLevels } from "./disk/feature-levels.ts";
 import { LogComparisons } from "./disk/log-comparisons.ts";
@@ -107,6 +108,7 @@ function checkersOfNodes(plan: Plan): Observer[] {
     new LedTerms(),
     new WireCopies(),
     new PoisonedNodes(),
+    new CleanStops(),
     hasOwnNames(plan) && new ConfirmedReads(),
     hasOwnNames(plan) && new CopyRounds(),
     retentionMs !== null && new RetentionWatch(retentionMs - clockErrorMs(plan)),

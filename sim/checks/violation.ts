@@ -108,6 +108,7 @@ export const PROPERTIES = {
     "A running node answers each request in time, also when it stops, fails or no longer leads.",
   "answered-once": "A request gets one answer, of the kind that it asks for.",
   "refusal-final": "An append that is in the log is not refused if it is committed later.",
+  "stop-keeps-commits": "A node that stops cleanly records which of its entries are committed.",
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
   "refusal-due": "A request that breaks a limit or a condition is refused.",

@@ -70,7 +70,7 @@ export function entriesIn(image: DiskImage): Entry[] {
     .flatMap(({ entry }) => (entry.index < cut ? entry : []));
 }
 
-function newestCheckpointIn(image: DiskImage): Checkpoint | null {
+export function newestCheckpointIn(image: DiskImage): Checkpoint | null {
   const checkpoints = [...image].flatMap(([file, bytes]) =>
     indexOfCheckpoint(file) === null ? [] : (decodeCheckpoint(freeze(bytes)) ?? []),
   );
