@@ -1,4 +1,4 @@
-// Kafka's clients read only from the leader. So a member that cannot serve every partition leads
+// Kafka's clients without a rack read only from the leader. So a member that cannot serve every partition leads
 // only if no other member can: it declines transfers, lets the others stand for election first
 // (src/core/raft/raft.ts), and hands over if it leads nevertheless (handover.ts). It still votes and
 // acknowledges.

@@ -5,7 +5,7 @@
 // acknowledges, but does not become leader.
 //
 // An entry that all other members have trimmed stays missing. Only a follower that is equally far
-// behind still needs it; a leader that cannot serve it gives up leadership (disk-handover.ts).
+// behind still needs it; a leader that cannot serve it gives up leadership (../health/handover.ts).
 
 import {
   after,
