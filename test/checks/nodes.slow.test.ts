@@ -39,9 +39,17 @@ import { concat } from "../../src/core/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type PartitionId, type WallMs } from "../../src/core/base/ids.ts";
 import { nameOf } from "../../src/core/entries/cluster-members.ts";
 import type { TopicChange } from "../../src/core/entries/topics.ts";
-import { HARD_STATE_FILE, incomingFile, MANIFEST_FILE } from "../../src/core/log/format/file-names.ts";
+import {
+  HARD_STATE_FILE,
+  incomingFile,
+  MANIFEST_FILE,
+} from "../../src/core/log/format/file-names.ts";
 import { encodeSlot, type HardStateSlot } from "../../src/core/log/format/hard-state.ts";
-import { decodeManifest, encodeManifest, type Manifest } from "../../src/core/log/format/manifest.ts";
+import {
+  decodeManifest,
+  encodeManifest,
+  type Manifest,
+} from "../../src/core/log/format/manifest.ts";
 import { BACKLOG_FULL } from "../../src/core/node/offload/offloading.ts";
 import { encodeForward, FORWARD } from "../../src/core/node/wire/forward-wire.ts";
 import { RouteBytes } from "../../src/core/node/wire/head.ts";
@@ -392,7 +400,9 @@ for (const request of [{ kind: "adopt-objects" }, { kind: "read-groups", isLive:
 mustFail(() => new CleanStops(), {
   "stop-keeps-commits": (r) => {
     const image = new Map(r.leader.disk.writtenImage());
-    const { manifest } = decodeManifest(image.get(MANIFEST_FILE) as Uint8Array) as { manifest: Manifest };
+    const { manifest } = decodeManifest(image.get(MANIFEST_FILE) as Uint8Array) as {
+      manifest: Manifest;
+    };
     const cleanStop = { endIndex: 999 as LogIndex, hardSequence: 1 };
     r.set(r.leader.disk, { writtenImage: () => image }).event("raftChanged", { commitIndex: 999 });
     r.event("nodeStopped", { kind: "clean" });

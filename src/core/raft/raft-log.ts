@@ -192,7 +192,11 @@ export class RaftLog {
     const kept = commitIndex - this.#floor;
     assert(kept >= 0 && kept <= this.#recentMax, "a ring has only recent committed entries", kept);
     const terms = this.#runs.length;
-    assert(terms <= this.#lastIndex - this.#startIndex + 1, "each run of terms has an entry", terms);
+    assert(
+      terms <= this.#lastIndex - this.#startIndex + 1,
+      "each run of terms has an entry",
+      terms,
+    );
   }
 
   /** The frame sizes of the entries (after, to]. Both indexes must be recent. */

@@ -120,7 +120,9 @@ export class Fetches {
   check(): void {
     const live = new Set([...this.#open.values(), ...this.#kept.values()]);
     for (const [id, slots] of this.#waiting) {
-      const areLive = [...slots].every((slot) => slot.fetch.slots[slot.nth] === slot && live.has(slot.fetch));
+      const areLive = [...slots].every(
+        (slot) => slot.fetch.slots[slot.nth] === slot && live.has(slot.fetch),
+      );
       assert(slots.size > 0 && areLive, "only parts of live fetches wait for a partition", id);
     }
     const bytes = [...live].reduce((sum, fetch) => sum + fetch.bytes, 0);
