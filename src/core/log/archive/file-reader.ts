@@ -58,6 +58,9 @@ const EXTENT_TABLES_MAX = 64;
 /** A read has failed. Unlike a failed write, it does not stop the log. */
 export class Unreadable extends DiskError {}
 
+/** The file has left the archive during the read, so nothing is damaged. */
+export class Dropped extends Unreadable {}
+
 /** The result of `flow`; null if it could not read something. */
 export function* ifReadable<Result>(flow: Flow<Result>): Flow<Result | null> {
   try {
@@ -195,7 +198,7 @@ export class FileReader {
     const fault: Fault = this.#options.mayRepairOnline?.()
       ? { code: "not-serving", state: "mending" }
       : { code: "damaged", file: archiveFile(file.id), position, what };
-    return new Unreadable(fault);
+    return this.#isListed(file.id) ? new Unreadable(fault) : new Dropped(fault);
   }
 
   // ---- tables ----

@@ -23,7 +23,7 @@ import type { Segment } from "../segment.ts";
 import type { MergeView } from "../view.ts";
 import { type AdoptionParts, adoptFirst } from "./adoption.ts";
 import { bytesOf, unpackedBytesOf } from "./archive.ts";
-import { Unreadable } from "./file-reader.ts";
+import { Dropped, Unreadable } from "./file-reader.ts";
 import { type FileWriter, removeFiles } from "./file-writer.ts";
 import { type FrameCounts, proveCopied, proveDead, type Removal } from "./invariants.ts";
 import type { ArchiveFile } from "./manifest.ts";
@@ -110,7 +110,8 @@ export class Merger implements MergeView {
       return yield* flow;
     } catch (thrown) {
       if (!isFull(thrown) && !(thrown instanceof Unreadable)) throw thrown;
-      if (!this.#parts.archive.isFrozen) this.#fault = (thrown as DiskError).fault;
+      const isOvertaken = this.#parts.archive.isFrozen || thrown instanceof Dropped;
+      if (!isOvertaken) this.#fault = (thrown as DiskError).fault;
       return false;
     }
   }

@@ -38,6 +38,8 @@ export interface ReadPartition extends ChosenPartition {
   /** "held": the next records may not be compacted yet. "rest": their keys did not fit. */
   state: "reading" | "whole" | "held" | "rest" | "failed";
   held: Moment | null;
+  /** It has failed because this node still gets entries from a peer, which other events report. */
+  awaitsPeer?: boolean;
 }
 
 /** What all passes of a node share. */
@@ -111,6 +113,7 @@ export class CompactionPass {
         if (entries.some(({ transaction }) => transaction !== undefined))
           this.decidedBy = replica.state.committed.index;
         partition.state = read.kind === "failed" ? "failed" : this.#take(partition, step, upTo);
+        partition.awaitsPeer = read.kind === "failed" && read.fault.code === "not-serving";
         then(step.reduce((work, entry) => work + workOfRecords(entry), 0));
       });
   }

@@ -237,6 +237,7 @@ export class Compacting {
     else if (state === "failed") {
       const unread = { ...before.found, lastRead: NO_INDEX };
       this.#known.set(id, { ...before, at: now, end, found: unread, retryWait, rest: null });
+      if (partition.awaitsPeer === true) return;
       const place = this.#replica.state.topics.placeOf(id);
       const why = "this node cannot read its records; it is tried again later";
       this.#notice("warn", "compaction-failed", { ...place, offset: end, why });

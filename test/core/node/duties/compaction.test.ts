@@ -32,6 +32,7 @@ class OnePartition {
   readonly proposed: Draft[] = [];
   readonly notices: unknown[] = [];
   isUnreadable = false;
+  fault = "damaged";
   readonly compacting: Compacting;
   role = "leader";
   leader: MemberId | null = N1;
@@ -84,7 +85,7 @@ class OnePartition {
       ) => {
         if (self.isUnreadable) {
           then(
-            { kind: "failed", readId: 0, fault: { code: "damaged" } } as unknown as LogRead,
+            { kind: "failed", readId: 0, fault: { code: self.fault } } as unknown as LogRead,
             now,
           );
           return;
@@ -160,6 +161,15 @@ test("a segment that could not be cleaned holds back the deletions on all member
   one.compacting.begin(at(0));
   expect(one.compact(at(5), 0)).toBe("8,10,11");
   expect(one.compacting.progress).toEqual([[P1, 0]]);
+});
+
+test("a pass that meets the installation of a snapshot is repeated without a warning", () => {
+  const one = new OnePartition().append(UPDATES);
+  one.compact(at(0));
+  Object.assign(one, { isUnreadable: true, fault: "not-serving" }).compact(at(5));
+  one.isUnreadable = false;
+  expect(one.append(["b"]).compact(at(2000))).toBe("8,11,12");
+  expect(one.notices).toEqual([]);
 });
 
 test("a partition that cannot be read is reported, and compacted later", () => {
