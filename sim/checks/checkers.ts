@@ -13,6 +13,7 @@ import { JoinedBatches } from "./answers/joined-batches.ts";
 import { OpenRequests } from "./answers/open-requests.ts";
 import { RefusalReasons } from "./answers/refusal-reasons.ts";
 import { RetriedAppends } from "./answers/retried-appends.ts";
+import { ExplainedSymptoms } from "./causes/explained-symptoms.ts";
 import { DiscoveryWatch } from "./clusters/discovery-watch.ts";
 import { EachLog, type LogCheckers } from "./clusters/each-log.ts";
 import { LostMajority, mayLoseMajority } from "./clusters/lost-majority.ts";
@@ -50,7 +51,12 @@ import { Expiries } from "./state/expiries.ts";
 export function checkersFor(plan: Plan, values: RecordValues = PLAIN_VALUES): Observer[] {
   if (hasKafkaFuzzer(plan)) return [];
   const ofLog = (): LogCheckers => checkersOfLog(plan, values);
-  return [...checkersOfNodes(plan), ...(mayFoundAgain(plan) ? [new EachLog(ofLog)] : ofLog())];
+  return [
+    ...checkersOfNodes(plan),
+    ...(mayFoundAgain(plan) ? [new EachLog(ofLog)] : ofLog()),
+    // A written plan may come with a script, whose faults no plan lists.
+    ...(plan.rows === undefined ? [] : [new ExplainedSymptoms()]),
+  ];
 }
 
 /**

@@ -111,6 +111,8 @@ export const PROPERTIES = {
   "stop-keeps-commits": "A node that stops cleanly records which of its entries are committed.",
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
+  "symptom-caused":
+    "A node warns, blames itself or replaces a leader only after a fault that can cause that.",
   "refusal-due": "A request that breaks a limit or a condition is refused.",
   "response-true": "A response of Kafka's protocol was true at some moment since its request.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",

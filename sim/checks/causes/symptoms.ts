@@ -1,0 +1,72 @@
+// Which injected causes may explain each warning, refusal and election. One of them must have occurred,
+// however long ago, so this table knows none of the product's timers. What it does not list needs some fault.
+
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
+import { CAUSES, type Cause } from "./injected.ts";
+
+/** "clients": the workload alone may bring it about, so the models of the clients check it. */
+export type Explanation = readonly Cause[] | "clients";
+
+export const ANY_FAULT: readonly Cause[] = Object.keys(CAUSES) as Cause[];
+const LOST_DATA: readonly Cause[] = ["damage", "replacement"];
+/** A full disk fails operations, too. */
+const DISK: readonly Cause[] = ["damage", "space"];
+/** Neither wrong clocks nor old levels keep a leader from its work. */
+export const DISTURBANCE: readonly Cause[] = ANY_FAULT.filter(
+  (cause) => cause !== "clocks" && cause !== "old-level",
+);
+
+/** By event. A condition stands for the events that it begins with, or that it is the reason of. */
+const WARNINGS: Readonly<Record<string, Explanation>> = {
+  "archive-damaged": LOST_DATA,
+  "checkpoint-skipped": LOST_DATA,
+  "log-has-holes": LOST_DATA,
+  "log-lacks-start": LOST_DATA,
+  "log-lost-entries": LOST_DATA,
+  "log-incomplete": LOST_DATA,
+  "log-differs": LOST_DATA,
+  "log-diverged": LOST_DATA,
+  "snapshot-unreadable": LOST_DATA,
+  "majority-lost": ["replacement", "mistake"],
+  "data-dir-copied": ["replacement"],
+  "copy-waits": ["replacement"],
+  "disk-poisoned": DISK,
+  "merge-failed": DISK,
+  "compaction-failed": DISK,
+  "log-refused": [...DISK, "replacement", "mistake"],
+  "disk-full": ["space"],
+  "disk-nearly-full": ["space"],
+  "disk-filling": ["space"],
+  "archive-lacks-room": ["space"],
+  "disk-hung": ["stall"],
+  "commit-stalled": DISTURBANCE,
+  "log-time-set-back": ["clocks"],
+  "compaction-paused": ["old-level"],
+  "wrong-store": ["store"],
+  "offload-store-wrong": ["store"],
+  "disk-room": "clients",
+  "group-protocol-refused": "clients",
+  "limit-near": "clients",
+  "offsets-expired": "clients",
+  "transaction-timed-out": "clients",
+  "backup-ended": "clients",
+};
+
+/** Only refusals that blame the node. The others blame the request. */
+const REFUSALS: Partial<Record<Fault["code"], Explanation>> = {
+  "disk-failed": DISK,
+  "disk-full": ["space"],
+  damaged: [...LOST_DATA, "store"],
+  "store-unavailable": ["store"],
+};
+
+export function explanationOfNotice({ level, what, facts }: Notice): Explanation {
+  if (level !== "warn" && level !== "error") return "clients";
+  const condition = what === "hands-over" ? facts["reason"] : facts["condition"];
+  return WARNINGS[String(condition ?? what)] ?? ANY_FAULT;
+}
+
+export function explanationOfRefusal({ code }: Fault): Explanation {
+  return REFUSALS[code] ?? "clients";
+}
