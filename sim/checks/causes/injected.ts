@@ -6,6 +6,7 @@ import type { Plan, PlannedFault } from "../../plan/plan.ts";
 export const CAUSES = {
   restart: "a crash or stop",
   network: "a fault of the network",
+  disorder: "frames that are repeated or overtake others",
   stall: "a slow or paused process or disk",
   damage: "a disk that fails or is damaged",
   space: "a small or filled disk",
@@ -79,6 +80,7 @@ export function causesOfSetup(plan: Plan): Cause[] {
   const { refusedPerMille = 0, lostAnswerPerMille = 0, latePerMille = 0 } = store ?? {};
   return those({
     network: dropPerMille + replayPerMille + transitFramesMax + clientDropPerMille > 0,
+    disorder: network.reorderPerMille + network.duplicatePerMille > 0,
     stall: disk.slowPerMille > 0,
     space: disk.capacityBytes > 0,
     clocks: [...plan.wallAheadMs, ...plan.driftPpm].some((error) => error !== 0),

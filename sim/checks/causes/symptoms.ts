@@ -12,10 +12,9 @@ export const ANY_FAULT: readonly Cause[] = Object.keys(CAUSES) as Cause[];
 const LOST_DATA: readonly Cause[] = ["damage", "replacement"];
 /** A full disk fails operations, too. */
 const DISK: readonly Cause[] = ["damage", "space"];
-/** Neither wrong clocks nor old levels keep a leader from its work. */
-export const DISTURBANCE: readonly Cause[] = ANY_FAULT.filter(
-  (cause) => cause !== "clocks" && cause !== "old-level",
-);
+/** These do not keep a leader from its work. */
+const MILD: readonly Cause[] = ["clocks", "old-level", "disorder"];
+export const DISTURBANCE: readonly Cause[] = ANY_FAULT.filter((cause) => !MILD.includes(cause));
 
 /** By event. A condition stands for the events that it begins with, or that it is the reason of. */
 const WARNINGS: Readonly<Record<string, Explanation>> = {
