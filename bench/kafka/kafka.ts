@@ -2,7 +2,7 @@
 // so that a change in the machine's speed affects both readings of a pair. The table goes to standard
 // output, and the progress to standard error.
 
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -12,7 +12,7 @@ import { type Case, FIGURES, NARROW, WIDE } from "./cases.ts";
 import { ONE_NODE_PARTS, OneNodeTrial } from "./one-node.ts";
 import { CairnAccess, replays, SINGLE_BYTES, SINGLE_TOPICS } from "./replays.ts";
 import { Report } from "./report.ts";
-import { attempt, measure, progress, takeTurn } from "./rounds.ts";
+import { attempt, measure, progress, takeTurn, untilExists } from "./rounds.ts";
 import { JavaClient, System, securedKafka } from "./systems.ts";
 
 export const KAFKA_PARTS: readonly string[] = [
@@ -152,10 +152,7 @@ class Trial {
     // These come first, so that the peak of memory is theirs. The merge runs during the warm-up.
     if (hasReplays) await attempt("replay", () => this.#replayUnmerged());
     await this.#warm(narrow, warmUp);
-    if (waitFor !== undefined) {
-      progress(`warm; waiting for ${waitFor}`);
-      while (!existsSync(waitFor)) await sleep(200);
-    }
+    await untilExists(waitFor);
     if (hasReplays) await attempt("replay", () => this.#replayMerged());
     for (const each of narrow) await attempt(each.name, () => this.#measure(each));
     for (const each of wide) await attempt(each.name, () => this.#measure(each));

@@ -19,7 +19,7 @@ import {
 } from "./histories.ts";
 import { CairnAccess, replays } from "./replays.ts";
 import { quantile, type Report } from "./report.ts";
-import { attempt, measure, progress, type RoundSizes, takeTurn } from "./rounds.ts";
+import { attempt, measure, progress, type RoundSizes, takeTurn, untilExists } from "./rounds.ts";
 import { JavaClient, System, securedKafka } from "./systems.ts";
 
 export const ONE_NODE_PARTS: readonly string[] = ["trickle", "packs"];
@@ -31,6 +31,7 @@ export interface OneNodeOptions extends RoundSizes {
   readonly alone?: boolean;
   readonly against?: string;
   readonly fsync?: boolean;
+  readonly waitFor?: string;
 }
 
 const TRICKLE_PERIOD_MS = 200;
@@ -140,6 +141,7 @@ export class OneNodeTrial {
     await restartLater(node, [`--memory-bytes=${MEMORY_BYTES}`]);
     await this.#appendWhilePacking(narrow, merge);
     await restartLater(node, []);
+    await untilExists(this.#options.waitFor);
     await this.#warm(narrow, NARROW_HISTORIES, 3);
     await this.#warm(wide, [WIDE_HISTORY], 10);
     for (const each of NARROW_HISTORIES) await this.#measure(each, [narrow, ...peers]);

@@ -2,6 +2,8 @@
 // speed affects both readings of a pair.
 
 import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Case, FIGURES, type Figure } from "./cases.ts";
 import { repeatFor } from "./replays.ts";
 import type { Report } from "./report.ts";
@@ -60,6 +62,13 @@ export async function takeTurn(system: System, each: Case, ms: number): Promise<
   const named = FIGURES.map((name, at) => [name, Number(answer[at])]);
   const figures = Object.fromEntries(named) as Record<Figure, number>;
   return { ...figures, seconds, cpu: (cpuMs[0] ?? 0) / seconds, cpuMs };
+}
+
+/** Lets a long preparation run before the machine is quiet. Does nothing without a file. */
+export async function untilExists(file: string | undefined): Promise<void> {
+  if (file === undefined) return;
+  progress(`ready; waiting for ${file}`);
+  while (!existsSync(file)) await sleep(200);
 }
 
 export function syncDisk(folder: string): void {
