@@ -3,8 +3,7 @@
 
 import type { DirectStore } from "../../api/service/requests/offload.ts";
 import type { BackupBucket } from "../../backup/bucket/bucket.ts";
-import { keyIdsOf } from "../../backup/bucket/manifest.ts";
-import { type BackupPath, PathTaken } from "../../backup/bucket/path.ts";
+import type { BackupPath } from "../../backup/bucket/path.ts";
 import { writerOf } from "../../core/entries/offload.ts";
 import type { NodeHost } from "../../core/node/ports.ts";
 import type { StoreResult } from "../../core/ports/object-store.ts";
@@ -87,6 +86,7 @@ export class BackupWatch {
       });
       this.problems = await this.#examine(path, founding);
     } catch (error) {
+      const { PathTaken } = await import("../../backup/bucket/path.ts");
       this.problems = [error instanceof PathTaken ? { what: "backup-path-taken" } : UNREADABLE];
     }
     const endMs = performance.now();
@@ -118,6 +118,8 @@ export class BackupWatch {
       const detail = `${lost.length} of its ${backup.files.length} objects are missing or have another size, such as ${lost[0].object}`;
       problems.push({ what: "backup-damaged", detail });
     }
+    // PERF: manifests need zod, which an agent without backups does not load.
+    const { keyIdsOf } = await import("../../backup/bucket/manifest.ts");
     const keyIds = keyIdsOf(backup).filter((id) => !bucket.keys?.get(id));
     if (keyIds.length > 0) problems.push({ what: "backup-key-missing", detail: keyIds.join(", ") });
     return [...problems, ...(await this.#examineOffloaded(backup.end.index))];

@@ -12,7 +12,7 @@ import type { ProblemCode } from "../../core/base/problems.ts";
 import type { AgentConfig } from "../config/config.ts";
 import { openStoreOf } from "../node-assembly.ts";
 import type { AccessRules } from "../security/access-rules.ts";
-import { openRules, readPems } from "../security/agent-security.ts";
+import { openRulesIfAny, readPems } from "../security/agent-security.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../security/certificate-files.ts";
 import type { TlsPems } from "../security/tls-files.ts";
 import { readUsers } from "../security/users-file.ts";
@@ -87,7 +87,7 @@ export const FILE_STEPS: StartSteps = {
     hasAuthorityKey: authorityKeysOf(config).some(existsSync),
   }),
   permissions: (config) => ({ readableKeys: readableKeysOf(config) }),
-  "access rules": async (config) => ({ rules: await openRules(config) }),
+  "access rules": async (config) => ({ rules: await openRulesIfAny(config) }),
   "kafka-users-file": ({ kafkaUsersFile: file }) => ({
     users: file === null ? new Map() : readUsers(file, "kafka-users-file"),
   }),

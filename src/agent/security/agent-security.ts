@@ -23,7 +23,6 @@ export interface CertificateUser {
 export class AgentSecurity {
   readonly #config: AgentConfig;
   readonly #pems: Record<Kind, TlsPems | null>;
-  /** Null if everyone is allowed and no file has rules. */
   #rules: AccessRules | null;
   #telemetry: Telemetry | null = null;
   #reloader: Reloader | null = null;
@@ -37,9 +36,7 @@ export class AgentSecurity {
 
   /** Throws a CommandError that names the setting and the file. */
   static async open(config: AgentConfig): Promise<AgentSecurity> {
-    const { allowEveryone, aclModelFile, aclPolicyFile } = config;
-    const hasRules = !allowEveryone || aclModelFile !== null || aclPolicyFile !== null;
-    return new AgentSecurity(config, hasRules ? await openRules(config) : null);
+    return new AgentSecurity(config, await openRulesIfAny(config));
   }
 
   get rules(): AccessRules | null {
@@ -186,6 +183,14 @@ function describePems({ cert, ca }: TlsPems): string {
   const { name, notAfter } = expiryOf(own, Date.now());
   const trusted = authorities === 1 ? "1 authority" : `${authorities} authorities`;
   return `${name} until ${notAfter}, ${trusted}`;
+}
+
+/** As `openRules`. Null if everyone is allowed and no file has rules. */
+export async function openRulesIfAny(config: AgentConfig): Promise<AccessRules | null> {
+  const { allowEveryone, aclModelFile, aclPolicyFile } = config;
+  return allowEveryone && aclModelFile === null && aclPolicyFile === null
+    ? null
+    : openRules(config);
 }
 
 /** Throws a CommandError that names the file, and the line if there is one. */
