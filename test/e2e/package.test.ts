@@ -211,12 +211,12 @@ describe("the packed package", () => {
   test.each([
     ["node:test", ["--test-reporter=tap"], /# pass 1\n# fail 0/],
     ["vitest", [join(root, "node_modules", "vitest", "vitest.mjs"), "run"], /1 passed/],
-  ])("runs the README's property test in %s", async (runner, flags, passed) => {
+  ])("runs the manual's property test in %s", async (runner, flags, passed) => {
     for (const name of ["fast-check", "vitest"]) {
       const link = join(home, "node_modules", name);
       if (!existsSync(link)) symlinkSync(join(root, "node_modules", name), link);
     }
-    const blocks = textOf("README.md").split(/^```.*\n/m);
+    const blocks = textOf("docs/test/testing-examples.md").split(/^```.*\n/m);
     const source = blocks.find((block) => block.includes('from "node:test"')) ?? "";
     writeFileSync(
       join(home, "try.test.mjs"),

@@ -100,16 +100,14 @@ test("the examples of the pages compile and run", { timeout: 120_000 }, async ()
   expect(stdout).toContain("-- embedding-1\n{ apple: 2, pear: 1 }\n");
 });
 
-test("the property tests of the README pass", { timeout: 300_000 }, async () => {
+test("the property test of the README passes", { timeout: 300_000 }, async () => {
   const text = readFileSync(path.join(repository, "README.md"), "utf8");
   const blocks = [...text.matchAll(/```js\n(.*?)```/gs)];
-  expect(blocks).toHaveLength(2);
-  for (const [, block = ""] of blocks) {
-    writeFileSync(path.join(folder, "property.mjs"), withSeed(block));
-    const running = new Running(process.execPath, ["property.mjs"], { cwd: folder });
-    const { code, stdout, stderr } = await running.ended;
-    expect(code, stdout + stderr).toBe(0);
-  }
+  expect(blocks).toHaveLength(1);
+  writeFileSync(path.join(folder, "property.mjs"), withSeed(blocks[0]?.[1] ?? ""));
+  const running = new Running(process.execPath, ["property.mjs"], { cwd: folder });
+  const { code, stdout, stderr } = await running.ended;
+  expect(code, stdout + stderr).toBe(0);
 });
 
 test("the first worker continues where it stopped", { timeout: 60_000 }, async () => {

@@ -47,7 +47,7 @@ describe.each([
   });
 });
 
-describe("the README's plain loop", () => {
+describe("the manual's plain loop", () => {
   const python = (file: string) => `./run '${path.join(repository, "examples/plain-loop", file)}'`;
   const commandsOf = (file: string) => ({
     setup: python("seed.py"),

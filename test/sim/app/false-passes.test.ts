@@ -172,7 +172,7 @@ test("a generated plan warns if the work waits for the end of its faults", async
   expect(warnings()).toContain("first appends or commits after `healed`");
 });
 
-/** Ten runs, as in the README. Resolves with the error of a failure. */
+/** Ten runs, as in the manual. Resolves with the error of a failure. */
 async function checkProperty(
   kinds: AppChoices["kinds"],
   appOf: (run: number) => App,
