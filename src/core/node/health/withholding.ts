@@ -1,7 +1,7 @@
-// Kafka's clients without a rack read only from the leader. So a member that cannot serve every partition leads
-// only if no other member can: it declines transfers, lets the others stand for election first
-// (src/core/raft/raft.ts), and hands over if it leads nevertheless (handover.ts). It still votes and
-// acknowledges.
+// Kafka's clients without a rack read only from the leader. So a member that cannot serve every
+// partition leads only if no other member can: it declines transfers, lets the others stand for
+// election first (src/core/raft/raft.ts), and hands over if it leads nevertheless (handover.ts). It
+// still votes and acknowledges.
 
 import { after, type Instant, NEVER } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
