@@ -1,10 +1,11 @@
 // Compression in a run: gzip streams (RFC 1952), which the client library can read. The output of zlib
 // would differ between its versions, and the page has none. Clients only store their bytes in such a
-// stream, which costs less.
+// stream, which costs less. Kafka's producers also use the codecs of sim-codecs.ts.
 
 import { concat, viewOf } from "../../src/core/base/encoding/bytes.ts";
 import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import { concatInSlab } from "../../src/core/base/encoding/slab.ts";
+import { Prng } from "../../src/core/base/prng.ts";
 import {
   type Draft,
   type EntryHead,
@@ -13,11 +14,17 @@ import {
   KAFKA_CODEC,
 } from "../../src/core/entries/entry.ts";
 import { recordsOfBody } from "../../src/core/entries/entry-records.ts";
-import { encodeKafkaBody, KAFKA_HEAD_BYTES } from "../../src/core/entries/kafka-batch.ts";
+import {
+  COMPRESSION,
+  encodeKafkaBody,
+  KAFKA_HEAD_BYTES,
+  readKafkaHead,
+} from "../../src/core/entries/kafka-batch.ts";
 import type { RecordView } from "../../src/core/entries/record-batch.ts";
 import { BATCH_BYTES_MAX } from "../../src/core/entries/topics.ts";
 import { crc32 } from "../../src/core/gossip/codec/packet-codec.ts";
 import type { Packing } from "../../src/core/ports/packing.ts";
+import { decodeZstdFrame, lz4, snappy, zstd } from "./sim-codecs.ts";
 import { deflate, FIXED_BLOCK, inflate } from "./sim-deflate.ts";
 
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
@@ -40,7 +47,23 @@ export const SIM_PACKING: Packing = {
     const plain = concatInSlab(blocks);
     return plain.length > bytesMax ? null : plain;
   },
+  decodeZstdFrame,
 };
+
+const COMPRESSORS: Readonly<Record<number, (plain: Uint8Array, prng: Prng) => Uint8Array>> = {
+  [COMPRESSION.gzip]: storedInGzip,
+  [COMPRESSION.snappy]: snappy,
+  [COMPRESSION.lz4]: lz4,
+  [COMPRESSION.zstd]: zstd,
+};
+
+/** Compresses the records of a Kafka batch as its head says. Equal batches give equal bytes. */
+export function compressedBody(plain: Uint8Array): Uint8Array {
+  const compress = COMPRESSORS[readKafkaHead(plain).compression];
+  if (compress === undefined) return plain;
+  const [head, records] = [plain.subarray(0, KAFKA_HEAD_BYTES), plain.subarray(KAFKA_HEAD_BYTES)];
+  return concat([head, compress(records, new Prng(`${crc32c(records)}`))]);
+}
 
 function gzipOf(plain: Uint8Array, blocks: readonly Uint8Array[]): Uint8Array {
   return concatInSlab([HEADER, ...blocks, u32(crc32(plain)), u32(plain.length)]);
@@ -75,13 +98,9 @@ export function inKafkaFormat(draft: Draft, isPacked: boolean): Draft {
     ...each,
     value: each.value.length > 0 ? each.value : null,
   }));
-  const plain = encodeKafkaBody(records, 0, { compression: Number(isPacked) });
-  const [head, rest] = [plain.subarray(0, KAFKA_HEAD_BYTES), plain.subarray(KAFKA_HEAD_BYTES)];
-  const bytes = concat([
-    new Uint8Array(FRAME_HEADER_BYTES),
-    head,
-    isPacked ? storedInGzip(rest) : rest,
-  ]);
+  const compression = isPacked ? COMPRESSION.gzip + (draft.bodyCrc % 4) : COMPRESSION.none;
+  const plain = encodeKafkaBody(records, 0, { compression });
+  const bytes = concat([new Uint8Array(FRAME_HEADER_BYTES), compressedBody(plain)]);
   const bodyCrc = crc32c(bytes, 0, FRAME_HEADER_BYTES);
   return { ...draft, codec: KAFKA_CODEC, rawLength: plain.length, bodyCrc, bytes };
 }

@@ -10,6 +10,7 @@ import type { NewRecord } from "../../src/core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { isCompacted } from "../clients/client-topics.ts";
 import type { Call, Facts, Outcome, RecordId } from "../clients/history.ts";
+import { compressedBody } from "../clients/sim-packing.ts";
 import { keyedRecordOf, newRecordOf } from "../clients/sim-record.ts";
 import type { Environment } from "./program-host.ts";
 import { report } from "./schedule.ts";
@@ -66,7 +67,7 @@ export class Send {
       value: value.length === 0 ? null : value,
       headers,
     }));
-    const body = encodeKafkaBody(records, 1000 + (this.ids[0] ?? 0), head);
+    const body = compressedBody(encodeKafkaBody(records, 1000 + (this.ids[0] ?? 0), head));
     return [kafkaPrefix(body, 0, -1), body];
   }
 

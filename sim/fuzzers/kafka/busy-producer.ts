@@ -4,7 +4,11 @@
 
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
-import { ANY_VERSION, type KafkaSocket } from "../../programs/kafka/kafka-socket.ts";
+import {
+  ANY_VERSION,
+  drawCompression,
+  type KafkaSocket,
+} from "../../programs/kafka/kafka-socket.ts";
 import { sleep } from "../../programs/program-host.ts";
 import { demand } from "../expectations.ts";
 import { type Clients, TIMEOUT_MS } from "./clients.ts";
@@ -151,10 +155,11 @@ export class BusyProducer {
     sent: readonly SentRecord[],
   ): Promise<{ readonly errorCode: number; readonly baseOffset: number }> {
     const { topic: name, index } = this.#partition;
-    const records = encodeBatch(sent, { producerId, epoch: 0, sequence });
+    const { compression, versions } = drawCompression(this.#clients.prng);
+    const records = encodeBatch(sent, { producerId, epoch: 0, sequence, compression });
     const topicData = [{ name, partitionData: [{ index, records }] }];
     const request = { acks: this.#clients.prng.pick([-1, 1]), timeoutMs: TIMEOUT_MS, topicData };
-    const response = await socket.send(Produce, request, TIMEOUT_MS, ANY_VERSION);
+    const response = await socket.send(Produce, request, TIMEOUT_MS, versions);
     const result = response?.responses[0]?.partitionResponses[0];
     return result ?? { errorCode: ERROR.requestTimedOut, baseOffset: -1 };
   }

@@ -6,6 +6,7 @@ import {
   type KafkaHead,
   kafkaPrefix,
 } from "../../../src/core/entries/kafka-batch.ts";
+import { compressedBody } from "../../clients/sim-packing.ts";
 import type { FetchedRecord } from "../../programs/kafka/kafka-reader.ts";
 import type { SentRecord } from "./partition-model.ts";
 
@@ -32,7 +33,7 @@ export function encodeBatch(sent: readonly SentRecord[], head: Partial<KafkaHead
     value: value === null ? null : Buffer.from(value),
     headers: [{ name: "id", value: Buffer.from(`${id}`) }],
   }));
-  const body = encodeKafkaBody(records, 1000, head);
+  const body = compressedBody(encodeKafkaBody(records, 1000, head));
   return [kafkaPrefix(body, 0, -1), body];
 }
 

@@ -9,7 +9,7 @@ import { repeat, report, topicOf } from "../schedule.ts";
 import { Send } from "../send.ts";
 import type { ServedRecords } from "../served-records.ts";
 import { KafkaClient } from "./kafka-client.ts";
-import { ANY_VERSION, type KafkaSocket } from "./kafka-socket.ts";
+import { ANY_VERSION, drawCompression, type KafkaSocket } from "./kafka-socket.ts";
 
 const IN_FLIGHT = 5;
 /** The default of request.timeout.ms. */
@@ -49,6 +49,7 @@ export class KafkaProducer {
   /** By partition. */
   readonly #sequences: number[] = [];
   #producerId = NO_PRODUCER;
+  #codec = { compression: 0, versions: ANY_VERSION };
 
   constructor(
     environment: Environment,
@@ -74,6 +75,7 @@ export class KafkaProducer {
     const { prng } = this.#environment;
     // A broker knows least about a new producer.
     if (prng.chance(1, 2)) [this.#producerId, this.#sequences.length] = [NO_PRODUCER, 0];
+    this.#codec = drawCompression(prng);
     let requests: Batch[][] | null = null;
     let last: Attempt | null = null;
     while (requests?.length !== 0) {
@@ -136,7 +138,8 @@ export class KafkaProducer {
     this.#sequences[partition] = sequence + count;
     const options = { topic, partition, count, bytes: 16, producerId, sequence };
     const send = new Send(this.#environment, this.#served, this.#id, options);
-    const records = send.kafkaBatch(producerId === 0 ? {} : { producerId, epoch: 0, sequence });
+    const producer = producerId === 0 ? {} : { producerId, epoch: 0, sequence };
+    const records = send.kafkaBatch({ ...producer, compression: this.#codec.compression });
     return { send, index: partition, records };
   }
 
@@ -151,7 +154,7 @@ export class KafkaProducer {
       Produce,
       { acks: -1, timeoutMs, topicData },
       timeoutMs,
-      ANY_VERSION,
+      this.#codec.versions,
     );
     for (const batch of batches) {
       const isSame = ({ index }: { readonly index: number }): boolean => index === batch.index;

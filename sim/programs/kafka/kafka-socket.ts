@@ -13,6 +13,8 @@ import type { Api, DecodedOf, GivenOf } from "../../../src/api/kafka/protocol/sc
 import { Reader } from "../../../src/api/kafka/protocol/wire.ts";
 import { assert } from "../../../src/core/base/assert.ts";
 import { concat } from "../../../src/core/base/encoding/bytes.ts";
+import type { Prng } from "../../../src/core/base/prng.ts";
+import { COMPRESSION } from "../../../src/core/entries/kafka-batch.ts";
 import type { KafkaRequest } from "../../observe/observer.ts";
 import type { Observers } from "../../observe/observers.ts";
 import type { NodeService } from "../node-service.ts";
@@ -33,6 +35,12 @@ export function since(first: number): Versions {
 }
 
 export const ANY_VERSION: Versions = since(0);
+
+/** A producer's codec, and the versions of Produce that allow it. */
+export function drawCompression(prng: Prng): { compression: number; versions: Versions } {
+  const compression = prng.pick([COMPRESSION.none, ...Object.values(COMPRESSION)]);
+  return { compression, versions: since(compression === COMPRESSION.zstd ? 7 : 0) };
+}
 
 export class KafkaSocket {
   isOpen = true;
