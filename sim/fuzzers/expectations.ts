@@ -13,7 +13,8 @@ export class BrokenPromise extends Error {}
 export function demand(isKept: boolean, promise: string, facts?: object): asserts isKept {
   if (isKept) return;
   const known = Object.entries(facts ?? {}).map(([name, value]) => {
-    return `\`${name}\` is ${describeValue(value)}`;
+    const text = typeof value === "string" ? JSON.stringify(value) : describeValue(value);
+    return `\`${name}\` is ${text}`;
   });
   throw new BrokenPromise([promise, ...known].join("\n"));
 }

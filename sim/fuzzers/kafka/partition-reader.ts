@@ -63,12 +63,17 @@ export class PartitionReader {
 
   async #findBounds(socket: KafkaSocket): Promise<Bounds | null> {
     const model = this.#partition;
-    const { topic, index, knownStart, knownEnd } = model;
-    const start = await offsetAt(socket, topic, index, EARLIEST);
-    const end = await offsetAt(socket, topic, index, LATEST);
+    const { topic, index: partition, knownStart, knownEnd } = model;
+    const start = await offsetAt(socket, topic, partition, EARLIEST);
+    const end = await offsetAt(socket, topic, partition, LATEST);
     if (start === null || end === null) return null;
-    demand(start >= knownStart, "trimmed records stay away", { topic, index, start, knownStart });
-    demand(end >= knownEnd, "acknowledged records stay", { topic, index, end, knownEnd });
+    demand(start >= knownStart, "trimmed records stay away", {
+      topic,
+      partition,
+      start,
+      knownStart,
+    });
+    demand(end >= knownEnd, "acknowledged records stay", { topic, partition, end, knownEnd });
     model.missed(knownStart, start, { atMs: this.#clients.nowMs, endOffset: end });
     model.knownStart = Math.max(model.knownStart, start);
     model.knownEnd = Math.max(model.knownEnd, end);
