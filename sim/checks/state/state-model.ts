@@ -5,6 +5,8 @@ import type { Membership } from "../../../src/core/entries/cluster-members.ts";
 import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
 import type { Generation, GroupChange, GroupOffset } from "../../../src/core/entries/groups.ts";
 import type { TopicChange, TopicSettings } from "../../../src/core/entries/topics.ts";
+import type { AccessCheckpoint } from "../../../src/core/state/access.ts";
+import { accessAfter, NO_ACCESS } from "./access-model.ts";
 import { hasExpired } from "./group-model.ts";
 import { OffloadModel } from "./offload-model.ts";
 import { TransactionModel } from "./transaction-model.ts";
@@ -92,6 +94,7 @@ export interface Tables {
   readonly topics: ReadonlyMap<string, Topic>;
   readonly partitions: ReadonlyMap<number, typeof NEW_PARTITION>;
   readonly groups: ReadonlyMap<string, Group>;
+  readonly access: AccessCheckpoint;
 }
 
 export class StateModel {
@@ -107,6 +110,7 @@ export class StateModel {
   readonly #transactions = new TransactionModel();
   readonly #offload = new OffloadModel((id) => this.#partitions.get(id)?.startOffset ?? 0);
   #membership: Membership | null = null;
+  #access = NO_ACCESS;
   #nextPartition = 1;
   #startOffset = 0;
   #fence = "";
@@ -130,6 +134,7 @@ export class StateModel {
       this.#changeGroup({ ...commit, offsets }, head);
     }
     this.#offload.apply(head);
+    this.#access = accessAfter(this.#access, head);
     if (head.kind === "clock") this.#setBack(timestamp);
     if (partition !== undefined && head.kind !== "abort-list") {
       const before = this.#partitions.get(partition.id) ?? NEW_PARTITION;
@@ -188,6 +193,7 @@ export class StateModel {
       topics: this.#topics,
       partitions: this.#partitions,
       groups: this.#groups,
+      access: this.#access,
     };
   }
 
@@ -213,6 +219,7 @@ export class StateModel {
       producers: byPlace(this.#producers.values(), this.#index),
       cursors: byName(this.#cursors),
       groups,
+      access: this.#access.mode === "off" ? undefined : this.#access,
       ...(this.#nextPartition > 1 ? ofTopics : {}),
       ...(this.#offload.objects.length > 0 ? { offload: this.#offload.parts() } : {}),
     };

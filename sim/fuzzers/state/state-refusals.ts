@@ -40,6 +40,9 @@ export function reasonsAgainst(
     control?.kind === "topic" && ofTopic(control.change, tables),
     control?.kind === "cursor" && ofCursor(control, proposal, tables, now, limits),
     control?.kind === "group" && ofGroup(control.change, tables, now, limits),
+    control?.kind === "access" &&
+      tables.access.mode === "off" &&
+      control.change.act !== "enable" && { code: "change-refused" },
     control?.kind === "trim" &&
       control.startOffset > endOffset && {
         code: "offset-out-of-range",

@@ -23,6 +23,7 @@ import { difference, partsOf } from "../../checks/state/replayed-state.ts";
 import { RECENT_ENTRIES, StateModel } from "../../checks/state/state-model.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand, demandSame } from "../expectations.ts";
+import { compareRights, drawAccessChange } from "./state-access.ts";
 import { compareAnswers, keptFromOf } from "./state-answers.ts";
 import {
   drawProposal,
@@ -64,6 +65,10 @@ export class StateRun {
     this.#state = State.empty(producersMax, cursorsMax, this.#limits);
     this.#latest = this.#modelAt(0);
     this.#committed = this.#modelAt(0);
+    // Only then do checkpoints have a section for users and rules. A higher level would change expiry.
+    const level = { kind: "feature-level", level: 1 } as const;
+    if (prng.chance(2, 3)) this.#append(controlDraft(level, this.#time as WallMs));
+    this.#commit(this.#log.length);
   }
 
   step(): void {
@@ -85,6 +90,8 @@ export class StateRun {
     } else if (what === 15) this.#checkStarts(committed);
     else if (what === 16) this.#askForTooMany();
     else if (what === 17) this.#stream(prng.between(6, 12));
+    else if (what === 18) this.#append({ ...clockDraft(this.#time as WallMs), kind: "recovered" });
+    else if (what < 26 && this.#state.latestFeatureLevel > 0) this.#changeAccess();
     if (what < 16 ? prng.chance(2, 3) : what === 16) this.#look();
   }
 
@@ -169,6 +176,12 @@ export class StateRun {
       const draft = recordsDraft(this.#time as WallMs, { producerId: 1, epoch, sequence });
       if (this.#admit({ draft, conditions: NO_CONDITIONS }).kind === "new") this.#append(draft);
     }
+  }
+
+  #changeAccess(): void {
+    const change = drawAccessChange(this.#prng, this.#latest.tables.access);
+    const draft = controlDraft({ kind: "access", change }, this.#time as WallMs);
+    if (this.#admit({ draft, conditions: NO_CONDITIONS }).kind === "new") this.#append(draft);
   }
 
   /** Only the check is made, because so many partitions would take long. */
@@ -266,6 +279,7 @@ export class StateRun {
       membershipIndex: Math.max(changed, this.#started),
     });
     compareAnswers(this.#prng, state, committed, latest);
+    compareRights(this.#prng, state.access, committed.access, latest.access);
     for (const head of this.#log.slice(Math.max(0, committed.index - 12), committed.index)) {
       const { offset, count } = head.partition ?? head;
       const own = head.partition ? committed.partitions.get(head.partition.id) : committed;
