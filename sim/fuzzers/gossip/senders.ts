@@ -5,9 +5,13 @@ import { freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
 import type { Micros } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
+import type { QueryFilter } from "../../../src/core/gossip/messages.ts";
 import type { Delivery, GossipRequestId } from "../../../src/core/gossip/protocol.ts";
 import { demand, demandSame } from "../expectations.ts";
-import { Fleet, type FleetNode, seconds } from "./fleet.ts";
+import { Fleet, type FleetNode, id, seconds } from "./fleet.ts";
+
+const EXPRESSIONS = ["^web$", "^db$", "b", "^$", "db|^$", "e.", ""];
+const UNREADABLE = "(web";
 
 export interface Asked {
   readonly asker: FleetNode;
@@ -55,12 +59,21 @@ export class Senders {
     return name;
   }
 
-  ask(asker: FleetNode): void {
-    const role = this.prng.pick(["^web$", "^db$", "b"]);
+  /** Up to three filters by name and by tag. One in twenty has an expression that no member can read. */
+  drawFilters(): QueryFilter[] {
+    const { prng, fleet } = this;
+    return Array.from({ length: prng.pick([0, 1, 1, 1, 2, 3]) }, () => {
+      const nodes = fleet.nodes.filter(() => prng.chance(2, 3)).map(({ name }) => id(name));
+      if (prng.chance(1, 3)) return { kind: "nodes", nodes };
+      const expression = prng.chance(1, 20) ? UNREADABLE : prng.pick(EXPRESSIONS);
+      return { kind: "tag", tag: prng.pick(["role", "role", "rack"]), expression };
+    });
+  }
+
+  ask(asker: FleetNode, filters: readonly QueryFilter[] = this.drawFilters()): Asked {
     const relayFactor = this.prng.pick([0, 0, 1, 3]);
-    const meant = new Set(this.fleet.nodes.filter((node) => isMeant(node, role)).map(nameOf));
+    const meant = new Set(this.fleet.nodes.filter((node) => isMeant(node, filters)).map(nameOf));
     const none = { acks: [], answers: [], ends: 0 };
-    const filters = [{ kind: "tag", tag: "role", expression: role } as const];
     const requestId = this.fleet.ask(asker, (asked) => ({
       kind: "query",
       requestId: asked,
@@ -73,7 +86,9 @@ export class Senders {
         relayFactor,
       },
     }));
-    this.#asked.set(requestId, { asker, life: asker.life, meant, ...none });
+    const asked = { asker, life: asker.life, meant, ...none };
+    this.#asked.set(requestId, asked);
+    return asked;
   }
 
   /** Lets time pass, answers queries and checks everything. */
@@ -130,5 +145,12 @@ export class Senders {
 }
 
 export const nameOf = ({ name }: FleetNode): string => name;
-const isMeant = ({ options }: FleetNode, role: string) =>
-  new RegExp(role).test(options.tags.get("role") ?? "");
+
+/** All filters must match. An expression may match anywhere, and a missing tag is empty. */
+function isMeant({ name, options }: FleetNode, filters: readonly QueryFilter[]): boolean {
+  return filters.every((filter) => {
+    if (filter.kind === "nodes") return filter.nodes.includes(id(name));
+    const { tag, expression } = filter;
+    return expression !== UNREADABLE && new RegExp(expression).test(options.tags.get(tag) ?? "");
+  });
+}

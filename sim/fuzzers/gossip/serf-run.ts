@@ -1,6 +1,6 @@
 // Runs Serf's events and queries while members crash, leave, pause and are cut off, and packets are
 // lost. After the faults, the members must find each other again, and all must get every new event
-// and tag. Last, a newcomer takes a member's name, and must lose it.
+// and tag, and the queries that are meant for them. Last, a newcomer takes a member's name, and must lose it.
 
 import type { Micros } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
@@ -13,6 +13,7 @@ import { nameOf, Senders } from "./senders.ts";
 const DISSEMINATION = (3 * LAN_PROFILE.pushPullInterval) as Micros;
 /** Something happens in one step of this many. */
 const STEPS_APART = 10;
+const QUESTIONS = 4;
 
 export class SerfRun {
   readonly senders: Senders;
@@ -55,7 +56,21 @@ export class SerfRun {
     }
     for (const { asker, life, ends } of senders.asked)
       demand(asker.life !== life || ends === 1, "a query ends", { asker: asker.name });
+    this.#checkFilters();
     this.#contestName();
+  }
+
+  /** A rumor may miss a member, so each question is asked by every member. */
+  #checkFilters(): void {
+    const { senders } = this;
+    for (let left = QUESTIONS; left > 0; left--) {
+      const filters = senders.drawFilters();
+      const queries = senders.fleet.nodes.map((node) => senders.ask(node, filters));
+      senders.run(seconds(2));
+      const answers = queries.flatMap((each) => each.answers);
+      const silent = [...(queries[0]?.meant ?? [])].filter((name) => !answers.includes(name));
+      demand(silent.length === 0, "all members that match reply", { filters, silent });
+    }
   }
 
   #contestName(): void {
