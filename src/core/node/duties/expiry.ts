@@ -114,7 +114,7 @@ export class Expiry implements Duty {
     // A limit was lowered, or transactions have committed offsets of new groups.
     for (const table of state.hasExpiryEntries ? AGEING_TABLES : []) {
       const over = limitOf(table).size(state) - limitOf(table).max(state);
-      const excess = over > 0 ? spareRows(idle, table, over, over) : [];
+      const excess = spareRows(idle, table, over, over);
       if (excess.length > 0) return excess;
     }
     if (this.#sweptIndex === state.topics.topicsChangedIndex) return [];

@@ -125,13 +125,11 @@ export interface FoundingView {
  */
 export function planFounding(view: FoundingView): readonly MemberAddress[] | null {
   const { self, candidates, bootstrap, hasAsked } = view;
-  if (self.stage !== "empty" || !hasAsked) return null;
+  if (!hasAsked) return null;
   if (candidates.some(({ stage }) => stage === "member")) return null;
   if (bootstrap) return [{ id: self.name, address: self.address }];
   if (self.expect === null) return null;
-  const waiting = candidates.filter(({ stage, expect }) => {
-    return stage === "empty" && expect === self.expect;
-  });
+  const waiting = candidates.filter(({ expect }) => expect === self.expect);
   // There are more nodes than expected, and only an operator can choose among them.
   if (waiting.length !== self.expect) return null;
   const founders = waiting.map(({ name: id, address }) => ({ id, address }));

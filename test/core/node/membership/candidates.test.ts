@@ -76,6 +76,7 @@ describe("a cluster is founded", () => {
     expect(planFounding({ ...alone, candidates: [self, candidate("z")] })).toBeNull();
   });
 
+  const used = candidate("b", { expect: 3 });
   test.each<[string, Partial<typeof usual>]>([
     ["some are missing", { candidates: [b, a] }],
     ["more are there than were expected", { candidates: [a, b, c, waiting("d")] }],
@@ -83,7 +84,7 @@ describe("a cluster is founded", () => {
     ["one of them was told nothing", { candidates: [a, b, waiting("c", null)] }],
     ["somebody knows a cluster", { candidates: [a, b, c, candidate("z")] }],
     ["its contacts were not heard", { hasAsked: false }],
-    ["its own log is in use", { self: candidate("b", { expect: 3 }) }],
+    ["its own log is in use", { self: used, candidates: [a, used, c] }],
     ["it was told nothing itself", { self: waiting("b", null) }],
   ])("by no node while %s", (_, change) => {
     expect(planFounding({ ...usual, ...change })).toBeNull();
