@@ -23,10 +23,12 @@ import { PartitionScan } from "../../src/core/node/replica/partition-scan.ts";
 import { Backups } from "../../src/core/node/requests/backups.ts";
 import { Fetches } from "../../src/core/node/requests/fetches.ts";
 import { Snapshots } from "../../src/core/node/transfer/snapshots.ts";
+import { ObjectReader } from "../../src/core/offload/object-reader.ts";
 import type { RaftEvent, RaftOutput, RaftStatus } from "../../src/core/raft/protocol.ts";
 import { Raft } from "../../src/core/raft/raft.ts";
 import { State } from "../../src/core/state/state.ts";
 import { LogDamage } from "../fuzzers/log/log-damage.ts";
+import { SlowStore } from "../fuzzers/offload/slow-store.ts";
 import {
   describeEvent,
   describeOutput,
@@ -49,7 +51,7 @@ type Around<Part> = (part: Part, args: unknown[], proceed: () => unknown) => unk
 const PARTS: readonly Class[] = [
   ...[Applier, Backups, Changes, Clocks, Compacting, Digests, Disputes, EntryRepair, Fetches],
   ...[Gossip, Groups, Links, LogClock, PartitionScan, Retention, Snapshots, StartRepair, State],
-  TopicRetention,
+  ...[ObjectReader, TopicRetention],
 ];
 const ONLY_LOOKS =
   /^(constructor|check|status|describe|producer|own|time|offset|belongs|routeTo|roundTrip|(is|knows|gives|needs|must|encode|possible|committed)[A-Z].*|.*(Of|At|In))$/;
@@ -81,6 +83,7 @@ class CallRecorder {
     this.#watchLog();
     for (const part of PARTS) this.#watchCalls(part);
     this.#note(OutputDraft, ["answer", "notice"], "output");
+    this.#note(SlowStore, ["submit"], "output");
     this.#note(SimDisk, ["crash", "fill"], "fault");
     this.#note(LogDamage, ["rot", "loseFile", "loseEnd", "restore"], "fault", false);
   }

@@ -22,6 +22,7 @@ import { LinksRun } from "./node/links-run.ts";
 import { RepairsRun } from "./node/repairs-run.ts";
 import { RetentionRun } from "./node/retention-run.ts";
 import { SnapshotsRun } from "./node/snapshots-run.ts";
+import { OffloadRun } from "./offload/offload-run.ts";
 import { ConsensusRun } from "./raft/consensus-run.ts";
 import { LeaderRun } from "./raft/lone/leader-run.ts";
 import { SalvageRun } from "./salvage/salvage-run.ts";
@@ -71,6 +72,7 @@ export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   serf: ["Serf", (prng) => new SerfRun(prng)],
   digests: ["the comparison of digests", several(5, DigestsRun)],
   salvage: ["the salvage of a single node", (prng) => new SalvageRun(prng)],
+  offload: ["offloading", (prng) => new OffloadRun(prng)],
 };
 
 /** Independent runs of a part whose steps are cheap. */

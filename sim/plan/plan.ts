@@ -750,6 +750,7 @@ export const FUZZER_NAMES = [
   "transactions",
   "serf",
   "salvage",
+  "offload",
 ] as const;
 export type FuzzerName = (typeof FUZZER_NAMES)[number];
 

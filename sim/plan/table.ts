@@ -208,6 +208,7 @@ export const WEIGHTS = {
   "fuzz-serf":                  [    0,   20,   0,    0,      0,        0,       20,       0,   0,        0],
   "fuzz-archive":               [    0,   30,   0,    0,      0,        0,        0,       0,   0,        0],
   "fuzz-salvage":               [    0,   30,   0,    0,      0,        0,        0,       0,   0,        0],
+  "fuzz-offload":               [    0,   50,   0,    0,      0,        0,        0,       0,   0,        0],
 } as const satisfies Record<string, { readonly length: 10 }>;
 export type RowName = keyof typeof WEIGHTS;
 
