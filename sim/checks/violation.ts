@@ -177,6 +177,7 @@ export const PROPERTIES = {
   "incarnation-owned": "Only a member itself raises its incarnation.",
   "cleanup-due":
     "Discovery removes only a member that has no link, and has failed for long enough.",
+  "cleanup-done": "Discovery removes a member that has failed for good, if three voters remain.",
   "removal-holds": "A member that an operator removed is not added by discovery until it restarts.",
   // Checked by sim/world.ts.
   "keeps-running": "A node neither throws nor stops by itself, unless its disk explains it.",

@@ -18,6 +18,7 @@ export const WEIGHTS = {
   "no-faults":                  [    0,    0, 100,    0,      0,        0,        0,       0,   0,        0],
   "gossip-absences":            [  1.5,    2,   0,    0,      0,        0,       35,       0,   0,        0],
   "gossip":                     [    4,    4,   0,    0,      0,        0,      100,       0,   0,        0],
+  "discovered-members":         [    7,    5,   0,    0,      0,        0,       25,       0,   0,        0],
   "operator-mistakes":          [    2,    4,   0,    0,      0,        0,        0,     100,   0,        0],
   "restored-transactions":      [    2,    3,   0,    0,      0,        0,        0,       0,   0,        4],
   "small-disks":                [    6,    6,   0,    0,      0,        0,        0,       0,   0,       10],

@@ -13,6 +13,7 @@ import { SimStore } from "../../sim/world/sim-store.ts";
 import { Budget } from "../../src/api/service/memory/budget.ts";
 import { FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
 import { NEVER } from "../../src/core/base/ids.ts";
+import { Discovery } from "../../src/core/node/membership/discovery.ts";
 import { ObjectSweep } from "../../src/core/node/offload/sweep.ts";
 
 const { offer } = SimComputer.prototype;
@@ -90,6 +91,22 @@ test.each<[string, Partial<PlanDraft>, () => unknown]>([
     "crash-known-to-all",
     { ...GOSSIP, outside: [{ node: 2, how: "power" }] },
     () => believe("alive"),
+  ],
+  [
+    "cleanup-done",
+    {
+      ...GOSSIP,
+      nodes: 4,
+      discovery: { expect: 4, cleanupMs: 0 },
+      outside: [{ node: 2, how: "power" }],
+      settleMs: 5000,
+    },
+    () => {
+      const { poll } = Discovery.prototype;
+      vi.spyOn(Discovery.prototype, "poll").mockImplementation(function (this: Discovery, ...view) {
+        return { ...poll.apply(this, view), change: null };
+      });
+    },
   ],
   ["gossip-agrees-after-healing", GOSSIP, () => believe("failed")],
   [

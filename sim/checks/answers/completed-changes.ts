@@ -1,7 +1,9 @@
 // Checks that a change of members is answered as done only when a committed membership has it,
 // that the leader notes whom an operator has removed, and that it knows its members.
 
-import type { MemberId, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
+import type { Instant, MemberId, NodeId, RequestId } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
 import { isJoint, type Membership, nameOf } from "../../../src/core/entries/cluster-members.ts";
 import { UNKNOWN_NAME } from "../../../src/core/node/membership/change-plan.ts";
 import type { MembershipChange } from "../../../src/core/ports/client-requests.ts";
@@ -26,6 +28,22 @@ interface Asked {
 
 export class CompletedChanges extends Checker {
   readonly #asked = new Map<RequestId, Asked>();
+  /** The last change that each node's discovery has asked for. */
+  readonly #discovered = new Map<Computer, MembershipChange>();
+
+  discoveryLooked(
+    node: Computer,
+    _now: Instant,
+    _view: unknown,
+    change: MembershipChange | null,
+  ): void {
+    if (change !== null) this.#discovered.set(node, change);
+  }
+
+  noticed(node: Computer, { what }: Notice): void {
+    const change = what === "discovery-change" ? this.#discovered.get(node) : undefined;
+    if (change !== undefined) this.#check(node, null, change, null);
+  }
 
   offered(node: Computer, request: ClientRequest): void {
     if (request.kind !== "change-membership") return;
@@ -34,7 +52,7 @@ export class CompletedChanges extends Checker {
     const isBehind = [...this.#asked.values()].some(
       (each) => each.node === node && each.life === life,
     );
-    // Discovery asks for changes that are not seen here.
+    // A change by discovery may come first.
     const isAlone = !isBehind && this.stage.plan.discovery === null;
     this.#asked.set(requestId, {
       change,
@@ -48,10 +66,18 @@ export class CompletedChanges extends Checker {
     const asked = this.#asked.get(answer.requestId);
     if (asked === undefined) return;
     this.#asked.delete(answer.requestId);
+    this.#check(node, answer.kind === "fault" ? answer.fault : null, asked.change, asked.named);
+  }
+
+  #check(
+    node: Computer,
+    fault: Fault | null,
+    change: MembershipChange,
+    named: Asked["named"],
+  ): void {
     const { raft, name } = node;
     if (raft === null) return;
-    const { change, named } = asked;
-    const second = findMistake(answer, change, raft, named?.raft.term === raft.term ? named : null);
+    const second = findMistake(fault, change, raft, named?.raft.term === raft.term ? named : null);
     if (second === null) return;
     const facts = [
       `${name} has committed ${describeMembership(raft.committedMembership)}`,
@@ -70,13 +96,12 @@ function namedAt({ raft, host }: Computer, change: MembershipChange): Asked["nam
 
 /** What is wrong with the answer; null if nothing is. */
 function findMistake(
-  answer: Answer,
+  fault: Fault | null,
   change: MembershipChange,
   { committedMembership: committed }: RaftStatus,
   named: Asked["named"],
 ): string | null {
-  if (answer.kind === "fault") {
-    const { fault } = answer;
+  if (fault !== null) {
     const isUnknown = fault.code === "change-refused" && fault.what.startsWith(UNKNOWN_NAME);
     return isUnknown && named !== null ? "it had this member, and says that it knows none" : null;
   }

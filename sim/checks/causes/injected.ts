@@ -78,8 +78,9 @@ export function causesOfSetup(plan: Plan): Cause[] {
   const { network, disk, store, options } = plan;
   const { dropPerMille, replayPerMille, transitFramesMax, clientDropPerMille } = network;
   const { refusedPerMille = 0, lostAnswerPerMille = 0, latePerMille = 0 } = store ?? {};
+  const gossipLoss = (plan.discovery?.dropPerMille ?? 0) + (plan.discovery?.dialFailPerMille ?? 0);
   return those({
-    network: dropPerMille + replayPerMille + transitFramesMax + clientDropPerMille > 0,
+    network: dropPerMille + replayPerMille + transitFramesMax + clientDropPerMille + gossipLoss > 0,
     disorder: network.reorderPerMille + network.duplicatePerMille > 0,
     stall: disk.slowPerMille > 0,
     space: disk.capacityBytes > 0,

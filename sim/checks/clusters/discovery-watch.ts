@@ -10,11 +10,14 @@ import type { MembershipChange } from "../../../src/core/ports/client-requests.t
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { Checker } from "../checker.ts";
+import { type Finding, violated } from "../violation.ts";
 
 /** Twice the usual number: one probe and one reply per second, whatever the size of the cluster. */
 const PACKETS_A_SECOND = 4;
 /** The number of rumors that may still spread when the cluster has recovered. */
 const LAST_FINDINGS = 40;
+/** Discovery removes no voter from a cluster of this size. */
+const VOTERS_KEPT = 3;
 
 export class DiscoveryWatch extends Checker {
   #founder: NodeId | null = null;
@@ -102,6 +105,11 @@ export class DiscoveryWatch extends Checker {
     if (change?.kind !== "remove") return;
     const failedMs = (now - (this.#seenAt.get(keyOf(change.name)) ?? -Infinity)) / 1000;
     const isUp = status.members.some((each) => each.id === change.name && each.isUp);
+    const voters = status.members.filter(({ standing }) => standing === "voter");
+    if (voters.length <= VOTERS_KEPT && voters.some(({ id }) => id === change.name)) {
+      const first = `discovery on ${node.name} removes the voter ${change.name}`;
+      this.fail("cleanup-due", node, first, `there are only ${voters.length}`);
+    }
     if (!isUp && failedMs >= (this.stage.plan.discovery?.cleanupMs ?? Infinity)) return;
     const second = isUp ? "it has a link" : `it was alive ${failedMs} ms ago`;
     this.fail("cleanup-due", node, `discovery on ${node.name} removes ${change.name}`, second);
@@ -130,6 +138,22 @@ export class DiscoveryWatch extends Checker {
 
   gossipSent({ name }: Computer): void {
     this.#sent?.set(name, (this.#sent.get(name) ?? 0) + 1);
+  }
+
+  /** A member that has failed for good is removed, if the plan allows that and the run can wait for it. */
+  outstanding(): Finding | null {
+    const { nodes, plan } = this.stage;
+    if (10 * (plan.discovery?.cleanupMs ?? Infinity) > plan.settleMs) return null;
+    for (const { name, raft, isOutside } of nodes) {
+      if (raft?.role !== "leader" || isOutside) continue;
+      const { voters, learners } = raft.membership;
+      const spare = [...learners, ...(voters.length > VOTERS_KEPT ? voters : [])].map(nameOf);
+      const dead = nodes.find((each) => each.host === null && spare.includes(each.member));
+      if (dead === undefined) continue;
+      const first = `${dead.name} has failed for good`;
+      return violated("cleanup-done", first, `discovery on ${name} has not removed it`, name);
+    }
+    return null;
   }
 
   /** An idle member sends the same number of datagrams in a cluster of any size. */

@@ -84,6 +84,16 @@ export const SETUPS = {
     bootstrapUnusually(s, 14_000);
     s.avoid("second bootstrap");
   },
+  /** Discovery adds the nodes that come later, and may have to remove one that fails for good. */
+  "discovered-members"(s) {
+    const [founders, nodes] = s.pick([1, 3], [3, 4], [4, 5], [4, 5]);
+    const discovery = { expect: founders, contacts: places(founders), cleanupMs: s.pick(0, 500) };
+    s.set({ nodes, founders, discovery });
+    if (founders > 1) s.set({ outside: [{ node: s.target(), how: "power" }] });
+    bootstrapUnusually(s, 4000);
+    s.claim("permanent failure");
+    s.avoid("second bootstrap", "permanent failure");
+  },
   /** Operators restart all nodes with some empty disks, mix up clusters and restore backups. */
   "operator-mistakes"(s) {
     const [all, healAtMs] = [s.nodes, 10_000];
