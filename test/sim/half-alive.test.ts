@@ -80,3 +80,39 @@ test("moved members name the voter that they wait for", () => {
   expect(events).toEqual(expect.arrayContaining(["n0 copy-waits n2", "n1 copy-waits n2"]));
   expect(leadersIn(events)).toEqual([]);
 });
+
+test("a removed node that misses the commit of its removal blames no disk or network", () => {
+  let misses = 0;
+  for (let afterMs = 1; afterMs < 60 && misses === 0; afterMs++) {
+    const plan = planOf({
+      format: 1,
+      seed: "removed",
+      nodes: 3,
+      operations: [
+        { kind: "transfer", client: 1, atMs: 600, to: 0 },
+        { kind: "remove-member", client: 1, atMs: 1000, node: 2 },
+      ],
+      mishaps: [{ kind: "partition", side: [2], atMs: 1000 + afterMs, forMs: 2000 }],
+      healAtMs: 3000,
+    });
+    let [hasMissed, hasWarned] = [false, false];
+    let stage = { now: 0 };
+    runPlan(plan, [
+      {
+        attach(given) {
+          stage = given;
+        },
+        raftChanged({ place }, { membership, committedMembership }) {
+          if (place === 2 && stage.now < plan.healAtMs * 1000)
+            hasMissed = membership.members.length < committedMembership.members.length;
+        },
+        noticed({ place }, { facts }) {
+          hasWarned ||= place === 2 && hasMissed && facts.condition === "commit-stalled";
+        },
+      },
+    ]);
+    expect(hasWarned).toBe(false);
+    if (hasMissed) misses++;
+  }
+  expect(misses).toBeGreaterThan(0);
+});

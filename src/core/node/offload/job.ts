@@ -67,7 +67,7 @@ export class Job {
   }
 
   *#run(): Task<void> {
-    const { options, output, now } = this.#context;
+    const { options, output, replica, now } = this.#context;
     try {
       this.schedule(yield* this.#round());
       if (this.#problem !== null) output.notice("info", "offload-resumed", { job: this.#name });
@@ -75,6 +75,11 @@ export class Job {
       this.#backoff = 1;
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
+      // A leader takes no entries while it hands over, which is nothing to warn of.
+      if (replica.raft?.status().transferTo != null) {
+        this.schedule(after(now(), options.electionTimeoutMax));
+        return;
+      }
       if (this.#problem === null || now() >= this.#warnAt) {
         output.notice("warn", "offload-held", { job: this.#name, why: error.message });
         this.#warnAt = after(now(), WARN_AGAIN);
