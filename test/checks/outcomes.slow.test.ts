@@ -98,6 +98,22 @@ mustFail((truth) => new IdleWork(truth), {
   "sleeps-when-idle": (r) => r.repeat(100, () => r.turn()),
 });
 
+// A cluster that has rested may write its time as often as a short `offsets-expiry-ms` needs, but no more.
+test.each([
+  [3000, true, []],
+  [3000, false, ["quiet-when-idle"]],
+  [6400, true, ["quiet-when-idle"]],
+])(
+  "a disk rests for 100 ms, with an expiry of %i ms and rests: %s",
+  (expiryMs, hasRests, found) => {
+    const run = new FinishedRun();
+    const operations = [{ kind: "change-settings", changes: { "offsets-expiry-ms": expiryMs } }];
+    run.set(run.stage.plan, { operations, hasRests }).watch(new IdleWork(run.truth));
+    run.event("operationCompleted", { kind: "sync", file: "store" }).settle();
+    expect(run.found).toEqual(found);
+  },
+);
+
 test.each([
   [900, []],
   [400, ["sleeps-when-idle"]],

@@ -3,6 +3,7 @@
 
 import { type DiskOperation, isReadOnly } from "../../../src/core/base/disk.ts";
 import type { Computer } from "../../observe/observer.ts";
+import type { Plan } from "../../plan/plan.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 
@@ -73,7 +74,7 @@ export class IdleWork extends Outcome {
 
   outstanding(): Finding | null {
     const { plan, now } = this.stage;
-    const { heartbeatIntervalMs, electionTimeoutMaxMs } = plan.options;
+    const { heartbeatIntervalMs } = plan.options;
     const idleMs = Math.round((now - this.#idleSince) / 1000);
     const framesMax = (FRAMES_A_HEARTBEAT * plan.nodes * idleMs) / heartbeatIntervalMs;
     return firstOf(this.truth.members, (node) => {
@@ -86,7 +87,7 @@ export class IdleWork extends Outcome {
           node.name,
         );
       if (frames > framesMax) return found(`it has sent ${frames} frames`);
-      if (last === null || now - lastOperationAt >= electionTimeoutMaxMs * 1000) return null;
+      if (last === null || now - lastOperationAt >= quietMsOf(plan) * 1000) return null;
       return found(
         `its disk still works: ${last.kind} ${"file" in last ? last.file : "in the directory"}`,
       );
@@ -111,4 +112,15 @@ export class IdleWork extends Outcome {
     };
     return this.#work[place];
   }
+}
+
+/**
+ * How long a disk must rest. For a week after days of downtime, a leader with ageing records writes its time
+ * into the log 16 times in each `offsets-expiry-ms`, which some plans set to seconds.
+ */
+function quietMsOf({ options, operations, hasRests }: Plan): number {
+  const expiries = (hasRests === true ? operations : []).map(
+    (each) => (each.kind === "change-settings" && each.changes["offsets-expiry-ms"]) || Infinity,
+  );
+  return Math.min(options.electionTimeoutMaxMs, Math.min(...expiries) / 32);
 }
