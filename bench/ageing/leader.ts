@@ -35,6 +35,7 @@ export class Leader {
   /** The cluster has one topic. */
   constructor(partitions: number, changes: SettingChanges = {}) {
     this.#expiry = new Expiry({
+      options: {},
       replica: this as unknown as ExpiryParts["replica"],
       clocks: { stamp: () => this.time },
       gate: soloGate(this),

@@ -100,6 +100,14 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     objectCacheBytes: [4000, 60_000],
     objectBytesMin: [1, 1000],
     objectBytesMax: [2000, 20_000],
+    packPassBytes: [1],
+    objectLoadsMax: [1, 2],
+    deletionsMax: [2, 5],
+    expiredRowsMax: [1, 3],
+    markersMax: [1, 3],
+    fetchReadsMax: [2, 3],
+    cachedRangesMax: [0],
+    groupWeightMax: [1],
   };
   const some = Object.entries(all).flatMap(([name, sizes]) => {
     const own = prng.fork(name);
@@ -109,5 +117,6 @@ export function drawLogSizes(prng: Prng, { segmentBytesMax = 65_536 }: Options):
     logSizes: Object.fromEntries(some),
     refillBytesMax: prng.pick([500, 3000]),
     ...(prng.chance(1, 4) ? { backlogBytesMax: 4096 } : {}),
+    ...(prng.chance(1, 4) ? { gatheredBytesMax: 2000 } : {}),
   };
 }

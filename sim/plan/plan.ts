@@ -34,6 +34,7 @@ const options = z
     /** The pieces in which the log works (src/core/base/log-sizes.ts). Absent: those of a real node. */
     logSizes: z.partialRecord(z.enum(LOG_SIZE_NAMES), count).optional(),
     backlogBytesMax: z.int().min(1).optional(),
+    gatheredBytesMax: z.int().min(1).optional(),
     refillBytesMax: z.int().min(1).optional(),
     recordBytesMax: z.int().min(1).default(65_536),
     batchBytesMax: z.int().min(1).default(262_144),

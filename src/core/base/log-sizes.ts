@@ -29,6 +29,8 @@ export const LOG_SIZE_NAMES = [
   // packs/packer.ts, and src/core/node/duties/archiving.ts
   "packedFramesMin",
   "coldRounds",
+  // packs/pack-plan.ts
+  "packPassBytes",
   // writer.ts
   "groupBytesMax",
   "largeGroupBytes",
@@ -55,6 +57,16 @@ export const LOG_SIZE_NAMES = [
   "objectCacheBytes",
   "objectBytesMin",
   "objectBytesMax",
+  "objectLoadsMax",
+  "deletionsMax",
+  // src/core/node/duties/expiry.ts and transactions.ts
+  "expiredRowsMax",
+  "markersMax",
+  // src/core/node/requests/fetches.ts and replica/outcomes.ts
+  "fetchReadsMax",
+  "cachedRangesMax",
+  // src/core/groups/groups.ts
+  "groupWeightMax",
 ] as const;
 
 /** A size that is absent has its default. */

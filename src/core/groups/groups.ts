@@ -44,6 +44,7 @@ const PAUSE = millis(1);
 const NOT_LEADER: Fault = { code: "not-leader", leader: null, address: null };
 
 export class Groups implements Machine<GroupEvent, GroupOutput> {
+  readonly #stepWeightMax: number;
   readonly #log: GroupLog;
   readonly #options: GroupOptions;
   /** Null while another node leads. */
@@ -56,7 +57,12 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
   readonly #changes: GroupOutput["changes"][number][] = [];
   readonly #answers: GroupOutput["answers"][number][] = [];
 
-  constructor(log: GroupLog, options: GroupOptions = GROUP_OPTIONS) {
+  constructor(
+    log: GroupLog,
+    options: GroupOptions = GROUP_OPTIONS,
+    stepWeightMax: number = STEP_WEIGHT_MAX,
+  ) {
+    this.#stepWeightMax = stepWeightMax;
     this.#log = log;
     this.#options = options;
   }
@@ -222,7 +228,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
 
   #deadlineCame(now: Instant): void {
     const inherited = this.#inherited.keys();
-    for (let weight = 0; weight < STEP_WEIGHT_MAX; ) {
+    for (let weight = 0; weight < this.#stepWeightMax; ) {
       const name = this.#deadlines.findDue(now) ?? inherited.next().value;
       if (name === undefined) return;
       const group = this.#find(now, name) as LedGroup;

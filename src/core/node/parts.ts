@@ -209,13 +209,7 @@ function buildRequests(context: NodeContext, links: Links, helpers: RequestHelpe
   const admitters = { diskGuard, handover, expiry, offloading, declared };
   const appends = new Appends({ ...context, ...admitters, output: forwarding, notLeader });
   const { requestsWaitingMax } = options;
-  const fetches = new Fetches(
-    replica,
-    output,
-    requestsWaitingMax,
-    offloading.objects,
-    options.gatheredBytesMax,
-  );
+  const fetches = new Fetches(replica, output, requestsWaitingMax, offloading.objects, options);
   offloading.onLoaded = (now, partitions) => fetches.loaded(now, partitions);
   const reads = new Reads(replica, output, standing.notLeader);
   const backups = new Backups(replica, output, options.backupTimeout);

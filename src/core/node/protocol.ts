@@ -76,7 +76,7 @@ export interface NodeOptions
   /** Requests that may wait for a verdict or for more records. */
   readonly requestsWaitingMax: number;
   /** The records that unanswered fetches may hold together (requests/fetches.ts). */
-  readonly gatheredBytesMax?: number;
+  readonly gatheredBytesMax?: number | undefined;
   readonly producersMax: number;
   /** The largest snapshot that is sent or taken, in bytes on disk. */
   readonly snapshotBytesMax: number;

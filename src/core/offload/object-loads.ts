@@ -9,7 +9,7 @@ import { type ByteRange, type ObjectSource, readRange } from "./object-reads.ts"
 
 const LOADS_MAX = 32;
 /** Loads that can be put off leave the others to readers that have nothing else. */
-const SPARE_LOADS_MAX = 24;
+const SPARE_SHARE = 3 / 4;
 /** A failed read is not repeated within a pause, which doubles. Damage gets the longest at once. */
 const PAUSE_MS = 500;
 const PAUSE_MS_MAX = 5000;
@@ -38,10 +38,17 @@ export class ObjectLoads {
   readonly #queued = new Set<PartitionId>();
   /** The oldest first. */
   readonly #failures = new Map<string, FailedLoad>();
+  readonly #countMax: number;
   #count = 0;
   #bytes = 0;
 
-  constructor(store: ObjectSource, listener: LoadListener, bytesMax: number) {
+  constructor(
+    store: ObjectSource,
+    listener: LoadListener,
+    bytesMax: number,
+    countMax: number = LOADS_MAX,
+  ) {
+    this.#countMax = countMax;
     this.#store = store;
     this.#listener = listener;
     this.#bytesMax = bytesMax;
@@ -56,7 +63,7 @@ export class ObjectLoads {
   }
 
   hasRoom(bytes: number, isUrgent: boolean): boolean {
-    const countMax = isUrgent ? LOADS_MAX : SPARE_LOADS_MAX;
+    const countMax = this.#countMax * (isUrgent ? 1 : SPARE_SHARE);
     return this.#count === 0 || (this.#count < countMax && this.#bytes + bytes <= this.#bytesMax);
   }
 

@@ -84,7 +84,7 @@ export class ObjectReader {
     const { objectBlockBytes = BLOCK_BYTES, objectCacheBytes = CACHE_BYTES } = sizes;
     this.#listener = listener;
     this.#blockBytes = objectBlockBytes;
-    this.#loads = new ObjectLoads(store, listener, objectCacheBytes / 2);
+    this.#loads = new ObjectLoads(store, listener, objectCacheBytes / 2, sizes.objectLoadsMax);
     this.#cache = new ObjectCache(this.#loads, objectCacheBytes);
     this.#directories = new ObjectDirectories(this.#loads);
     this.#search = new ObjectSearch(this.#directories);

@@ -70,7 +70,11 @@ export class Merger implements MergeView {
 
   constructor(parts: MergerParts) {
     this.#parts = parts;
-    this.#packPlan = new PackPlan(parts.archive.reader, parts.pace);
+    this.#packPlan = new PackPlan(
+      parts.archive.reader,
+      parts.pace,
+      parts.options.sizes?.packPassBytes,
+    );
   }
 
   get firstSegment(): Segment {

@@ -31,11 +31,13 @@ export class PackPlan {
   dueAt: number = Number.POSITIVE_INFINITY;
   readonly #reader: FileReader;
   readonly #pace: Pace;
+  readonly #bytesMax: number;
   /** The ids of the files of which a copy would save too little. */
   #settled = new Set<number>();
   #codecIndex = 0;
 
-  constructor(reader: FileReader, pace: Pace) {
+  constructor(reader: FileReader, pace: Pace, bytesMax: number = PASS_BYTES_MAX) {
+    this.#bytesMax = bytesMax;
     this.#reader = reader;
     this.#pace = pace;
   }
@@ -58,7 +60,7 @@ export class PackPlan {
       const { timestamp } = file.last;
       // A file from the far future was written by a wrong clock, and must not wait for that time.
       const isCold = Math.abs(time - timestamp) >= coldMs;
-      if (!isCold || bytes >= PASS_BYTES_MAX) {
+      if (!isCold || bytes >= this.#bytesMax) {
         this.dueAt = Math.min(this.dueAt, isCold ? time : timestamp + coldMs);
         continue;
       }

@@ -6,6 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import { type Fault, PRODUCERS_FULL } from "../../base/faults.ts";
 import { after, type Instant, millis, NEVER, type WallMs } from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
 import { controlDraft } from "../../entries/control.ts";
 import type { Control } from "../../entries/entry.ts";
 import { type AgeingTable, type IdleRow, IdleRows, type Take } from "../../state/idle-rows.ts";
@@ -28,6 +29,7 @@ const ROOM_SHARE = 1 / 1000;
 
 export interface ExpiryParts {
   readonly replica: Pick<Replica, "state" | "logTimeSince">;
+  readonly options: { readonly logSizes?: LogSizes | undefined };
   readonly gate: Gate;
   readonly clocks: Pick<Clocks, "stamp">;
   readonly retention: Pick<Retention, "needsTime">;
@@ -85,7 +87,7 @@ export class Expiry implements Duty {
     const [size, max] = [limitOf(table).size(state), limitOf(table).max(state)];
     const wanted = Math.max(0, size - max) + Math.ceil(max * ROOM_SHARE);
     const needed = table === "groups" ? size - max + 1 : wanted;
-    const rows = spareRows(new IdleRows(state, time), table, wanted, needed);
+    const rows = this.#spareRows(new IdleRows(state, time), table, wanted, needed);
     this.#futile = rows.length === 0 && table === "producers" ? { table, time } : null;
     return this.#remove(now, time, rows);
   }
@@ -109,18 +111,38 @@ export class Expiry implements Duty {
 
   #dueRows(idle: IdleRows): IdleRow[] {
     const { state } = this.#parts.replica;
-    const expired = first((take) => idle.expired(take));
+    const expired = this.#first((take) => idle.expired(take));
     if (expired.length > 0) return expired;
     // A limit was lowered, or transactions have committed offsets of new groups.
     for (const table of state.hasExpiryEntries ? AGEING_TABLES : []) {
       const over = limitOf(table).size(state) - limitOf(table).max(state);
-      const excess = spareRows(idle, table, over, over);
+      const excess = this.#spareRows(idle, table, over, over);
       if (excess.length > 0) return excess;
     }
     if (this.#sweptIndex === state.topics.topicsChangedIndex) return [];
-    const orphans = first((take) => idle.orphans(take));
+    const orphans = this.#first((take) => idle.orphans(take));
     if (orphans.length === 0) this.#sweptIndex = state.topics.topicsChangedIndex;
     return orphans;
+  }
+
+  /** Rows that free `wanted` places of a table. Committed offsets go only to free `needed` places. */
+  #spareRows(idle: IdleRows, table: AgeingTable, wanted: number, needed: number): IdleRow[] {
+    let freed = 0;
+    return this.#first((take) =>
+      idle.spare(table, (row) => {
+        const offsets = row.kind === "group" ? row.offsetCount : 0;
+        if (freed >= (offsets > 0 ? needed : wanted)) return false;
+        freed += table === "group-offsets" ? offsets : 1;
+        return take(row);
+      }),
+    );
+  }
+
+  #first(list: (take: Take) => void): IdleRow[] {
+    const { expiredRowsMax = ROWS_MAX } = this.#parts.options.logSizes ?? {};
+    const taken: IdleRow[] = [];
+    list((row) => taken.length < expiredRowsMax && taken.push(row) > 0);
+    return taken;
   }
 
   /** False if there are no rows, or if the log did not take the entries. */
@@ -165,23 +187,4 @@ function isInUse({ groups, transactions, topics }: State, row: IdleRow): boolean
   if (row.kind === "group") return groups.hasMembers(row.name);
   if (row.kind === "transactional-id") return transactions.latest(row.id)?.phase === "open";
   return transactions.isOpen(row.pair.id) && topics.exists(row.pair.partition);
-}
-
-/** Rows that free `wanted` places of a table. Committed offsets go only to free `needed` places. */
-function spareRows(idle: IdleRows, table: AgeingTable, wanted: number, needed: number): IdleRow[] {
-  let freed = 0;
-  return first((take) =>
-    idle.spare(table, (row) => {
-      const offsets = row.kind === "group" ? row.offsetCount : 0;
-      if (freed >= (offsets > 0 ? needed : wanted)) return false;
-      freed += table === "group-offsets" ? offsets : 1;
-      return take(row);
-    }),
-  );
-}
-
-function first(list: (take: Take) => void): IdleRow[] {
-  const taken: IdleRow[] = [];
-  list((row) => taken.length < ROWS_MAX && taken.push(row) > 0);
-  return taken;
 }

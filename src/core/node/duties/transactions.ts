@@ -69,8 +69,9 @@ export class TransactionDuty implements Duty {
     const leadership = this.#context.gate.enter();
     if (leadership === null) return false;
     if (this.#turn.now !== now) this.#turn = { now, entries: 0 };
+    const { markersMax = ENTRIES_MAX } = this.#context.options.logSizes ?? {};
     for (const draft of this.#dueEntries(now)) {
-      if (this.#turn.entries++ >= ENTRIES_MAX) return false;
+      if (this.#turn.entries++ >= markersMax) return false;
       if (!leadership.takesMany || !leadership.propose(now, draft)) return false;
     }
     return true;

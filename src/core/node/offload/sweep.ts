@@ -69,6 +69,10 @@ export class ObjectSweep {
     return this.#steps.context.replica.state.topics.offload;
   }
 
+  get #deletionsMax(): number {
+    return this.#steps.context.options.logSizes?.deletionsMax ?? DELETIONS_MAX;
+  }
+
   get #keepMs(): number {
     const { settings } = this.#steps.context.replica.state;
     return Math.max(settings.committed["offload-keep-ms"], settings.latest["offload-keep-ms"]);
@@ -97,7 +101,7 @@ export class ObjectSweep {
     yield* this.#deleteClaims(expired);
     if (problem !== null) throw problem;
     this.#claim = null;
-    const isBehind = due.length === DELETIONS_MAX || now() >= claim.renewAt;
+    const isBehind = due.length === this.#deletionsMax || now() >= claim.renewAt;
     return isBehind && due.length > 0 ? now() : renewalAfter(now(), this.#keepMs);
   }
 
@@ -171,8 +175,8 @@ export class ObjectSweep {
     for (const group of this.#table.dead) {
       if (group.storeMs === null || storeMs - group.storeMs < keepMs) break;
       if (Math.abs(clocks.time(now()) - group.diedAt) < limitMs) break;
-      const names = group.objects.slice(0, DELETIONS_MAX - due.length).map(({ name }) => name);
-      if (due.push(...names) === DELETIONS_MAX) break;
+      const names = group.objects.slice(0, this.#deletionsMax - due.length).map(({ name }) => name);
+      if (due.push(...names) === this.#deletionsMax) break;
     }
     return due;
   }
@@ -203,7 +207,7 @@ export class ObjectSweep {
   *#forget(due: readonly string[], { round }: Claim, storeMs: number): Task<void> {
     const left = due.filter((name) => !this.#deleted.has(name));
     // A few undeletable objects would keep all later ones out of the rounds, so they become orphans.
-    const isStuck = due.length === DELETIONS_MAX && this.#wasStuckAt === left[0];
+    const isStuck = due.length === this.#deletionsMax && this.#wasStuckAt === left[0];
     const isTried = left.length < due.length && left.every((name) => this.#refused.has(name));
     if (isTried) this.#wasStuckAt = left[0] ?? null;
     const gone =

@@ -39,9 +39,11 @@ export class Outcomes {
   readonly #source: OutcomeSource;
   /** The lists that were last read for each partition, oldest read first. They never change. */
   readonly #cache = new Map<PartitionId, readonly AbortList[]>();
+  readonly #cachedRangesMax: number;
   #cachedRanges = 0;
 
-  constructor(source: OutcomeSource) {
+  constructor(source: OutcomeSource, cachedRangesMax: number = CACHED_RANGES_MAX) {
+    this.#cachedRangesMax = cachedRangesMax;
     this.#source = source;
   }
 
@@ -112,7 +114,7 @@ export class Outcomes {
   #remember(id: PartitionId, lists: readonly AbortList[]): void {
     this.#forget(id);
     for (const oldest of this.#cache.keys()) {
-      if (this.#cachedRanges <= CACHED_RANGES_MAX) break;
+      if (this.#cachedRanges <= this.#cachedRangesMax) break;
       this.#forget(oldest);
     }
     if (lists.length > 0) this.#cache.set(id, lists);

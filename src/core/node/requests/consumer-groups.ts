@@ -77,6 +77,7 @@ export class ConsumerGroups {
         isDeleted: (partition) => replica.state.topics.placeOf(partition) === null,
       },
       options.groups,
+      options.logSizes?.groupWeightMax,
     );
   }
 

@@ -27,6 +27,7 @@ import type { Demand, ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { FoundPartition } from "../../state/topic-state.ts";
 import type { AnswerOutput } from "../output.ts";
+import type { NodeOptions } from "../protocol.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import { type FetchSource, PartitionScan, type ScanResult } from "../replica/partition-scan.ts";
 
@@ -87,6 +88,7 @@ export class Fetches {
   readonly #output: AnswerOutput;
   readonly #openMax: number;
   readonly #gatheredBytesMax: number;
+  readonly #readsMax: number;
   readonly #open = new Map<RequestId, Fetch>();
   /** Answered, and kept for the fetch that continues them. */
   readonly #kept = new Map<RequestId, Fetch>();
@@ -102,13 +104,14 @@ export class Fetches {
     output: AnswerOutput,
     openMax: number,
     objects: Pick<ObjectReader, "read">,
-    gatheredBytesMax: number = GATHERED_BYTES_MAX,
+    limits: Pick<NodeOptions, "gatheredBytesMax" | "logSizes"> = {},
   ) {
-    this.#gatheredBytesMax = gatheredBytesMax;
+    this.#gatheredBytesMax = limits.gatheredBytesMax ?? GATHERED_BYTES_MAX;
+    this.#readsMax = limits.logSizes?.fetchReadsMax ?? READS_MAX;
     this.#objects = objects;
     this.#output = output;
     this.#source = source;
-    this.#outcomes = new Outcomes(source);
+    this.#outcomes = new Outcomes(source, limits.logSizes?.cachedRangesMax);
     this.#openMax = openMax;
   }
 
@@ -224,11 +227,11 @@ export class Fetches {
     const isFull =
       reads > 0 &&
       (bytes >= request.bytesMax ||
-        reads >= READS_MAX ||
+        reads >= this.#readsMax ||
         now >= fetch.dueAt ||
         this.#gatheredBytes - bytes > this.#gatheredBytesMax);
     const wave: PlannedRead[] = [];
-    const waveMax = Math.min(reads, READS_MAX - reads, SIDE_BY_SIDE_MAX - this.#pendingReads);
+    const waveMax = Math.min(reads, this.#readsMax - reads, SIDE_BY_SIDE_MAX - this.#pendingReads);
     let bytesLeft = request.bytesMax - bytes;
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
