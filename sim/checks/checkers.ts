@@ -40,12 +40,14 @@ import { ConfirmedReads } from "./raft/confirmed-reads.ts";
 import { CopyRounds } from "./raft/copy-rounds.ts";
 import { LedTerms } from "./raft/led-terms.ts";
 import { Limits } from "./raft/limits.ts";
+import { ReportedLogs } from "./raft/reported-logs.ts";
 import { WireCopies } from "./raft/wire-copies.ts";
 import { RecordTimes } from "./retention/record-times.ts";
 import { clockErrorMs, leastRetentionMs, RetentionWatch } from "./retention/retention.ts";
 import { StoredObjects } from "./retention/stored-objects.ts";
 import { Trims } from "./retention/trims.ts";
 import { Expiries } from "./state/expiries.ts";
+import { TransactionTimeouts } from "./state/transaction-timeouts.ts";
 
 /** `values` decodes what the clients write. */
 export function checkersFor(plan: Plan, values: RecordValues = PLAIN_VALUES): Observer[] {
@@ -100,6 +102,7 @@ function safetyCheckersOfLog(plan: Plan, truth: GroundTruth): Observer[] {
     new FeatureLevels(truth),
     new Limits(truth),
     new Expiries(truth),
+    new TransactionTimeouts(truth),
   ];
 }
 
@@ -117,6 +120,7 @@ function checkersOfNodes(plan: Plan): Observer[] {
     new CleanStops(),
     hasOwnNames(plan) && new ConfirmedReads(),
     hasOwnNames(plan) && new CopyRounds(),
+    hasOwnNames(plan) && new ReportedLogs(),
     retentionMs !== null && new RetentionWatch(retentionMs - clockErrorMs(plan)),
     plan.discovery !== null && new DiscoveryWatch(),
     plan.hasTrials === true && new TrialStarts(),

@@ -30,6 +30,7 @@ export const PROPERTIES = {
     "A node that reports its log as recovered has all lost and all committed entries.",
   "copy-waits":
     "Without a leader, a copy counts again only when all voters have answered in its new term.",
+  "reports-heeded": "A node gives no vote to a log that is behind what a peer has reported.",
   "loss-reported": "A node that starts without records that clients may read reports it.",
   "majority-loss-reported":
     "If a majority of the voters lost its disks, every remaining node reports it.",
@@ -112,7 +113,7 @@ export const PROPERTIES = {
   "checkpoint-newest": "A running node keeps its newest checkpoint.",
   "refusal-true": "A refusal names a true condition of the node, or a reason that is committed.",
   "symptom-caused":
-    "A node warns, blames itself or replaces a leader only after a fault that can cause that.",
+    "A node warns, blames itself, answers late or replaces a leader only after a fault that can cause that.",
   "refusal-due": "A request that breaks a limit or a condition is refused.",
   "response-true": "A response of Kafka's protocol was true at some moment since its request.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
@@ -150,6 +151,7 @@ export const PROPERTIES = {
   "torn-transaction": "All readers get all records of a transaction, or none.",
   "producer-fenced": "A producer neither appends nor commits once another one has its id.",
   "exactly-once": "A record that a group consumes in transactions is the input of exactly one.",
+  "transaction-stays": "A leader aborts a transaction only after its timeout.",
   "transaction-ends": "After healing, no transaction stays open far beyond its timeout.",
   "precommitted-read": "Reads return only committed records.",
   "poll-skip": "A reader sees every offset from its start on, without a gap.",

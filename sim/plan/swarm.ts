@@ -63,6 +63,7 @@ export function drawFaults(seed: string, nodes: number, healAtMs: number): PlanD
 class Planner {
   readonly #prng: Prng;
   readonly #profile: Profile;
+  readonly #lengthMs: number;
   /** The follower is the same in all scenes, because a cluster of three can do without one disk only. */
   readonly #follower: number;
   readonly #operations: PlanDraft["operations"] = [];
@@ -75,6 +76,8 @@ class Planner {
     this.#prng = new Prng(seed).fork("plan");
     this.#profile = profile;
     if (chosenNodes === undefined && this.#count("one-node") > 0) this.#profile = "one-node";
+    this.#lengthMs = LENGTH_MS[this.#profile];
+    if (chosenNodes === undefined && this.#count("no-faults") > 0) this.#profile = "calm";
     const nodes = chosenNodes ?? (this.#profile === "one-node" ? 1 : 3);
     this.#follower = this.#prng.below(nodes);
     const empty = { format: 1, seed, nodes, operations: [], mishaps: [], healAtMs: 0 };
@@ -106,7 +109,7 @@ class Planner {
     // A cluster that is down most of the time compacts nothing and completes no change of members.
     // So few plans have many faults, and those get more time.
     const isStormy = !hasEnding && prng.chance(1, 3);
-    const lengthMs = LENGTH_MS[this.#profile] * (isStormy ? 2 : 1);
+    const lengthMs = this.#lengthMs * (isStormy ? 2 : 1);
     const ownMs = this.#decisions.settings.healAtMs ?? 0;
     const calmAtMs =
       ownMs > 0 && randomAtMs === BOOTSTRAP_MS ? ownMs : Math.max(ownMs, randomAtMs + lengthMs);
@@ -148,7 +151,7 @@ class Planner {
 
   /** Two clients append and two read, while faults of each kind strike once or twice. */
   drawKinds(kinds: readonly FaultKind[]): Plan {
-    const forMs = LENGTH_MS[this.#profile];
+    const forMs = this.#lengthMs;
     const healAtMs = BOOTSTRAP_MS + forMs;
     const scriptOf = (name: string) =>
       new Script(this.#prng.fork(name), this.#decisions, forMs, this.#follower);

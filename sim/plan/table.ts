@@ -1,7 +1,8 @@
 // The table from which all plans are drawn. A weight says how often a hundred plans of a profile
 // draw the row: with 150, every plan has it once and half of them twice. A row that conflicts with
 // an earlier one is left out (sim/plan/traits.ts). A plan that draws the row "one-node" takes its
-// other weights from the last column, where the rows that need a peer have none.
+// other weights from the last column, where the rows that need a peer have none. One that
+// draws "no-faults" takes them from the column "calm".
 
 import { PROFILES, type Profile } from "./profiles.ts";
 
@@ -10,12 +11,12 @@ export const WEIGHTS = {
   // Setups (rows/setups.ts)
   //                            quick swarm calm disks network unbounded discovery operator long one-node
   "one-node":                   [   23,    0,   0,    0,      0,        0,        0,       0,   0,      100],
+  "no-faults":                  [    9,    0, 100,    0,      0,        0,        0,       0,   0,        0],
   "growth":                     [    0,    0,   0,    0,      0,        0,        0,       0,   0,       14],
   "unfocused":                  [   10,   25,   0,    0,      0,        0,       25,      25,   0,       10],
   "five-nodes":                 [   12,   20,  33,   33,     33,       33,       33,      33,  33,        0],
   "slow-timers":                [    0,    0,   0,    0,      0,        0,        0,       0, 100,        0],
   "unbounded-damage":           [    0,    0,   0,    0,      0,      100,        0,       0,   0,        0],
-  "no-faults":                  [    0,    0, 100,    0,      0,        0,        0,       0,   0,        0],
   "gossip-absences":            [  1.5,    2,   0,    0,      0,        0,       35,       0,   0,        0],
   "gossip":                     [    4,    4,   0,    0,      0,        0,      100,       0,   0,        0],
   "discovered-members":         [    7,    5,   0,    0,      0,        0,       25,       0,   0,        0],

@@ -5,7 +5,7 @@ import { ExplainedSymptoms } from "../../sim/checks/causes/explained-symptoms.ts
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
 
-const N0 = { name: "n0" } as Computer;
+const N0 = { name: "n0", raft: { membership: { voters: ["n0/a", "n1/b"] } } } as never as Computer;
 const PLAN = planOf({
   format: 1,
   seed: "causes",
@@ -27,11 +27,27 @@ const election: Symptom = (checker) =>
 const refusal: Symptom = (checker) =>
   checker.answered(N0, { kind: "fault", fault: { code: "disk-full" } } as never);
 
+const served =
+  (kind: string, afterMs: number, fault?: object): Symptom =>
+  (checker) => {
+    checker.offered(N0, { kind, requestId: 1, to: "n1" } as never);
+    now += 1000 * afterMs;
+    checker.answered(N0, { kind: fault ? "fault" : "done", requestId: 1, fault } as never);
+  };
+const DECLINED = { code: "change-refused", what: "n1 declines" };
+let now = 0;
+
 function foundAfter(faults: readonly string[], ...symptoms: Symptom[]): string[] {
   const found: string[] = [];
   const checker = new ExplainedSymptoms();
   const report: Stage["report"] = ({ property }) => void found.push(property);
-  checker.attach({ plan: PLAN, now: 0, report } as Stage);
+  checker.attach({
+    plan: PLAN,
+    get now() {
+      return now;
+    },
+    report,
+  } as Stage);
   for (const kind of faults) checker.mishapBegan({ kind } as never);
   for (const symptom of [election, ...symptoms]) symptom(checker);
   return found;
@@ -43,6 +59,8 @@ test.each([
   ["a handover", warning("hands-over", { reason: "disk-full" }), "disk-filled", "bit-rot"],
   ["any other warning", warning("snapshot-given-up"), "wall-step", "respite"],
   ["a refusal", refusal, "disk-filled", "pause"],
+  ["a late answer", served("append", 1100), "pause", "wall-step"],
+  ["a failed transfer", served("transfer-leadership", 10, DECLINED), "partition", "wall-step"],
   ["a second election", election, "partition", "wall-step"],
 ])("%s passes only after a fault that can cause it", (_, symptom, cause, other) => {
   expect(foundAfter([other, cause], symptom)).toEqual([]);
@@ -54,4 +72,11 @@ test("a transfer explains one election", () => {
     checker.offered(N0, { kind: "transfer-leadership" } as never);
   expect(foundAfter([], transfer, election)).toEqual([]);
   expect(foundAfter([], transfer, election, election)).toEqual(["symptom-caused"]);
+});
+
+test("a change of members explains a late read, but no late append and no warning", () => {
+  const change = served("change-membership", 5000);
+  expect(foundAfter([], change, served("check-tail", 1100), served("append", 900))).toEqual([]);
+  expect(foundAfter([], change, served("append", 1100))).toEqual(["symptom-caused"]);
+  expect(foundAfter([], change, warning("snapshot-given-up"))).toEqual(["symptom-caused"]);
 });

@@ -1,8 +1,13 @@
-// Checks that each warning, refusal and election has a cause that the simulator has injected. A node that
+// Checks that each warning, refusal, delay and election has a cause that the simulator has injected. A node that
 // wrongly believes itself damaged, or gives up its leadership, still keeps every other promise.
 
+import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Instant } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
+import { nameOf } from "../../../src/core/entries/cluster-members.ts";
+import { FORWARD } from "../../../src/core/node/wire/forward-wire.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
+import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { PlannedFault } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
@@ -16,6 +21,7 @@ import {
 import {
   DISTURBANCE,
   type Explanation,
+  explanationOfDelay,
   explanationOfNotice,
   explanationOfRefusal,
 } from "./symptoms.ts";
@@ -24,6 +30,9 @@ export class ExplainedSymptoms extends Checker {
   readonly #injected = new Set<Cause>();
   /** The first election, and one for each request that may move the leadership. */
   #freeElections = 1;
+  /** By node and number. Only kept while a delay could still be without a cause. */
+  readonly #open = new Map<string, { readonly request: ClientRequest; readonly at: Instant }>();
+  #transferEndedAt = Number.NEGATIVE_INFINITY;
 
   override attach(stage: Stage): void {
     super.attach(stage);
@@ -38,7 +47,16 @@ export class ExplainedSymptoms extends Checker {
     this.#inject(causesAfterHealing(this.stage.plan));
   }
 
-  offered(_node: Computer, { kind }: ClientRequest): void {
+  /** A short link drops frames under load. Only a change that is passed to the leader is not sent again. */
+  frameRefused(_from: Computer, frame: FrozenBytes): void {
+    if (frame[1] === FORWARD) this.#inject(["network"]);
+  }
+
+  offered({ name }: Computer, request: ClientRequest): void {
+    const { kind, requestId } = request;
+    if (kind === "change-membership") this.#inject(["members"]);
+    if (kind !== "cancel" && !DISTURBANCE.some((cause) => this.#injected.has(cause)))
+      this.#open.set(`${name} ${requestId}`, { request, at: this.stage.now });
     if (kind === "transfer-leadership" || kind === "change-membership") this.#freeElections++;
   }
 
@@ -52,9 +70,27 @@ export class ExplainedSymptoms extends Checker {
   }
 
   answered(node: Computer, answer: Answer): void {
-    if (answer.kind !== "fault") return;
-    const { fault } = answer;
-    this.#check(node, `refuses a request with ${fault.code}`, explanationOfRefusal(fault));
+    const key = `${node.name} ${answer.requestId}`;
+    const { request, at = this.stage.now } = this.#open.get(key) ?? {};
+    this.#open.delete(key);
+    if (answer.kind === "fault") {
+      const causes = explanationOfRefusal(answer.fault, this.#isFairTransfer(node, request, at));
+      const what = request === undefined ? "a request" : `"${request.kind}"`;
+      if (causes !== "clients")
+        this.#check(node, `refuses ${what} with ${describeValue(answer.fault)}`, causes);
+    }
+    if (request === undefined) return;
+    if (request.kind === "transfer-leadership") this.#transferEndedAt = this.stage.now;
+    const ms = Math.round((this.stage.now - at) / 1000);
+    this.#check(node, `answers "${request.kind}" after ${ms} ms`, explanationOfDelay(request, ms));
+  }
+
+  /** Whether it names a voter, and no other transfer was open meanwhile. */
+  #isFairTransfer({ raft }: Computer, request: ClientRequest | undefined, since: Instant): boolean {
+    if (request?.kind !== "transfer-leadership" || this.#transferEndedAt >= since) return false;
+    const voters = raft?.membership.voters.map(nameOf) ?? [];
+    if (request.to === null ? voters.length < 2 : !voters.includes(request.to)) return false;
+    return ![...this.#open.values()].some((other) => other.request.kind === request.kind);
   }
 
   #inject(causes: readonly Cause[]): void {
@@ -64,7 +100,7 @@ export class ExplainedSymptoms extends Checker {
   #check(node: Computer, symptom: string, causes: Explanation): void {
     if (causes === "clients" || causes.some((cause) => this.#injected.has(cause))) return;
     const missing = causes.map((cause) => CAUSES[cause]).join(", or ");
-    const second = this.#injected.size === 0 ? "any fault" : missing;
+    const second = causes.length >= DISTURBANCE.length ? "any fault that can cause that" : missing;
     this.fail("symptom-caused", node, `${node.name} ${symptom}`, `the run has not had ${second}`);
   }
 }

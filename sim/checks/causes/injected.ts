@@ -15,6 +15,7 @@ export const CAUSES = {
   replacement: "a disk that was emptied, copied or rolled back",
   mistake: "a wrong address or a second cluster",
   "old-level": "an old feature level",
+  members: "a change of members",
 } as const;
 export type Cause = keyof typeof CAUSES;
 

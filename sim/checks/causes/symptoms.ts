@@ -1,20 +1,24 @@
-// Which injected causes may explain each warning, refusal and election. One of them must have occurred,
+// Which injected causes may explain each warning, refusal, delay and election. One of them must have occurred,
 // however long ago, so this table knows none of the product's timers. What it does not list needs some fault.
 
 import type { Fault } from "../../../src/core/base/faults.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
+import type { ClientRequest } from "../../cluster/requests.ts";
 import { CAUSES, type Cause } from "./injected.ts";
 
 /** "clients": the workload alone may bring it about, so the models of the clients check it. */
 export type Explanation = readonly Cause[] | "clients";
 
-export const ANY_FAULT: readonly Cause[] = Object.keys(CAUSES) as Cause[];
+/** A change of members is no fault. But a node that was removed, or has just been added, is behind. */
+const ANY_CAUSE: readonly Cause[] = Object.keys(CAUSES) as Cause[];
+const ANY_FAULT: readonly Cause[] = ANY_CAUSE.filter((cause) => cause !== "members");
 const LOST_DATA: readonly Cause[] = ["damage", "replacement"];
 /** A full disk fails operations, too. */
 const DISK: readonly Cause[] = ["damage", "space"];
 /** These do not keep a leader from its work. */
 const MILD: readonly Cause[] = ["clocks", "old-level", "disorder"];
 export const DISTURBANCE: readonly Cause[] = ANY_FAULT.filter((cause) => !MILD.includes(cause));
+const ABSENCE: readonly Cause[] = [...DISTURBANCE, "members"];
 
 /** By event. A condition stands for the events that it begins with, or that it is the reason of. */
 const WARNINGS: Readonly<Record<string, Explanation>> = {
@@ -40,6 +44,7 @@ const WARNINGS: Readonly<Record<string, Explanation>> = {
   "archive-lacks-room": ["space"],
   "disk-hung": ["stall"],
   "commit-stalled": DISTURBANCE,
+  "withholds-records": ANY_CAUSE,
   "log-time-set-back": ["clocks"],
   "compaction-paused": ["old-level"],
   "wrong-store": ["store"],
@@ -58,7 +63,14 @@ const REFUSALS: Partial<Record<Fault["code"], Explanation>> = {
   "disk-full": ["space"],
   damaged: [...LOST_DATA, "store"],
   "store-unavailable": ["store"],
+  "outcome-unknown": ABSENCE,
+  "not-serving": ABSENCE,
 };
+
+/** Healthy nodes need a fraction of this, also on the slowest network and disk of a plan. */
+const PROMPT_MS = 1000;
+/** A new member may need a snapshot, in very small parts. */
+const PROMPT_CHANGE_MS = 15_000;
 
 export function explanationOfNotice({ level, what, facts }: Notice): Explanation {
   if (level !== "warn" && level !== "error") return "clients";
@@ -66,6 +78,20 @@ export function explanationOfNotice({ level, what, facts }: Notice): Explanation
   return WARNINGS[String(condition ?? what)] ?? ANY_FAULT;
 }
 
-export function explanationOfRefusal({ code }: Fault): Explanation {
-  return REFUSALS[code] ?? "clients";
+export function explanationOfRefusal(fault: Fault, isFairTransfer: boolean): Explanation {
+  if (fault.code === "not-serving" && fault.state === "opening") return "clients";
+  if (fault.code === "change-refused" && isFairTransfer) return ABSENCE;
+  return REFUSALS[fault.code] ?? "clients";
+}
+
+export function explanationOfDelay(request: ClientRequest, ms: number): Explanation {
+  if (request.kind === "change-membership") return ms > PROMPT_CHANGE_MS ? DISTURBANCE : "clients";
+  if (ms <= PROMPT_MS || asksToWait(request)) return "clients";
+  return request.kind === "append" ? DISTURBANCE : ABSENCE;
+}
+
+function asksToWait(request: ClientRequest): boolean {
+  if (request.kind === "fetch") return request.wait;
+  if (request.kind === "fetch-partitions") return request.parts.some(({ wait }) => wait);
+  return request.kind === "group-member";
 }

@@ -120,7 +120,10 @@ export class ConfirmedReads extends Checker {
     if (read.readIndex <= node.raft.commitIndex || isConfirmed(node, life, read)) return;
     const first = `${node.name} answers a linearizable read with "${kind}"`;
     const isLed = node.raft.role === "leader";
-    this.#report(node, first, isLed ? NO_QUORUM : "it has committed no index of a later request");
+    const given = Number.isFinite(read.readIndex)
+      ? `the leader gave it the read index ${read.readIndex}, and it has committed only ${node.raft.commitIndex}`
+      : "the leader has answered no request for a read index that was sent after the read came";
+    this.#report(node, first, isLed ? NO_QUORUM : given);
   }
 
   #report({ name }: Computer, ...facts: [string, string]): void {

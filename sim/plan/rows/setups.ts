@@ -18,6 +18,11 @@ const FAILING_MS = 9000;
 export const SETUPS = {
   /** The planner draws this row first, and then takes the weights of its profile (swarm.ts). */
   "one-node": (s) => s.set({ nodes: 1 }),
+  /** Like "one-node", this row selects a profile: "calm". */
+  "no-faults"(s) {
+    s.exclude("random faults");
+    s.set({ disk: { ...s.settings.disk, slowPerMille: 0 } });
+  },
   /** One node grows to three while its clients work. What the faults prevent must succeed after them. */
   growth(s) {
     s.require(s.allows("several logs"));
@@ -41,7 +46,6 @@ export const SETUPS = {
     s.tune({ heartbeatIntervalMs: 500, redialMaxMs: 5000 });
   },
   "unbounded-damage": (s) => s.set({ bounded: false }),
-  "no-faults": (s) => s.exclude("random faults"),
   /** Members of a cluster with gossip are away for long and short times in turns. */
   "gossip-absences"(s) {
     // Discovery keeps three voters.

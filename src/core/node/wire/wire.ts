@@ -143,7 +143,7 @@ const LISTS_YOU = 4;
 const FOUNDED = 8;
 const WANTS_YOU = 16;
 
-const HELLO = 1;
+export const HELLO = 1;
 
 /** A hello as one frame. */
 export function encodeHello(route: RouteBytes, hello: Hello): Uint8Array[] {

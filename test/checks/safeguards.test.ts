@@ -1,0 +1,93 @@
+// Safeguards whose own rules are checked, and the node's table that names those checks.
+
+import { readFileSync } from "node:fs";
+import { expect, test } from "vitest";
+import { ReportedLogs } from "../../sim/checks/raft/reported-logs.ts";
+import { TransactionTimeouts } from "../../sim/checks/state/transaction-timeouts.ts";
+import { PROPERTIES } from "../../sim/checks/violation.ts";
+import type { Observer } from "../../sim/observe/observer.ts";
+import { World } from "../../sim/world.ts";
+import { concat } from "../../src/core/base/encoding/bytes.ts";
+import { RouteBytes } from "../../src/core/node/wire/head.ts";
+import { decodeMessage, encodeHello, type PeerMessage } from "../../src/core/node/wire/wire.ts";
+import { type FinishedRun, mustFail, PLAN } from "./finished-run.ts";
+
+/** The follower's last hello to the leader in the run. */
+function helloOf({ follower, leader }: FinishedRun) {
+  const hellos: Extract<PeerMessage, { kind: "hello" }>[] = [];
+  const frameSent: Observer["frameSent"] = ({ name }, to, _, frame) => {
+    const decoded = decodeMessage(frame, frame.length);
+    if (decoded.kind === "hello" && name === follower.name && to === leader.name)
+      hellos.push(decoded);
+  };
+  new World(PLAN, [{ frameSent }]).run();
+  return hellos.at(-1) as (typeof hellos)[number];
+}
+
+/** The follower reports this log. Returns a function with which the leader votes for another log. */
+function reports(r: FinishedRun, reach: object): (lastIndex: number) => void {
+  const { route, hello } = helloOf(r);
+  const clusterInfo = { ...hello.clusterInfo, founding: r.leader.host?.status().founding, reach };
+  const frame = concat(encodeHello(new RouteBytes(route), { ...hello, clusterInfo } as never));
+  r.event("raftChanged", r.leader.raft)
+    .event("frameSent", r.leader.name, "control", frame, null)
+    .event("noticed", {
+      what: "peer-link-up",
+      facts: { peer: route.from, instance: hello.instanceId },
+    });
+  return (lastIndex) => {
+    const vote = { term: 100 + lastIndex, preVote: false };
+    r.event("frameTaken", route.from, { kind: "vote-request", ...vote, lastIndex, lastTerm: 1 });
+    r.sends({ kind: "vote-reply", ...vote, granted: true });
+  };
+}
+
+mustFail(() => new ReportedLogs(), {
+  "reports-heeded": (r) => {
+    const voteFor = reports(r, { commitIndex: 4, lastIndex: 5, lastTerm: 1 });
+    voteFor(5);
+    expect(r.found).toEqual([]);
+    voteFor(4);
+  },
+});
+
+// The end of a reported log counts only for a while, and its commit index for ever.
+mustFail(() => new ReportedLogs(), {
+  "reports-heeded": (r) => {
+    const voteFor = reports(r, { commitIndex: 4, lastIndex: 5, lastTerm: 1 });
+    r.set(r.stage, { now: r.stage.now + 60e6 });
+    voteFor(4);
+    expect(r.found).toEqual([]);
+    voteFor(3);
+  },
+});
+
+mustFail((truth) => new TransactionTimeouts(truth), {
+  "transaction-stays": (r) => {
+    const commit = (change: object, afterMs = 0) => {
+      r.control("transaction", { change: { id: "t", ...change } });
+      const { lastIndex } = r.truth.committed;
+      r.set(r.stage, { now: r.stage.now + 1000 * afterMs });
+      r.event("raftChanged", { lastIndex, commitIndex: lastIndex }).event("atEnd");
+    };
+    commit({ kind: "init", newProducerId: 7, timeoutMs: 1000 });
+    commit({ kind: "add", partitions: [1] });
+    commit({ kind: "timeout" }, 900);
+    expect(r.found).toEqual([]);
+    commit({ kind: "add", partitions: [1] });
+    commit({ kind: "timeout" }, 800);
+  },
+});
+
+test("each act that cannot be undone names the properties that check it", () => {
+  const readme = readFileSync("src/core/node/README.md", "utf8");
+  const [, table = ""] = readme.split("## Acts that cannot be undone");
+  const rows = table.split("\n").filter((line) => line.startsWith("| "));
+  expect(rows.length).toBeGreaterThan(10);
+  for (const row of rows.slice(1)) {
+    const cell = row.split("|").at(-2) ?? "";
+    const named = [...cell.matchAll(/`(.+?)`/g)].map(([, name]) => name as string);
+    if (named.length === 0) expect(cell, row).toContain("tests only");
+    for (const name of named) expect(PROPERTIES).toHaveProperty(name);
+  }
+});
