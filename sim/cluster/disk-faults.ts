@@ -217,8 +217,10 @@ export class DiskFaults {
     const left = new Map(computer.disk.readImage());
     if (kept === null) left.delete(file);
     else left.set(file, left.get(file)?.subarray(0, kept) ?? bytes);
-    const isVital =
-      isVitalFile(file, image.keys(), (name) => image.get(name)) || hasLostTrim(left, image);
+    // A single node goes on without the trim. A member waits for a peer that knows it.
+    const needsPeer =
+      this.#parts.clusterOf(computer).computers.length > 1 && hasLostTrim(left, image);
+    const isVital = needsPeer || isVitalFile(file, image.keys(), (name) => image.get(name));
     if (isVital && !this.#parts.clusterOf(computer).damage.maybeLose(computer.place)) return;
     const loss = findSilentLoss(left, image);
     if (loss !== null && !this.#maybeLoseSilently(computer, loss)) return;
@@ -312,8 +314,12 @@ function leastDiskBytes(options: Plan["options"], checkpointBytes: number): numb
   const { segmentBytesMax, indexEntriesMax } = options;
   const segmentBytes = segmentBytesMax + indexEntriesMax * INDEX_SLOT_BYTES;
   const { workBytes, preallocateBytes } = options;
+  // The entries of `workBytes` may begin several small segments, each with a checkpoint.
+  const checkpoints = 2 + Math.floor((workBytes ?? 0) / segmentBytesMax);
   const headroomBytes =
-    workBytes === undefined ? 0 : segmentBytes + preallocateBytes + workBytes + 2 * checkpointBytes;
+    workBytes === undefined
+      ? 0
+      : segmentBytes + preallocateBytes + workBytes + checkpoints * checkpointBytes;
   const filesBytes = 2 * segmentBytes + 2 * checkpointBytes + SMALL_FILES_BYTES;
   return filesBytes + headroomBytes + reserveBytesOf(options);
 }
