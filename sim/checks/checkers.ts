@@ -31,6 +31,7 @@ import { KafkaResponses } from "./kafka/kafka-responses.ts";
 import { BoundedAborts } from "./outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "./outcomes/bounded-disk.ts";
 import { BoundedStore } from "./outcomes/bounded-store.ts";
+import { GivenSettings } from "./outcomes/given-settings.ts";
 import { IdleWork } from "./outcomes/idle-work.ts";
 import { Progress } from "./outcomes/progress.ts";
 import { onlyRests, RestingWork } from "./outcomes/resting-work.ts";
@@ -84,6 +85,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     ...(hasSmallDisks(plan) ? [new RoomToWork(truth)] : []),
     ...(plan.store ? [new BoundedStore(truth)] : []),
     ...(onlyRests(plan) ? [new RestingWork(truth)] : []),
+    ...(plan.givenMs ? [new GivenSettings(truth)] : []),
     new BoundedAborts(truth),
     new IdleWork(truth),
     new StableTerm(truth),

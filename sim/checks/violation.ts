@@ -73,6 +73,7 @@ export const PROPERTIES = {
     "Only entries that a committed trim covers are removed, and each trim has a reason.",
   "records-held": "After healing every member has all records that no committed entry trims.",
   "revocation-holds": "Ten seconds after a right was revoked, no member honours it.",
+  "settings-agreed": "A configured value becomes a setting if all voters have it, and only then.",
   "level-agreed": "A new format needs every member, and older releases refuse its directory.",
   "rests-delay-only": "Retention, compaction and expiry also happen on a cluster that often rests.",
   "trim-applied": "A node removes the files of trimmed records.",

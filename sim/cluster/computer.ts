@@ -30,7 +30,7 @@ import { SIM_PACKING } from "../clients/sim-packing.ts";
 import type { Digest } from "../observe/digest.ts";
 import type { Computer } from "../observe/observer.ts";
 import type { Observers } from "../observe/observers.ts";
-import { type ClusterPlan, clusterPlansOf, type Plan } from "../plan/plan.ts";
+import { type ClusterPlan, clusterPlansOf, GIVEN_SETTING, type Plan } from "../plan/plan.ts";
 import type { CrashKind, DiskImage } from "../world/disk-view.ts";
 import { addressOf, nameOf, type ServerParts, SimServer } from "../world/server.ts";
 import type { ClockTurn } from "../world/sim-clock.ts";
@@ -166,6 +166,8 @@ export class SimComputer extends SimServer implements Computer {
     this.#parts = parts;
     this.#clusterPlan = clusterPlanOf(parts.plan, place);
     this.member = nameOf(place - this.#clusterPlan.first + this.#clusterPlan.namedFrom);
+    const givenMs = parts.plan.givenMs?.[this.place];
+    if (givenMs != null) this.firstSettings = { [GIVEN_SETTING]: givenMs };
     this.declaredTopics = parts.plan.declaredTopics?.map((name) => {
       return { name, partitions: 1, settings: NEW_TOPIC_SETTINGS };
     });

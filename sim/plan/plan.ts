@@ -788,6 +788,8 @@ const planForm = z
     hasKafka: z.boolean().optional(),
     /** By place. Kafka's consumers of a rack read from the followers there. */
     racks: z.array(z.string().max(60)).optional(),
+    /** By place: the value of `GIVEN_SETTING` in the configuration of a node. */
+    givenMs: z.array(count.nullable()).optional(),
     /** All nodes have these topics in their settings, each with one partition. */
     declaredTopics: z.array(z.string().min(1)).optional(),
     second: second.nullable().default(null),
@@ -1011,6 +1013,9 @@ export function mayFoundAgain(plan: Plan): boolean {
   if (discovery !== null) return true;
   return mishaps.some(({ kind }) => FOUNDING_AGAIN.has(kind));
 }
+
+/** The setting of the cluster with which some plans start their nodes. A lower value deletes something. */
+export const GIVEN_SETTING = "transactional-id-expiry-ms";
 
 /** A plan is not valid. The message has a line for each wrong field. */
 export class BadPlan extends Error {

@@ -42,6 +42,7 @@ export const WEIGHTS = {
   "repeated-faults":            [   15,   15,   0,   15,     15,        0,        0,       0,   0,       25],
   "undone-work":                [   20,   15,  15,    0,      0,        0,        0,       0,   0,       15],
   "rolling-upgrade":            [    5,   10,   0,    0,      0,        0,        0,       0,   0,        5],
+  "given-settings":             [   25,   25,  25,    0,      0,        0,        0,       0,   0,       25],
   "state-machine":              [   50,   50,   0,    0,      0,        0,        0,       0,   0,       50],
   "trial-starts":               [    6,   15,   0,   10,      0,        0,        0,       0,   0,       15],
   "quick-start":                [   50,   50,   0,   50,     50,        0,       50,      50,   0,       50],

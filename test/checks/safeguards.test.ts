@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { GivenSettings } from "../../sim/checks/outcomes/given-settings.ts";
 import { ReportedLogs } from "../../sim/checks/raft/reported-logs.ts";
 import { TransactionTimeouts } from "../../sim/checks/state/transaction-timeouts.ts";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
@@ -76,6 +77,25 @@ mustFail((truth) => new TransactionTimeouts(truth), {
     expect(r.found).toEqual([]);
     commit({ kind: "add", partitions: [1] });
     commit({ kind: "timeout" }, 800);
+  },
+});
+
+const DAYS = 5 * 86_400_000;
+const SETTING = { changes: { "transactional-id-expiry-ms": DAYS } };
+
+mustFail((truth) => new GivenSettings(truth), {
+  "settings-agreed": (r) => {
+    r.set(r.stage, { plan: { ...PLAN, givenMs: [DAYS, DAYS, DAYS] } });
+    r.control("settings", SETTING).event("atEnd");
+    expect(r.found).toEqual([]);
+    r.set(r.stage.plan, { givenMs: [DAYS, null, DAYS] }).event("atEnd");
+  },
+});
+
+mustFail((truth) => new GivenSettings(truth), {
+  "settings-agreed": (r) => {
+    const options = { ...PLAN.options, featureLevelMax: 5 };
+    r.set(r.stage, { plan: { ...PLAN, options, givenMs: [DAYS, DAYS, DAYS] } });
   },
 });
 

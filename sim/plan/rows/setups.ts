@@ -14,6 +14,7 @@ import { restoredTransactions } from "./transactions.ts";
 
 /** Gossip declares a member failed after this long. */
 const FAILING_MS = 9000;
+const DAY_MS = 86_400_000;
 
 export const SETUPS = {
   /** The planner draws this row first, and then takes the weights of its profile (swarm.ts). */
@@ -185,6 +186,12 @@ export const SETUPS = {
     s.set({ upgradeAtMs });
     for (const [node, atMs] of upgradeAtMs.entries())
       s.strike(atMs, { kind: "stop", node, downMs: 20 });
+  },
+  /** The nodes are configured with a setting of the cluster, and sometimes one differs. */
+  "given-settings"(s) {
+    s.require(!s.has("several logs") && !s.has("second bootstrap"));
+    const [odd, oddMs] = [s.node(), s.pick(5 * DAY_MS, 5 * DAY_MS, 6 * DAY_MS, null)];
+    s.set({ givenMs: s.nodes.map((node) => (node === odd ? oddMs : 5 * DAY_MS)) });
   },
   "state-machine": (s) => s.set({ hasMachine: true }),
   "trial-starts": (s) => s.set({ hasTrials: true }),
