@@ -243,6 +243,18 @@ mustFail(() => new OpenRequests(), {
     r.asks({ kind: "append", draft: {}, mayForward: true }).turn({ role: "follower" }),
 });
 
+// After a pause a node may need a few steps, but no more.
+mustFail(() => new OpenRequests(), {
+  "request-answered": (r) => {
+    r.asks({ kind: "check-tail", within: 1000 }).turn();
+    r.set(r.stage, { now: r.stage.now + 1e6 })
+      .event("nodeResumed")
+      .turn();
+    expect(r.found).toEqual([]);
+    r.set(r.stage, { now: r.stage.now + 10_000 }).turn();
+  },
+});
+
 // A follower that has passed a change on may wait, but not for ever.
 mustFail(() => new OpenRequests(), {
   "request-answered": (r) => {

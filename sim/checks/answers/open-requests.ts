@@ -30,6 +30,7 @@ interface Life {
   readonly fetches: Map<RequestId, Open>;
   lastTurnAt: Instant;
   forwardedAt?: Instant;
+  resumedAt?: Instant;
 }
 
 const ANSWER_KINDS: Readonly<Record<Request["kind"], Answer["kind"]>> = {
@@ -84,12 +85,18 @@ export class OpenRequests extends Checker {
     this.stage.report({ property: "answered-once", facts, at: this.#now, node: node.name });
   }
 
+  /** All that became due during the pause may take several steps. */
+  nodeResumed(node: Computer): void {
+    this.#lifeOf(node).resumedAt = this.#now;
+  }
+
   afterTurn(node: Computer): void {
     const life = this.#lifeOf(node);
     const now = this.#now;
     const gap = Math.min(now - life.lastTurnAt, TURN_GAP_MICROS_MAX);
     life.lastTurnAt = now;
     if (life.open.size === 0 || hasMail(node)) return;
+    if (now - (life.resumedAt ?? -Infinity) < LATENESS_MICROS) return;
     const isIdle = isIdleLeader(node);
     for (const open of life.open.values()) {
       if (isIdle && open.takenAt !== null) open.idleMicros += gap;
