@@ -22,7 +22,6 @@ export const PROPERTIES = {
   "truncation-final": "Entries that a completed truncation removed do not come back.",
   "recovered-log": "A restarted node has every entry that was durable on its disk.",
   "copy-starts": "A log opens, with all that was durable, on what a crash at any moment leaves.",
-  "copy-recovers": "A log finds damage to its files, returns nothing wrong, and can be repaired.",
   "loss-real": "A node only gives up durable entries that its disk has lost.",
   "mender-silent":
     "A node that has lost entries neither votes nor stands, and its replies report the loss.",

@@ -27,15 +27,15 @@ const PLAN = planOf({
   operations: [{ kind: "append", client: 0, atMs: 500, times: 9, everyMs: 50, bytes: 1000 }],
 });
 
-test("copy-recovers can fail: a log that returns other entries than were written is found", () => {
+test("copy-starts can fail: a log that returns other entries than were written is found", () => {
   const { disk, member } = new FinishedRun().leader;
   const copy = new TrialLog(optionsOf(PLAN, member, new Prng("1")), disk.writtenImage());
   copy.open();
   const other = entry(3, 2);
-  expect(() => copy.checkRead([other], other, new Prng("1"), false)).toThrow(Contradiction);
+  expect(() => copy.checkRead([other], other, new Prng("1"))).toThrow(Contradiction);
 });
 
-test("copy-recovers can fail: a read by time that skips an archived entry is found", () => {
+test("copy-starts can fail: a read by time that skips an archived entry is found", () => {
   const [history, prng] = [new History(), new Prng("1")];
   const source = new Copy(history, prng);
   source.open();
@@ -64,7 +64,7 @@ test("copy-recovers can fail: a read by time that skips an archived entry is fou
     const logged = history.entries.slice(copy.log.start.index);
     const target = { ...(logged.at(-1) as Entry), timestamp: 0 as WallMs, count: 0 };
     const { partition: _, ...ofDefault } = target;
-    for (let nth = 0; nth < 20; nth++) copy.checkRead(logged, ofDefault, prng, false);
+    for (let nth = 0; nth < 20; nth++) copy.checkRead(logged, ofDefault, prng);
   };
   readFromFirst(0);
   expect(() => readFromFirst(1)).toThrow(Contradiction);

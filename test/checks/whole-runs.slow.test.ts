@@ -2,7 +2,6 @@
 // cluster without faults.
 
 import { afterEach, expect, test, vi } from "vitest";
-import { Contradiction, TrialLog } from "../../sim/checks/disk/trial-log.ts";
 import { PLAIN_VALUES } from "../../sim/clients/sim-record.ts";
 import { SimComputer } from "../../sim/cluster/computer.ts";
 import type { ClientRequest } from "../../sim/cluster/requests.ts";
@@ -124,16 +123,6 @@ test.each<[string, Partial<PlanDraft>, () => unknown]>([
     "offload-done",
     OFFLOADING,
     () => vi.spyOn(SimStore.prototype, "plug").mockReturnValue(undefined as never),
-  ],
-  [
-    "copy-recovers",
-    { hasTrials: true, options: { segmentBytesMax: 3072 } },
-    () => {
-      // Only the trials with damage read entries back.
-      vi.spyOn(TrialLog.prototype, "checkRead").mockImplementation(
-        throwing(new Contradiction("wrong")),
-      );
-    },
   ],
 ])("%s can fail", async (property, draft, addBug) => {
   addBug();

@@ -1,7 +1,7 @@
 // A log on a copy of a disk, and what its reads must return. The answers are computed from the list
 // of all entries, without indexes, tables or caches.
 
-import { EMPTY_BYTES, equalBytes } from "../../../src/core/base/encoding/bytes.ts";
+import { EMPTY_BYTES, equalBytes, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -11,38 +11,47 @@ import {
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { type Entry, isEmptied, storedSpanOf } from "../../../src/core/entries/entry.ts";
 import { decodeCopy } from "../../../src/core/log/archive/manifest.ts";
-import { ARCHIVE_MANIFESTS, archiveFile } from "../../../src/core/log/format/file-names.ts";
+import {
+  ARCHIVE_MANIFESTS,
+  archiveFile,
+  baseOfStore,
+} from "../../../src/core/log/format/file-names.ts";
 import type { LogOpened, ReadFrom } from "../../../src/core/log/protocol.ts";
 import { describeValue } from "../../observe/format.ts";
 import { framesIn, isArchiveFile } from "./archived-frames.ts";
 import { QuickLog } from "./quick-log.ts";
+import { scanStore } from "./scanned-store.ts";
 
 /** A log on a copy has done what it must not. The message says what. */
 export class Contradiction extends Error {}
 
 export class TrialLog extends QuickLog {
-  /** Returns the reason if the directory is refused. */
-  tryOpen(): LogOpened | string {
+  open(): LogOpened {
     const outputs = this.run({ kind: "open" });
     const [failure] = outputs.flatMap(({ refused, poisoned }) => refused ?? poisoned ?? []);
     const [opened] = outputs.flatMap((output) => output.opened ?? []);
-    return failure === undefined && opened !== undefined ? opened : describeValue(failure);
+    if (failure === undefined && opened !== undefined) return opened;
+    throw new Contradiction(`it does not open: ${describeValue(failure)}`);
   }
 
-  open(): LogOpened {
-    const opened = this.tryOpen();
-    if (typeof opened === "string") throw new Contradiction(`it does not open: ${opened}`);
-    return opened;
+  /** Reads at drawn entries, often just before log time was set back. */
+  checkReads(count: number, prng: Prng): void {
+    const kept = [...this.disk.writtenImage()]
+      .flatMap(([file, bytes]) =>
+        baseOfStore(file) === null ? [] : (scanStore(freeze(bytes))?.entries ?? []),
+      )
+      .map(({ entry }) => entry)
+      .filter(({ index }) => index > this.log.start.index)
+      .sort((a, b) => a.index - b.index);
+    const setBack = kept.findLastIndex(({ kind }) => kind === "clock");
+    for (let left = kept.length > 0 ? count : 0; left > 0; left--) {
+      const near = prng.chance(1, 3) ? kept[setBack - prng.below(30)] : undefined;
+      this.checkRead(kept, near ?? prng.pick(kept), prng);
+    }
   }
 
-  /**
-   * Reads at `target` in one of the ways that there are. `entries` are those that it has or lacks.
-   * With `mayFail` it may say that they are damaged or missing.
-   */
-  checkRead(entries: readonly Entry[], target: Entry, prng: Prng, mayFail: boolean): void {
-    const { start, lacksStart } = this.log;
-    const kept = lacksStart ? entries : entries.filter(({ index }) => index > start.index);
-    if (target.index <= start.index && !lacksStart) return;
+  /** Reads at `target` in one of the ways that there are. `kept` are the entries of the log. */
+  checkRead(kept: readonly Entry[], target: Entry, prng: Prng): void {
     const lastIndex = (target.index + prng.pick([0, 3, 1000, 1000])) as LogIndex;
     const from = drawFrom(target, prng);
     const bytesMax = prng.pick([1, 2000, 20_000]);
@@ -50,10 +59,8 @@ export class TrialLog extends QuickLog {
     const [read] = outputs.flatMap(({ reads }) => reads);
     const asked = `a read from ${describeValue(from)} up to entry ${lastIndex}`;
     if (read === undefined) throw new Contradiction(`${asked} gets no answer`);
-    if (read.kind === "failed") {
-      if (mayFail && read.fault.code !== "offset-out-of-range") return;
+    if (read.kind === "failed")
       throw new Contradiction(`${asked} fails: ${describeValue(read.fault)}`);
-    }
     const logged = kept.filter(({ index }) => index <= lastIndex);
     const mayBeArchived = "at" in from && logged.every(({ timestamp }) => timestamp >= from.at);
     const archived = mayBeArchived ? this.#archivedBefore(kept[0]?.index ?? 0) : [];

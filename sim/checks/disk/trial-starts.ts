@@ -1,6 +1,6 @@
 // Opens copies of a node's disk as a crash at that moment would leave it. A plan has few crashes,
 // and each changes the rest of its run; copies try many moments, above all the unusual ones. Some
-// copies are then damaged (trial-repairs.ts).
+// copies are then read.
 
 import { InvariantViolation } from "../../../src/core/base/assert.ts";
 import { type DiskOperation, type DiskResult, isReadOnly } from "../../../src/core/base/disk.ts";
@@ -20,13 +20,11 @@ import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
 import type { Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
-import type { Property } from "../violation.ts";
 import { Contradiction, TrialLog } from "./trial-log.ts";
-import { tryRepair } from "./trial-repairs.ts";
 
 /** The nth operation of a kind is tried with a chance of one in n times this. */
 const RARITY = 4;
-const REPAIRS_AT_END = 6;
+const READS_AT_END = 20;
 const NO_ID = "0".repeat(32);
 
 export class TrialStarts extends Checker {
@@ -83,16 +81,16 @@ export class TrialStarts extends Checker {
   }
 
   healed(): void {
-    this.#tryRepairs("healing");
+    this.#tryReads("healing");
   }
 
   atEnd(): void {
-    this.#tryRepairs("the run");
+    this.#tryReads("the run");
   }
 
-  #tryRepairs(after: string): void {
+  #tryReads(after: string): void {
     const sound = this.stage.nodes.filter((node) => node.raft && this.#isSound(node)) ?? [];
-    if (sound.length > 0) this.#try(this.#prng.pick(sound), after, REPAIRS_AT_END);
+    if (sound.length > 0) this.#try(this.#prng.pick(sound), after, READS_AT_END);
   }
 
   /** After a failed sync the log may count entries as durable, but it tells nobody. */
@@ -101,23 +99,21 @@ export class TrialStarts extends Checker {
     return !hasFailed && !node.disk.hasLied && !this.#damaged.has(node);
   }
 
-  #try(node: Computer, after: string, repairs: number): void {
+  #try(node: Computer, after: string, reads: number): void {
     const stage = this.stage;
     const { name, disk, host } = node;
     const isPower = this.#prng.chance(1, 2);
     const options = optionsOf(stage.plan, node.member, this.#prng);
-    let property: Property = "copy-starts";
     try {
       const copy = new TrialLog(options, isPower ? disk.durableImage() : disk.writtenImage());
       const opened = copy.open();
       checkStart(copy, opened, host?.log().durableIndex ?? 0);
-      property = "copy-recovers";
-      if (repairs > 0) tryRepair(copy, opened, options, this.#prng, repairs);
+      if (reads > 0) copy.checkReads(reads, this.#prng);
     } catch (thrown) {
       if (!(thrown instanceof Contradiction || thrown instanceof InvariantViolation)) throw thrown;
       const crash = isPower ? "a power failure" : "a crash";
       const facts = [`${name} starts on what ${crash} after ${after} leaves`, thrown.message];
-      stage.report({ property, facts, node: name, at: stage.now });
+      stage.report({ property: "copy-starts", facts, node: name, at: stage.now });
     }
   }
 }

@@ -34,6 +34,8 @@ export class LogDamage {
   readonly freshCaches = new Set<string>();
   /** The directory before its last entries were damaged; null once the log has opened. */
   beforeLoss: DiskImage | null = null;
+  /** Whether that damage may be in what the log cannot lose: its first segment, or its base's entries. */
+  mayLoseBase = false;
 
   constructor(disk: SimDisk, prng: Prng) {
     this.#disk = disk;
@@ -79,9 +81,12 @@ export class LogDamage {
   }
 
   /** Damages one of the last segments. Call it after a clean stop, which proves the log's end. */
-  loseEnd({ segments }: LogMemory): void {
+  loseEnd({ segments, checkpoints }: LogMemory): void {
     if (this.isInStores || this.checkpoints.size > 0) return;
-    const { store, end } = this.#prng.pick(segments.filter(({ isReleased }) => !isReleased));
+    const { store, end, baseIndex } = this.#prng.pick(segments.filter((each) => !each.isReleased));
+    const first = segments[0]?.baseIndex ?? 1;
+    const base = first === 1 ? 0 : (checkpoints.find((index) => index >= first - 1) ?? Infinity);
+    this.mayLoseBase = baseIndex <= Math.max(base, first);
     this.beforeLoss = this.#disk.writtenImage();
     const what = this.#prng.below(4);
     if (what === 0) this.#rotHeader(store, Number.POSITIVE_INFINITY);
@@ -156,7 +161,10 @@ export class LogDamage {
   #rotBody(store: string, lastIndex: number): void {
     const frames = this.#frames(store, lastIndex).filter(({ head }) => head.bodyLength > 0);
     if (frames.length === 0) return;
-    const { head, position } = this.#prng.pick(frames);
+    // Only the loss of a control entry's body can change the state.
+    const control = frames.findLast(({ head }) => head.kind === "fence");
+    const any = this.#prng.pick(frames);
+    const { head, position } = this.#prng.pick([any, any, control ?? any]);
     this.bodies.set(head.index, store);
     this.#flip(store, position + FRAME_HEADER_BYTES + this.#prng.below(head.bodyLength));
   }

@@ -156,7 +156,7 @@ export class LogFaults {
 
   /**
    * Whether the log may give up its directory. An open log may do so for damage outside the bodies of
-   * entries, which only an opening can repair. An opening may do so for a damaged end or checkpoint.
+   * entries, which only an opening can repair. An opening may do so for a damaged base or checkpoint.
    */
   #mayRefuse(refusal: OpenRefusal): boolean {
     const { damage } = this;
@@ -164,12 +164,13 @@ export class LogFaults {
     if (refusal.kind !== "damaged" || refusal.remedy !== undefined) return false;
     const { file } = refusal.damage;
     const wasOpen = this.#host.log.status().segments > 0;
-    if (!wasOpen) return damage.beforeLoss !== null || damage.checkpoints.size > 0;
+    if (!wasOpen)
+      return (damage.beforeLoss !== null && damage.mayLoseBase) || damage.checkpoints.size > 0;
     return damage.stores.has(file) || (this.hasMetErrors && damage.isIn(file));
   }
 
   /** Checks that an opening has cut, left out and skipped only what is damaged. */
-  #checkOpening({ lost, missing, skipped, hardState, base, end }: LogOpened): void {
+  #checkOpening({ lost, missing, skipped, hardState, base, end, tail }: LogOpened): void {
     const { stores, checkpoints } = this.damage;
     const isCut = lost !== null || hardState.loss !== undefined;
     this.#isCutAtGap ||= isCut && this.#wasGapUncovered && end.index < (this.#gapEnd ?? 0);
@@ -182,6 +183,8 @@ export class LogFaults {
     const mayLack = stores.size > 0 || checkpoints.size > 0 || isCut || this.#wasOpenedWithoutStart;
     demand(missing === null || mayLack, "only a damaged log lacks its start", { missing });
     this.#wasOpenedWithoutStart = missing !== null;
+    const empty = tail.find(({ kind, control }) => kind === "fence" && control === undefined);
+    demand(empty === undefined, "no control entry is applied without its body", { empty });
     const areCorrupt = skipped.every(({ file }) => checkpoints.has(file));
     demand(areCorrupt, "only corrupt checkpoints are skipped", { skipped });
   }

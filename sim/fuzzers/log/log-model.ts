@@ -12,6 +12,7 @@ import type {
 } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import { memberId } from "../../../src/core/entries/cluster-members.ts";
+import { controlDraft } from "../../../src/core/entries/control.ts";
 import {
   clockDraft,
   type Draft,
@@ -134,6 +135,7 @@ export class LogModel {
       return clockDraft(this.time);
     }
     if (what < 10) return { ...clockDraft(this.time), kind: "noop" };
+    if (what < 18) return controlDraft({ kind: "fence", token: "t" }, this.time);
     const count = prng.between(1, 3);
     const value = new Uint8Array(prng.below(prng.pick([8, 8, 60, 400]))).fill(what);
     const draft = draftOf(new Array(count).fill({ value }), this.time);

@@ -150,7 +150,7 @@ export class LogRun {
     else if (what < 17) this.#peer.askForBase(this.#writes.isInstalling);
     else if (what < 21) this.#commit();
     else if (what < 24) this.#checkpoint();
-    else if (what < 28) this.#write(this.#model.entries, {});
+    else if (what < 27) this.#write(this.#model.entries, {});
     else if (what < 29) this.#restart(prng.pick(["close", "close", "power"] as const));
     else if (what < 31) this.#readCorrupt();
     // A crash may undo a snapshot, and the model then forgets the trims that the peer has used.
