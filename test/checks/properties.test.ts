@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
+import { FUZZER_NAMES } from "../../sim/plan/plan.ts";
 import { MUTANTS } from "../mutants/catalogue.ts";
 
 /** The ways in which a case names what it expects. A comment or a test's title does not count. */
@@ -25,6 +26,13 @@ const ofCanaries = MUTANTS.flatMap(({ property }) => property ?? []);
 test("every property has a failing case or a canary", () => {
   const named = new Set([...namedByCases(), ...ofCanaries]);
   expect(Object.keys(PROPERTIES).filter((property) => !named.has(property))).toEqual([]);
+});
+
+test("every fuzzer has a canary", () => {
+  const scenarios = new Set(MUTANTS.map(({ scenario }) => scenario));
+  const hasCanary = (name: string) =>
+    scenarios.has(`fuzz-${name}`) || scenarios.has(`test/mutants/${name}-fuzzer.json`);
+  expect(FUZZER_NAMES.filter((name) => !hasCanary(name))).toEqual([]);
 });
 
 test("canaries name only properties that exist", () => {

@@ -74,7 +74,7 @@ async function runBroken(
 
 function runOf(seed: string): NamedRun {
   const plan = planFor(seed, "swarm");
-  if (!seed.includes(".json")) return { plan, name: `seed ${seed}`, flags: `--seed ${seed}` };
+  if (!/\.json|^fuzz-/.test(seed)) return { plan, name: `seed ${seed}`, flags: `--seed ${seed}` };
   // No flag gives a scenario another seed, but the search finds the same one again.
   return { plan, name: `plan ${seed}`, flags: "" };
 }
