@@ -18,20 +18,23 @@ export function situation(assertions: () => void): void {
 /**
  * Calls `attempt` with `first`, then with `first-2` and so on, until it reaches its `situation`. Any
  * other failure ends the test. So assertions before the situation must hold for every seed, and those
- * after it for the first seed that reaches it.
+ * after it for the first seed that reaches it. A `known` seed is tried before all others, and only
+ * saves time.
  */
 export async function trySeeds<Result>(
   first: string,
   attempt: (seed: string) => Result | Promise<Result>,
+  known = first,
 ): Promise<Result> {
-  for (let nth = 1; ; nth++) {
-    const seed = nth === 1 ? first : `${first}-${nth}`;
+  const later = Array.from({ length: SEEDS_MAX - 1 }, (_, nth) => `${first}-${nth + 2}`);
+  let missed: unknown;
+  for (const seed of new Set([known, first, ...later])) {
     try {
       return await attempt(seed);
     } catch (error) {
       if (!(error instanceof Missed)) throw new Error(`seed "${seed}": ${error}`, { cause: error });
-      if (nth === SEEDS_MAX)
-        throw new Error(`none of ${nth} seeds reaches the situation`, { cause: error.cause });
+      missed = error.cause;
     }
   }
+  throw new Error(`none of ${SEEDS_MAX} seeds reaches the situation`, { cause: missed });
 }

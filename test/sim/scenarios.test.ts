@@ -2,8 +2,8 @@
 // that the plan is named after, and all of those runs must pass. A situation that few seeds reach
 // belongs in scripts.test.ts.
 
-import { readFileSync } from "node:fs";
-import { describe, expect, test } from "vitest";
+import { readFileSync, writeFileSync } from "node:fs";
+import { afterAll, describe, expect, test } from "vitest";
 import type { Call } from "../../sim/clients/history.ts";
 import { recordsIn } from "../../sim/clients/sim-packing.ts";
 import type { Answer, ClientRequest } from "../../sim/cluster/requests.ts";
@@ -935,7 +935,18 @@ const OUTCOMES: Readonly<Record<string, Assertions>> = {
 
 const names = [...FILES.keys()];
 
+/** The seeds to try first. A scenario whose own seed reaches its situation has none. */
+const KNOWN_SEEDS_FILE = new URL("known-seeds.json", import.meta.url);
+const knownSeeds: Record<string, string | undefined> = JSON.parse(
+  readFileSync(KNOWN_SEEDS_FILE, "utf8"),
+);
+
 describe("the scenarios", () => {
+  afterAll(() => {
+    if (process.env["CAIRN_RECORD_SEEDS"] !== "1") return;
+    writeFileSync(KNOWN_SEEDS_FILE, `${JSON.stringify(knownSeeds, names, 2)}\n`);
+  });
+
   test("all have a fault that is checked here", () => {
     expect([...names].sort()).toEqual(Object.keys(OCCURRED).sort());
     expect(names).toEqual(expect.arrayContaining(Object.keys(OUTCOMES)));
@@ -950,7 +961,7 @@ describe("the scenarios", () => {
   test.each(names)("%s", async (name) => {
     const plan = decodePlan(readFileSync(FILES.get(name) ?? "", "utf8"));
     expect(plan.why.length).toBeGreaterThan(0);
-    await trySeeds(plan.seed, async (seed) => {
+    const attempt = async (seed: string): Promise<string> => {
       const [dangers, serving] = [new Dangers(), new Serving()];
       const observers = [dangers, serving, dangers.library, dangers.archives];
       const report = await runPlanAsync({ ...plan, seed }, observers);
@@ -959,7 +970,10 @@ describe("the scenarios", () => {
       expect(report.counts.lost).toBe(0);
       situation(() => OCCURRED[name]?.(dangers, report, serving, plan));
       OUTCOMES[name]?.(dangers, report, serving, plan);
-    });
+      return seed;
+    };
+    const reached = await trySeeds(plan.seed, attempt, knownSeeds[name]);
+    knownSeeds[name] = reached === plan.seed ? undefined : reached;
   });
 });
 
