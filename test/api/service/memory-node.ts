@@ -398,6 +398,11 @@ export class MemoryNode implements NodeHost {
         });
         return;
       }
+      case "read-sizes": {
+        const { requestId } = request;
+        this.#clients.answer({ kind: "sizes", requestId, sizes: new Map(), diskSizes: new Map() });
+        return;
+      }
       case "group-member":
       case "read-groups":
       case "read-partitions":
