@@ -30,6 +30,9 @@ const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connection
 
 const NOT_REPEATED = process.env["CAIRN_RANDOM_ONLY"] === "1" ? fixedTestFiles() : [];
 
+/** `.ci/run` names the files that it leaves to the nightly run. */
+const SKIPPED = process.env["CAIRN_SKIP_FILES"]?.split(" ") ?? [];
+
 const filesIn = (folders: string[]) => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
 /**
@@ -53,7 +56,7 @@ function suite(name: string, include: string[], exclude: string[] = []) {
     test: {
       name,
       include,
-      exclude: name === "deep" ? exclude : [...exclude, ...NOT_REPEATED],
+      exclude: name === "deep" ? exclude : [...exclude, ...NOT_REPEATED, ...SKIPPED],
       // Files share a process, with its loaded and optimized code, unless they run other programs.
       isolate: ["e2e", "connections", "rest", "interop"].includes(name),
       server: { deps: { external: [/\/dist\//] } },

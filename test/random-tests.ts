@@ -1,5 +1,5 @@
 // Finds the test files that try the same cases however high CAIRN_EFFORT is. `npm run test:deep`
-// leaves them out, because `.ci/run` has run them already.
+// leaves them out, because the steps of `.ci/run` run them already.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";

@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [lint unit slow, simulation, seeds released, processes connections clients]
+        steps: [lint unit slow, simulation, seeds released rest, processes clients]
     # scripts/ci-tools fetches packages of Debian 12.
     container: node:20-bookworm
     steps:

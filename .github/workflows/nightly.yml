@@ -48,6 +48,16 @@ jobs:
           persist-credentials: false
       - run: bash .ci/run manual-seeds
 
+  long-files:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container: node:20-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: bash .ci/run long-files
+
   canaries:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

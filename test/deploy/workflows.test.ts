@@ -23,6 +23,12 @@ test("the parallel jobs together run every step of .ci/run", () => {
   expect(inJobs.split(" ").sort()).toEqual(all?.split(" ").sort());
 });
 
+test("the nightly run has a job for each step that CI leaves out", () => {
+  const { jobs } = parse(readFileSync(`${repository}.github/workflows/nightly.yml`, "utf8"));
+  const steps = /^NIGHTLY=\((.*)\)$/m.exec(readFileSync(`${repository}.ci/run`, "utf8"))?.[1];
+  expect(Object.keys(jobs)).toEqual(expect.arrayContaining(`${steps}`.split(" ")));
+});
+
 test("a release publishes nothing before the tests have passed", () => {
   const { jobs } = parse(readFileSync(`${repository}.github/workflows/release.yml`, "utf8"));
   const isTested = (job = ""): boolean =>

@@ -1,4 +1,4 @@
-// A simulated cluster, started by the command that the README names. CI runs a hundred.
+// A simulated cluster, started by the command that the README names. CI runs twenty.
 
 import { expect, test } from "vitest";
 import { drawSeed } from "../../sim/plan/swarm.ts";
