@@ -11,7 +11,8 @@ import { start, useFolder, useProgram } from "./program.ts";
 useProgram();
 const cwd = useFolder();
 
-const REST_SECONDS = 15;
+const WINDOW_SECONDS = 5;
+const WINDOWS = 4;
 const LAG_SERIES = ["min", "max", "mean", "stddev", "p50", "p90", "p99"];
 
 function wakeUpsOf(pid: number | undefined): number {
@@ -43,11 +44,16 @@ test.runIf(process.platform === "linux")(
     await sleep(7000);
 
     const data = path.join(cwd, "data");
-    const [files, wakeUps] = [changesIn(data), wakeUpsOf(agent.child.pid)];
-    await sleep(1000 * REST_SECONDS);
+    const files = changesIn(data);
+    const wakeUps: number[] = [];
+    while (wakeUps.length < WINDOWS) {
+      const before = wakeUpsOf(agent.child.pid);
+      await sleep(1000 * WINDOW_SECONDS);
+      wakeUps.push(wakeUpsOf(agent.child.pid) - before);
+    }
     expect(changesIn(data)).toEqual(files);
-    // One timer of 250 ms would be too many.
-    expect(wakeUpsOf(agent.child.pid) - wakeUps).toBeLessThan(4 * REST_SECONDS);
+    // One timer of 250 ms would be too many in every window. A garbage collection disturbs only some.
+    expect(Math.min(...wakeUps)).toBeLessThan(4 * WINDOW_SECONDS);
 
     const text = await (await fetch(`http://127.0.0.1:${metrics}/metrics`)).text();
     for (const name of LAG_SERIES) {
