@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { ExplainedSymptoms } from "../../sim/checks/causes/explained-symptoms.ts";
 import type { Computer, Stage } from "../../sim/observe/observer.ts";
 import { planOf } from "../../sim/plan/plan.ts";
+import { HELLO } from "../../src/core/node/wire/wire.ts";
 
 const N0 = { name: "n0", raft: { membership: { voters: ["n0/a", "n1/b"] } } } as never as Computer;
 const PLAN = planOf({
@@ -79,4 +80,13 @@ test("a change of members explains a late read, but no late append and no warnin
   expect(foundAfter([], change, served("check-tail", 1100), served("append", 900))).toEqual([]);
   expect(foundAfter([], change, served("append", 1100))).toEqual(["symptom-caused"]);
   expect(foundAfter([], change, warning("snapshot-given-up"))).toEqual(["symptom-caused"]);
+});
+
+test("a full link explains a warning only if it drops a frame that is not sent again", () => {
+  const drops =
+    (type: number): Symptom =>
+    (checker) =>
+      checker.frameRefused(N0, Uint8Array.of(0, type) as never);
+  expect(foundAfter([], drops(HELLO), warning("peer-link-refused"))).toEqual([]);
+  expect(foundAfter([], drops(HELLO + 1), warning("peer-link-refused"))).toHaveLength(1);
 });

@@ -6,6 +6,7 @@ import type { Instant } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
 import { FORWARD } from "../../../src/core/node/wire/forward-wire.ts";
+import { HELLO } from "../../../src/core/node/wire/wire.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
 import { describeValue } from "../../observe/format.ts";
 import type { Computer, Stage } from "../../observe/observer.ts";
@@ -47,9 +48,9 @@ export class ExplainedSymptoms extends Checker {
     this.#inject(causesAfterHealing(this.stage.plan));
   }
 
-  /** A short link drops frames under load. Only a change that is passed to the leader is not sent again. */
+  /** A short link drops frames under load. Hellos, and changes that are passed to the leader, are not sent again. */
   frameRefused(_from: Computer, frame: FrozenBytes): void {
-    if (frame[1] === FORWARD) this.#inject(["network"]);
+    if (frame[1] === FORWARD || frame[1] === HELLO) this.#inject(["network"]);
   }
 
   offered({ name }: Computer, request: ClientRequest): void {
