@@ -1,7 +1,7 @@
 // Tests the store against partitions and crashes: a get on any member sees every write that was
 // acknowledged before it. fast-check draws the plans of faults, and shrinks the first that fails.
 //
-//   node dist/examples/key-value/property.js 20
+//   npm run build && node dist/examples/key-value/property.js 20
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -36,5 +36,5 @@ export function factsOfFailure(subject: string, error: Error): string[] {
   if (!(error instanceof BrokenPromise))
     return [`${subject} fails with ${error.name}: ${first}`, ...details, ...frames];
   const checks = frames.filter((frame) => !/^at (\w+\.)?demand(Same)? /.test(frame));
-  return [`${subject} breaks a rule: ${first}`, ...details, ...checks.slice(0, CHECK_FRAMES)];
+  return [`${subject} breaks the rule that ${first}`, ...details, ...checks.slice(0, CHECK_FRAMES)];
 }

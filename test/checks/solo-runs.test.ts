@@ -54,7 +54,7 @@ test("a finding names the part, the step and the wrong value", () => {
     property: "solo-run",
     step: 2,
     facts: expect.arrayContaining([
-      expect.stringMatching(/^a counter breaks a rule/),
+      expect.stringMatching(/^a counter breaks the rule/),
       expect.stringContaining("counter.isSmall"),
     ]),
   });

@@ -88,7 +88,7 @@ export async function runRestoreTopic(
   };
   await printResult(flags, facts, [
     `the topic ${into} has ${some} that ${name} had at ${time}, at new offsets`,
-    ...describeGroups(groups, into, flags),
+    ...describeGroups(groups, into, time, flags),
     complete
       ? "records that were appended after that time are not in it"
       : `it is incomplete for ${until}: ${mayBeLost.join("; ")}`,
@@ -122,7 +122,10 @@ async function restoreWith(
   } catch (error) {
     if (!(error instanceof OlderBackupExists)) throw error;
     older = error.older;
-    printNote(`only an older backup can serve for ${until}: ${error.lines[0]}`);
+    printNote(
+      `the newest backup cannot restore ${until}, perhaps because the members had freed the deleted records`,
+    );
+    printNote(`the reason: ${error.lines[0]?.replace(/^--until: /, "")}`);
   }
   printNote(`warning: this takes the last backup before that time, ${older}`);
   return trial.restore(older, undefined);
@@ -148,12 +151,13 @@ function hideSettingWarnings(): void {
 function describeGroups(
   groups: readonly GroupPlace[],
   into: string,
+  time: string,
   flags: ClusterFlags,
 ): string[] {
   const reset = (group: string) =>
     `  ${hintOf(`groups reset ${group}`, flags)} --topic ${quoted(into)}`;
   if (groups.length === 0) {
-    const what = "no group had offsets in it; to let one read it from the beginning, run";
+    const what = `no group had offsets in it at ${time}; to let one read it from the beginning, run`;
     return [what, `${reset("GROUP")} --to begin`];
   }
   return [

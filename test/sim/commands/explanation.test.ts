@@ -89,7 +89,9 @@ describe("a failure", () => {
     const { code, text } = await sim("--seeds 3 --profile fuzzers");
     expect(code).toBe(1);
     expect(text).toMatch(/^Last events .*in the fuzzer "raft".* take +from \w+: append-request/ms);
-    expect(text).toMatch(/^safety: consensus breaks a rule: .*\n.*"raft" finds this in step/m);
+    expect(text).toMatch(
+      /^safety: consensus breaks the rule that .*\n.*"raft" finds this in step/m,
+    );
     expect(text).toMatch(/^ +at .*\(sim\/fuzzers\/raft\/[\w/-]+\.ts:\d+\)$/m);
     const again = await sim(/^shrunk: npm run sim -- (.*)/m.exec(text)?.[1] ?? "");
     expect(again.text).toContain(/^safety: .*/m.exec(text)?.[0]);
