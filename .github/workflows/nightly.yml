@@ -1,6 +1,6 @@
 # What takes too long for each change: new seeds, the canaries, the deep tests with upgrades from
-# the released commits, connections that break at every step, two hours of rest, and the tests with
-# outside programs, which include fresh clones on each Node.js and npm.
+# the released commits, connections that break at every step, two hours of rest, chaos, and the tests
+# with outside programs, which include fresh clones on each Node.js and npm.
 name: Nightly
 
 on:
@@ -160,3 +160,74 @@ jobs:
         run: npx vitest run test/hostile
         env:
           CAIRN_EFFORT: "100"
+
+  # Not in a container, because it needs loop devices.
+  chaos:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: three-nodes, flags: --minutes 30 }
+          - { name: one-node, flags: --minutes 15 --nodes 1 }
+          - { name: upgrade, flags: --minutes 15 --upgrade-from 653f20d8 }
+          - { name: early-ack, flags: --minutes 0 --mutant ack-before-fsync --first power-hung-witness }
+          - { name: no-sync, flags: --minutes 0 --mutant writes-not-synced --first power-all }
+          - { name: no-majority, flags: --minutes 0 --mutant commit-without-majority --first isolate-leader }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # the release is built from the history
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nftables xfsprogs
+      - run: npm ci
+      - name: Run chaos, which must fail if a bug is planted, and pass otherwise
+        run: |
+          read -ra flags <<<"$FLAGS"
+          code=0
+          sudo env "PATH=$PATH" npm run chaos -- --disks --seed "$GITHUB_RUN_NUMBER" "${flags[@]}" | tee chaos.log || code=$?
+          if [[ $FLAGS == *--mutant* ]]; then
+            grep -E '^WRONG \(.*(lost|offset-used-twice|node-stopped)' chaos.log
+          else
+            exit "$code"
+          fi
+        shell: bash
+        env:
+          FLAGS: ${{ matrix.flags }}
+      - name: Gather the logs
+        if: failure() || cancelled()
+        run: sudo sh -c 'tar -czf chaos-logs.tgz /tmp/cairn-chaos-*/*.log'
+      - uses: actions/upload-artifact@v4
+        if: failure() || cancelled()
+        with:
+          name: chaos-${{ matrix.name }}
+          path: chaos-logs.tgz
+
+  # The Go clients' own tests.
+  go-suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [kafka-go, sarama, franz-go]
+    # Each suite gets a network namespace.
+    container:
+      image: node:24-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+      - run: npm ci
+      - run: test/interop/go-suites/run "$SUITE"
+        env:
+          SUITE: ${{ matrix.suite }}
