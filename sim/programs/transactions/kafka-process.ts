@@ -65,6 +65,8 @@ export class KafkaProcess implements Session {
   #sender: { transactionalId: string; producerId: number; producerEpoch: number };
   #member = { generationId: -1, memberId: "", groupInstanceId: null as string | null };
   readonly #sequences = new Map<string, number>();
+  /** The last batch of each partition that has no final answer yet. */
+  readonly #inFlight = new Map<string, Promise<object | null>>();
   /** Each sends a request again: of this transaction, and of the one before. */
   readonly #sent: (() => Promise<unknown>)[] = [];
   #previous: (() => Promise<unknown>)[] = [];
@@ -108,12 +110,22 @@ export class KafkaProcess implements Session {
     const { topic: name, partition: index } = send;
     const { transactionalId, producerId, producerEpoch: epoch } = this.#sender;
     if (this.#isOld && !(await this.#addPartition(name, index))) return false;
-    const sequence = this.#sequences.get(`${name}/${index}`) ?? 0;
-    this.#sequences.set(`${name}/${index}`, sequence + send.ids.length);
+    const key = `${name}/${index}`;
+    const sequence = this.#sequences.get(key) ?? 0;
+    this.#sequences.set(key, sequence + send.ids.length);
     const records = send.kafkaBatch({ isTransactional: true, producerId, epoch, sequence });
     const topicData = [{ name, partitionData: [{ index, records }] }];
     const request = { transactionalId, acks: -1, timeoutMs: REQUEST_MS, topicData };
-    const result = await this.#call(Produce, request, (r) => r.responses[0]?.partitionResponses[0]);
+    const earlier = this.#inFlight.get(key);
+    const call = this.#call(
+      Produce,
+      request,
+      (r) => r.responses[0]?.partitionResponses[0],
+      earlier,
+    );
+    this.#inFlight.set(key, call);
+    const result = await call;
+    if (this.#inFlight.get(key) === call) this.#inFlight.delete(key);
     if (result !== null) send.acknowledged(result.baseOffset);
     return result !== null;
   }
@@ -243,11 +255,12 @@ export class KafkaProcess implements Session {
     return (await this.#call(TxnOffsetCommit, request, (r) => r.topics[0]?.partitions[0])) !== null;
   }
 
-  /** Retries until the request succeeds. Null if it never can. */
+  /** Retries until the request succeeds. Null if it never can. A batch may have overtaken the `earlier` one. */
   async #call<Of extends Api, Result extends { readonly errorCode: number }>(
     api: Of,
     request: GivenOf<Of["request"]>,
     resultOf: (response: DecodedOf<Of["response"]>) => Result | undefined,
+    earlier?: Promise<object | null>,
   ): Promise<Result | null> {
     const version = this.#isOld ? OLD_VERSIONS.get(api) : undefined;
     const send = async () => (await this.#client.leader())?.send(api, request, REQUEST_MS, version);
@@ -261,6 +274,8 @@ export class KafkaProcess implements Session {
         this.#client.disconnect();
         continue;
       }
+      if (result.errorCode === ERROR.outOfOrderSequenceNumber && earlier !== undefined)
+        return (await earlier) && this.#call(api, request, resultOf);
       const first = `${this.#worker.name} gets error ${result.errorCode} for ${api.name}`;
       if (!OUSTED.includes(result.errorCode))
         report(this.#worker.environment, "refusal-true", first, "its request is valid");
