@@ -221,6 +221,9 @@ function onNodes(plan: Plan, kept: readonly number[]): Row {
     wallAheadMs: of(plan.wallAheadMs),
     driftPpm: of(plan.driftPpm),
     ...(plan.upgradeAtMs === undefined ? {} : { upgradeAtMs: of(plan.upgradeAtMs) }),
+    ...(plan.givenMs === undefined
+      ? {}
+      : { givenMs: kept.map((place) => plan.givenMs?.[place] ?? null) }),
   };
 }
 
@@ -275,6 +278,7 @@ const OPTIONAL_FIELDS = [
   "recoversIdle",
   "hasTrials",
   "upgradeAtMs",
+  "givenMs",
   "makesRoomAfterMs",
   "store",
   "hasMachine",
