@@ -90,10 +90,7 @@ export function makeCommand(): Command {
     .option("--jobs <count>", "number of worker processes", parseCount, 1)
     .option("--profile <name>", PROFILES.join(", "), parseProfile, DEFAULT_PROFILE)
     .option("--plan <file>", "run a plan file, such as scenarios/*/*.json")
-    .option(
-      "--mutant <name>",
-      "add this bug to the code, and find a seed that detects it; an unknown name lists them",
-    )
+    .option("--mutant <name>", "add this bug to the code, and find a seed that detects it")
     .addOption(rare("--replay <dir>", "replay the recordings of `cairn agent --record`"))
     .addOption(
       rare("--until <time>", "stop at this time (1.5s, 900ms) and print all nodes").argParser(
