@@ -31,7 +31,7 @@ const TIMEOUTS_MS: Readonly<Record<string, number>> = { sim: 300_000, connection
 const NOT_REPEATED = process.env["CAIRN_RANDOM_ONLY"] === "1" ? fixedTestFiles() : [];
 
 /** `.ci/run` names the files that it leaves to the nightly run. */
-const SKIPPED = process.env["CAIRN_SKIP_FILES"]?.split(" ") ?? [];
+const SKIPPED = process.env["SKIP_TEST_FILES"]?.split(" ") ?? [];
 
 const filesIn = (folders: string[]) => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
