@@ -1,4 +1,4 @@
-// A log in memory for the solo runs of retention, compaction and offloading: its state, the role of
+// A log in memory for the solo runs of retention, compaction and transactions: its state, the role of
 // its node, and the verdicts about proposals. The solo run of the state checks what the state answers.
 
 import { assert } from "../../src/core/base/assert.ts";

@@ -27,6 +27,7 @@ import { ConsensusRun } from "./raft/consensus-run.ts";
 import { LeaderRun } from "./raft/lone/leader-run.ts";
 import { SalvageRun } from "./salvage/salvage-run.ts";
 import { StateRun } from "./state/state-run.ts";
+import { TransactionsRun } from "./state/transactions-run.ts";
 
 /** A fuzzer's methods throw if the part breaks a promise. */
 export interface SoloRun {
@@ -50,6 +51,7 @@ const STEPS = 400;
 
 export const FUZZERS: Readonly<Record<FuzzerName, Fuzzer>> = {
   state: ["the state", (prng) => new StateRun(prng)],
+  transactions: ["the table of transactions", (prng) => new TransactionsRun(prng)],
   groups: ["the leader of consumer groups", (prng) => new GroupsRun(prng)],
   retention: ["the retention of topics", (prng) => new RetentionRun(prng)],
   compaction: ["compaction", (prng) => new CompactionRun(prng)],

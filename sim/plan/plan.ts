@@ -748,6 +748,7 @@ export const FUZZER_NAMES = [
   "clocks",
   "digests",
   "archive",
+  "transactions",
   "serf",
   "salvage",
   "offload",
@@ -813,8 +814,7 @@ const planForm = z
     /** A node gets a turn when its alarm falls due, and another after its sockets were read. */
     announcesAlarms: z.boolean().optional(),
     /** The fuzzers that run after the cluster. Absent: all if there are `soloSteps`, or none. */
-    // COMPAT 0.6: its plans may name a fuzzer of transactions, which is left out.
-    fuzzers: z.array(z.enum([...FUZZER_NAMES, "transactions"])).optional(),
+    fuzzers: z.array(z.enum(FUZZER_NAMES)).optional(),
     /** The steps of each fuzzer. Absent: 400. */
     soloSteps: z.int().min(1).optional(),
     /** After healing, the cluster has to recover before a new append can help it. */
@@ -965,8 +965,7 @@ function targetsOf(fault: PlannedFault): readonly Target[] {
 }
 
 export function fuzzersOf({ fuzzers, soloSteps }: Plan): readonly FuzzerName[] {
-  const named = fuzzers?.filter((name) => name !== "transactions");
-  return named ?? (soloSteps === undefined ? [] : FUZZER_NAMES);
+  return fuzzers ?? (soloSteps === undefined ? [] : FUZZER_NAMES);
 }
 
 /** One cluster of a plan. */

@@ -190,6 +190,7 @@ export const WEIGHTS = {
   // Fuzzers of single components (sim/fuzzers). The profile "fuzzers" has only these, as in "swarm".
   //                            quick swarm calm disks network unbounded discovery operator long one-node
   "fuzz-state":                 [    0,   44,   0,    0,      0,        0,        0,       0,   0,        0],
+  "fuzz-transactions":          [    0,   60,   0,    0,      0,        0,        0,       0,   0,        0],
   "fuzz-groups":                [    0,   48,   0,    0,      0,        0,        0,       0,   0,        0],
   "fuzz-retention":             [    0,   60,   0,    0,      0,        0,        0,       0,   0,        0],
   "fuzz-compaction":            [    0,   50,   0,    0,      0,        0,        0,       0,   0,        0],

@@ -146,11 +146,6 @@ test("soloSteps alone runs all fuzzers, and shrinking keeps the one that fails",
   expect(small.plan.fuzzers).toEqual(["links"]);
 });
 
-test("a plan may still name the former fuzzer of transactions", () => {
-  const text = JSON.stringify({ ...released("fuzzers"), fuzzers: ["transactions", "links"] });
-  expect(fuzzersOf(decodePlan(text))).toEqual(["links"]);
-});
-
 test("default seeds have no fuzzers, and CI's seeds of their own profile have all", () => {
   expect(plansOf("quick", 20).flatMap(fuzzersOf)).toEqual([]);
   expect(new Set(plansOf("fuzzers", 50).flatMap(fuzzersOf))).toEqual(new Set(FUZZER_NAMES));
