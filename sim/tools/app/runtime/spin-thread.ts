@@ -40,8 +40,13 @@ parentPort.on("message", (order) => {
 async function end({ seed, replay }, stuckMs) {
   const inTime = (promise) => Promise.race([promise, sleep(ANSWER_MS)]).catch(() => undefined);
   const evaluate = await inTime(connect());
-  const stack = (await inTime(evaluate?.(STACK)))?.result?.value ?? "";
-  const frames = stack.split("\n").slice(2).filter((line) => !/[( ]node:/.test(line));
+  let frames = [];
+  // An interrupt that comes between two promise callbacks finds no frame of the program.
+  for (let tries = 0; frames.length === 0 && tries < 50; tries++) {
+    const stack = (await inTime(evaluate?.(STACK)))?.result?.value;
+    if (stack === undefined) break;
+    frames = stack.split("\n").slice(2).filter((line) => !/[( ]node:/.test(line));
+  }
   const seconds = Math.round(stuckMs / 1000);
   const what = "The program has run for " + seconds + " s without waiting for a timer or a call:";
   const why = "Nothing can stop this loop, so the process ends. If it is no loop, raise busyLimitMs.";
