@@ -9,6 +9,8 @@ test("a blocked round is the maximum until the next scrape, and a sleep is no la
   const scrapeMax = async () =>
     Number(/^nodejs_eventloop_lag_max_seconds (.*)/m.exec(await metrics.text())?.[1]);
   await sleep(10);
+  // Other test files in this process have blocked the loop, too.
+  await scrapeMax();
   for (const until = performance.now() + 1000; performance.now() < until; )
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   await sleep(10);
