@@ -384,17 +384,20 @@ class BackupRun {
     if (summary === null || range === null || range.after > after) {
       throw new Failure(`${name}: it does not follow entry ${after}`);
     }
-    const entries = framesIn(name, bytes);
     // A backup that continued before a removed tombstone would have to take all frames.
     const isSealed = lastPurged(summary) > after;
     const isFull = isSealed || bytes.length >= segmentBytes || range.last < this.#end.index;
     const facts = { ...ARCHIVED, end: this.#end, isFull };
     const cuts = isFull ? [] : this.#cutsBetween(after, range.last);
     let [before, position]: [number, number] = [range.after, 0];
-    for (const piece of piecesOf(entries, cuts, range.last)) {
-      const content = bytes.subarray(position, position + piece.bytes);
-      await this.#add(await this.#upload(framesFile(before, piece.last), content, facts));
-      [before, position] = [piece.last, position + piece.bytes];
+    // PERF: small entries take several times their bytes, so they do not wait for the uploads.
+    const pieces = piecesOf(framesIn(name, bytes), cuts, range.last).map(
+      (piece) => [piece.bytes, piece.last] as const,
+    );
+    for (const [length, last] of pieces) {
+      const content = bytes.subarray(position, position + length);
+      await this.#add(await this.#upload(framesFile(before, last), content, facts));
+      [before, position] = [last, position + length];
     }
   }
 
