@@ -143,7 +143,7 @@ test.each(["src", "sim"])("%s imports only from lower layers", (folder) => {
 
 /** The files and folders of the node, from the lowest to the highest, as in its README. */
 const NODE_ORDER = [
-  ["protocol.ts", "memory.ts", "crash-point-watch.ts"],
+  ["protocol.ts", "memory.ts", "live.ts", "crash-point-watch.ts"],
   [
     "explanations.ts",
     "output.ts",

@@ -36,6 +36,7 @@ import { IdleWork } from "./outcomes/idle-work.ts";
 import { Progress } from "./outcomes/progress.ts";
 import { onlyRests, RestingWork } from "./outcomes/resting-work.ts";
 import { hasSmallDisks, RoomToWork } from "./outcomes/room-to-work.ts";
+import { SecondCheckpoint } from "./outcomes/second-checkpoint.ts";
 import { StableTerm } from "./outcomes/stable-term.ts";
 import { ConfirmedReads } from "./raft/confirmed-reads.ts";
 import { CopyRounds } from "./raft/copy-rounds.ts";
@@ -87,6 +88,7 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     ...(onlyRests(plan) ? [new RestingWork(truth)] : []),
     ...(plan.givenMs ? [new GivenSettings(truth)] : []),
     new BoundedAborts(truth),
+    new SecondCheckpoint(truth),
     new IdleWork(truth),
     new StableTerm(truth),
   ];

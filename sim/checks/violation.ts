@@ -44,6 +44,7 @@ export const PROPERTIES = {
   "room-to-work": "Records stop before they fill the disks, and every other entry still passes.",
   "room-made": "A member with little or no room for records soon frees the space of removed ones.",
   "space-freed": "Every node frees the space of trimmed and deleted records of topics.",
+  "second-checkpoint": "A sole voter whose log is trimmed has a checkpoint to spare.",
   "aborts-forgotten": "The state keeps only a few aborted ranges. Abort lists have the others.",
   "compaction-done": "A node that reports entries as compacted keeps no replaced record in them.",
   "snapshot-written": "A node writes a snapshot in order, and reports only what it has written.",

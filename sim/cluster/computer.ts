@@ -57,6 +57,8 @@ const CLUSTER_ID = "51a7e0000000000000000000000ca1f7";
  * that most follow each other as in production.
  */
 const TURNS_A_CHECK = 4;
+/** A row that leaks stays, so tables are counted less often. */
+const TURNS_A_COUNT = 64;
 
 const SERVING_POLL_MICROS = 50_000;
 
@@ -129,6 +131,8 @@ export class SimComputer extends SimServer implements Computer {
   overstatesCommits = false;
   /** These settings hold from the next start on. Null: it has no store. */
   storeSettings: StoreSettings | null = {};
+  /** The requests that the node has got in this life, and not answered. */
+  readonly #openRequests = new Set<RequestId>();
   readonly #shortFetches = new Set<RequestId>();
   readonly #parts: ComputerParts;
   readonly #clusterPlan: ClusterPlan;
@@ -293,7 +297,7 @@ export class SimComputer extends SimServer implements Computer {
       clients: { answer: (answer) => this.#answered(answer) },
       telemetry: { notice: (notice) => this.#noticed(notice) },
       prng: prng.fork("node"),
-      recorder: this.#watchCloses(endpoint),
+      recorder: this.#watchTurns(endpoint),
       machine: this.#parts.machineOf(this.name, this.life),
       crashPoints: this.#makeCrashPoints(),
       stopped: (how) => {
@@ -320,11 +324,17 @@ export class SimComputer extends SimServer implements Computer {
   }
 
   /** Observers learn of closed links before they see the messages of the same turn. */
-  #watchCloses(endpoint: SimEndpoint): Recorder {
+  #watchTurns(endpoint: SimEndpoint): Recorder {
+    this.#openRequests.clear();
     return {
-      turnBegins: () => undefined,
+      turnBegins: (_, events) => {
+        for (const event of events)
+          if (event.kind === "request" && event.request.kind !== "cancel")
+            this.#openRequests.add(event.request.requestId);
+      },
       turnEnds: (_, output) => {
         if (output === null) return;
+        for (const { requestId } of output.answers) this.#openRequests.delete(requestId);
         for (const { link } of output.closes) {
           const dialer = endpoint.dialerOf(link);
           if (dialer !== null) this.#parts.observers.notify("linkRefused", this, dialer);
@@ -361,6 +371,7 @@ export class SimComputer extends SimServer implements Computer {
         plan,
         planned: plan.discovery,
         clusterPlan: this.#clusterPlan,
+        nodeCount: this.#parts.members.length,
         host,
         network,
         contacts: [
@@ -533,6 +544,10 @@ export class SimComputer extends SimServer implements Computer {
     if (this.#host === null) return;
     this.#turns++;
     if (this.#turns % TURNS_A_CHECK === 0) this.#host.checkTurn();
+    if (this.#turns % TURNS_A_COUNT === 0) {
+      const isOpen = (requestId: RequestId) => this.#openRequests.has(requestId);
+      this.#host.checkBounds?.({ nodeCount: this.#parts.members.length, isOpen });
+    }
     const { raft } = this;
     const hasChanged = raft !== null && raft !== this.#reportedRaft;
     if (hasChanged) {

@@ -101,6 +101,7 @@ export interface DiscoveryLife {
   readonly place: number;
   /** The address at which other nodes reach it. */
   readonly address: string;
+  readonly nodeCount: number;
   readonly plan: Plan;
   readonly planned: PlannedDiscovery;
   readonly clusterPlan: ClusterPlan;
@@ -219,6 +220,7 @@ export class SimDiscovery {
     });
     const view = { status: host.status(), raft: host.raft(), gossip };
     const { tags, findings, change, notices, joinsAgain } = this.#discovery.poll(clock.now(), view);
+    this.#discovery.checkBounds(this.#life.nodeCount);
     this.#life.looked(clock.now(), view, change);
     if (joinsAgain === true) this.#askContacts();
     for (const notice of notices) telemetry.notice(notice);

@@ -3,12 +3,15 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { GivenSettings } from "../../sim/checks/outcomes/given-settings.ts";
+import { SecondCheckpoint } from "../../sim/checks/outcomes/second-checkpoint.ts";
 import { ReportedLogs } from "../../sim/checks/raft/reported-logs.ts";
 import { TransactionTimeouts } from "../../sim/checks/state/transaction-timeouts.ts";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
 import type { Observer } from "../../sim/observe/observer.ts";
 import { World } from "../../sim/world.ts";
 import { concat } from "../../src/core/base/encoding/bytes.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
+import { checkpointFile } from "../../src/core/log/format/file-names.ts";
 import { RouteBytes } from "../../src/core/node/wire/head.ts";
 import { decodeMessage, encodeHello, type PeerMessage } from "../../src/core/node/wire/wire.ts";
 import { type FinishedRun, mustFail, PLAN } from "./finished-run.ts";
@@ -80,6 +83,8 @@ mustFail((truth) => new TransactionTimeouts(truth), {
   },
 });
 
+const checkpoints = (...indexes: number[]) => indexes.map((at) => checkpointFile(at as LogIndex));
+
 const DAYS = 5 * 86_400_000;
 const SETTING = { changes: { "transactional-id-expiry-ms": DAYS } };
 
@@ -99,6 +104,19 @@ mustFail((truth) => new GivenSettings(truth), {
   },
 });
 
+mustFail((truth) => new SecondCheckpoint(truth), {
+  "second-checkpoint": (r) => {
+    const committed = { ...r.truth.safety.memberships.committed, voters: [r.leader.raft?.self] };
+    const alone = { safety: { memberships: { committed } }, members: [r.leader] };
+    const checker = new SecondCheckpoint(alone as never);
+    const log = { ...r.leader.host?.log(), startIndex: 6 };
+    r.watch(checker);
+    r.set(r.leader.host, { log: () => log }).set(r.leader.disk, { files: checkpoints(5, 6) });
+    expect(checker.outstanding()).toBeNull();
+    r.set(r.leader.disk, { files: checkpoints(4, 6) });
+  },
+});
+
 test("each act that cannot be undone names the properties that check it", () => {
   const readme = readFileSync("src/core/node/README.md", "utf8");
   const [, table = ""] = readme.split("## Acts that cannot be undone");
@@ -107,7 +125,10 @@ test("each act that cannot be undone names the properties that check it", () => 
   for (const row of rows.slice(1)) {
     const cell = row.split("|").at(-2) ?? "";
     const named = [...cell.matchAll(/`(.+?)`/g)].map(([, name]) => name as string);
-    if (named.length === 0) expect(cell, row).toContain("tests only");
-    for (const name of named) expect(PROPERTIES).toHaveProperty(name);
+    expect(named, row).not.toEqual([]);
+    for (const name of named) {
+      if (name.startsWith("test/")) expect(readFileSync(name, "utf8")).toContain("fc.assert");
+      else expect(PROPERTIES).toHaveProperty(name);
+    }
   }
 });

@@ -58,6 +58,9 @@ export function optionsOf(
   };
 }
 
+/** A prime, so that each member has its turn. */
+const TURNS_A_COUNT = 31;
+
 interface Due {
   readonly at: Instant;
   readonly order: number;
@@ -141,6 +144,7 @@ export class Fleet {
   #due: Due[] = [];
   readonly #ends = new Map<string, End>();
   #order = 0;
+  #turns = 0;
   #requests = 0;
 
   constructor(seed: string) {
@@ -235,6 +239,7 @@ export class Fleet {
     const reported = this.transcript === null ? "" : `${node.name} < ${describeEvent(event)}`;
     node.gossip.step(this.now, event);
     node.deadline = node.gossip.deadline;
+    if (++this.#turns % TURNS_A_COUNT === 0) node.gossip.checkBounds();
     this.#take(node, event, reported);
   }
 

@@ -164,6 +164,7 @@ export class GroupsRun {
   #perform(event: GroupEvent | null, groups: readonly Group[], cause: Cause): void {
     if (event !== null) this.#machine.step(this.#instant, event);
     const { answers = [], changes = [] } = this.#machine.takeOutput() ?? {};
+    this.#machine.checkBounds();
     for (const { id, answer } of answers) {
       const asked = this.#open.get(id);
       demand(asked !== undefined, "a request is answered once", { answer });

@@ -33,10 +33,18 @@ interface Version {
   readonly start: LogPoint;
 }
 
+/** A request without an answer. */
+interface OpenRead {
+  readonly request: Request;
+  /** The versions of the log since it was made. */
+  readonly versions: Version[];
+  /** How many others were open then. */
+  readonly openCount: number;
+}
+
 export class LogReads {
   readonly #model: LogModel;
-  /** The requests without an answer, and the versions since each of them. */
-  readonly #open = new Map<number, { readonly request: Request; readonly versions: Version[] }>();
+  readonly #open = new Map<number, OpenRead>();
   #version: Version;
   #lastId = 0;
 
@@ -69,7 +77,11 @@ export class LogReads {
       lastIndex: prng.pick([index - 1, index, index + 5, entries.length, 1e6, 1e6]) as LogIndex,
       bytesMax: prng.pick([1, 300, 500, 800, 2000, 1e6]),
     };
-    this.#open.set(request.readId, { request, versions: [this.#version] });
+    this.#open.set(request.readId, {
+      request,
+      versions: [this.#version],
+      openCount: this.#open.size,
+    });
     return request;
   }
 
@@ -77,7 +89,7 @@ export class LogReads {
   all(from: ReadFrom): Request {
     const [readId, lastIndex] = [++this.#lastId, 1e6 as LogIndex];
     const request: Request = { kind: "read", readId, from, lastIndex, bytesMax: 1e6 };
-    this.#open.set(readId, { request, versions: [this.#version] });
+    this.#open.set(readId, { request, versions: [this.#version], openCount: this.#open.size });
     return request;
   }
 
@@ -99,13 +111,13 @@ export class LogReads {
   }
 
   /** `isExplained`: the read has failed because of a fault that the run has caused. */
-  answered(read: LogRead, isExplained: boolean): void {
+  answered(read: LogRead, isExplained: boolean, waitingMax = Infinity): void {
     const open = this.#open.get(read.readId);
     demand(open !== undefined, "a read is answered once", { readId: read.readId });
     this.#open.delete(read.readId);
-    const { request, versions } = open;
+    const { request, versions, openCount } = open;
     if (read.kind === "failed") {
-      if (isExplained) return;
+      if (isExplained || (read.fault.code === "overloaded" && openCount > waitingMax)) return;
       const isGone = versions.some(({ start }) => isBefore(request.from, start));
       const isRight = isGone && read.fault.code === "offset-out-of-range";
       demand(isRight, "only a read of trimmed entries fails", { request, fault: read.fault });

@@ -531,8 +531,10 @@ export class LogRun {
       if (faults !== null) this.#peer.check(output, faults);
       if (hardStateOf !== null) this.#writes.hardStateSaved(hardStateOf);
       if (persisted !== null) this.#writes.persisted(persisted);
-      for (const read of reads)
-        this.#reads.answered(read, read.kind === "failed" && faults?.explains(read.fault) === true);
+      for (const read of reads) {
+        const isExplained = read.kind === "failed" && faults?.explains(read.fault) === true;
+        this.#reads.answered(read, isExplained, this.#host.options.sizes?.logReadsWaitingMax);
+      }
       for (const { trims } of excess)
         this.#searches.found(trims, faults?.hasAnyFault === true, this.#host.wasFull);
       for (const each of output.sizes) this.#searches.measured(each, faults?.hasAnyFault === true);

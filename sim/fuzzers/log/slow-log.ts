@@ -11,6 +11,8 @@ import { Timeline } from "../../world/timeline.ts";
 import { demand } from "../expectations.ts";
 import { decodeState } from "./log-model.ts";
 
+const TURNS_A_COUNT = 16;
+
 const IDENTITY = { clusterId: "c".repeat(32), nodeName: "a" as NodeId, instanceId: "1".repeat(32) };
 const SPEED = { operationMeanMicros: 100, syncMeanMicros: 300, slowPerMille: 30, capacityBytes: 0 };
 const WITNESS = { submitted: () => undefined, reached: () => true, applied: () => true };
@@ -30,6 +32,7 @@ export class SlowLog {
   /** Called after each event. */
   readonly #stepped: (outputs: readonly LogOutput[]) => void;
   #now = 0 as Instant;
+  #turns = 0;
   #isInTurn = false;
   options: LogOptions;
   log: Log;
@@ -84,6 +87,7 @@ export class SlowLog {
       for (const operation of output.operations) this.disk.submit(operation);
       outputs.push(output);
     }
+    if (++this.#turns % TURNS_A_COUNT === 0) this.log.checkBounds();
     this.#stepped(outputs);
   }
 

@@ -161,7 +161,8 @@ export class ClocksRun {
       const voters = [SELF, ...this.#prng.shuffled(NODES.slice(1)).slice(this.#prng.below(6))];
       if (2 * voters.filter(isSound).length <= voters.length) continue;
       const members = voters.map((id) => ({ id, address: id }));
-      this.#state.membership = membershipOf(members, [], {} as Founding);
+      const learners = NODES.flatMap((id) => (voters.includes(id) ? [] : { id, address: id }));
+      this.#state.membership = membershipOf(members, learners, {} as Founding);
       this.#state.committedMembership = this.#state.membership;
       return;
     }

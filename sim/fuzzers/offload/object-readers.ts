@@ -95,6 +95,7 @@ export class ObjectReaders {
     demand(waiting.length === 0 || this.#downloads.size > 0, "a reader waits only for a download", {
       waiting,
     });
+    this.#reader.checkBounds();
     const { cachedBytes } = this.#reader;
     const pieceBytes = PIECE_BLOCKS * (this.#topic.blockBytes + 1000);
     const bytesMax = 1.5 * this.#cacheBytes + pieceBytes * (2 + ENTRY_OBJECT_BYTES / 64);

@@ -211,7 +211,8 @@ export const ENDINGS = {
     // A later member, an empty disk or a copy of a store could get the forged entry.
     s.prefer(s.nodes.length === 3);
     s.avoid("topics", "member changes", "damaged disk", "client library");
-    s.tune({ segmentBytesMax: 8192 });
+    // A node skips the digests for which it has no room.
+    s.tune({ segmentBytesMax: 8192, logSizes: { digestsMax: 64 } });
     s.send(0, { ...LARGE, times: 6 }, { kind: "append", times: 2, everyMs: 50, bytes: 16 });
     s.strike(300, { kind: "forge", node: s.follower, forMs: 2900 });
     if (s.oneIn(2)) s.strike(0, drop("digest", 1400, { from: [s.pick(s.follower, s.other)] }));

@@ -1,4 +1,4 @@
-// Sizes of the pieces in which the log reads, writes and caches. They change how many steps its
+// Sizes of the pieces in which a node reads, writes, caches and queues. They change how many steps its
 // work takes, and never the result or a format. The simulator makes them small, so that its short
 // logs need many steps, too. Each default is a constant in the file that uses it.
 
@@ -10,12 +10,15 @@ export const LOG_SIZE_NAMES = [
   "checkpointPieceBytes",
   // src/core/node/replica/checkpoints.ts
   "largeCheckpointBytes",
+  "restEntriesMax",
   // reader.ts and range-reader.ts
   "readsInFlightMax",
+  "logReadsWaitingMax",
   "readBytesMax",
   "probeBytes",
   // rows.ts and partition-reader.ts
   "gapBytes",
+  "frameBytesMax",
   "spanBytesMax",
   "spanSegmentsMax",
   // Of sealed-index.ts and partition-reader.ts.
@@ -26,6 +29,9 @@ export const LOG_SIZE_NAMES = [
   "blocksMax",
   // archive/table.ts. A table is a cache, so one with blocks of another size is rebuilt.
   "tableBlockSlots",
+  // archive/file-writer.ts and merge-plan.ts
+  "runsUnsyncedMax",
+  "urgentPassBytes",
   // packs/packer.ts, and src/core/node/duties/archiving.ts
   "packedFramesMin",
   "coldRounds",
@@ -39,11 +45,16 @@ export const LOG_SIZE_NAMES = [
   "entryOverheadBytes",
   // pace.ts
   "stepWork",
-  // catalogue.ts
+  // catalogue.ts and scrub.ts
   "surplusSealsMax",
+  "filesAtOnce",
   // src/core/node/machine/applier.ts and digests.ts
   "applyBytesMax",
   "digestReadBytes",
+  // src/core/node/repair
+  "digestsMax",
+  "disputesMax",
+  "servedMax",
   // src/core/node/duties/compaction.ts, compaction-pass.ts and latest-records.ts
   "compactReadBytes",
   "compactRecordsMin",
@@ -52,19 +63,30 @@ export const LOG_SIZE_NAMES = [
   // src/core/node/duties/abort-lists.ts
   "abortedRangesMax",
   "listRangesMax",
-  // src/core/offload/object-cache.ts and src/core/node/offload
+  // src/core/offload and src/core/node/offload
   "objectBlockBytes",
   "objectCacheBytes",
   "objectBytesMin",
   "objectBytesMax",
   "objectLoadsMax",
+  "objectBlockEntries",
+  "objectAheadBytesMax",
+  "objectReadersMax",
+  "directoriesMax",
+  "probesAtOnce",
+  "trimsAtOnce",
   "deletionsMax",
+  "refusalsMax",
   // src/core/node/duties/expiry.ts and transactions.ts
   "expiredRowsMax",
   "markersMax",
   // src/core/node/requests/fetches.ts and replica/outcomes.ts
   "fetchReadsMax",
+  "sideBySideMax",
   "cachedRangesMax",
+  // src/core/node/requests/forwarding.ts and membership/changes.ts
+  "forwardedMax",
+  "changesWaitingMax",
   // src/core/groups/groups.ts
   "groupWeightMax",
 ] as const;

@@ -347,3 +347,11 @@ function textAt(
   const text = decodeUtf8(bytes.subarray(at + 2, end));
   return text === null ? null : { text, end };
 }
+
+/** Deletes the rows of those that are no members. */
+export function keepMembers(
+  table: Map<MemberId, unknown> | Set<MemberId>,
+  { members }: Pick<Membership, "members">,
+): void {
+  for (const key of table.keys()) if (!members.some(({ id }) => id === key)) table.delete(key);
+}

@@ -2,6 +2,7 @@
 // sent often enough or a timeout ends it; then answers for a while, then stops. A member that has
 // lost its name stops at once.
 
+import { assertAtMost } from "../base/assert.ts";
 import { after, type Instant, type Micros, NEVER } from "../base/ids.ts";
 import type { Uses } from "./parts.ts";
 import type { GossipRequestId } from "./protocol.ts";
@@ -88,5 +89,13 @@ export class Departure {
     this.#deadline = NEVER;
     for (const requestId of this.#waiting) this.#parts.outbox.answer({ kind: "done", requestId });
     this.#waiting = [];
+  }
+
+  checkBounds(): void {
+    assertAtMost(
+      "requests to leave",
+      this.#waiting,
+      this.state === "leaving" ? LEAVE_REQUESTS_MAX : 0,
+    );
   }
 }

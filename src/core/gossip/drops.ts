@@ -1,6 +1,7 @@
 // Counts ignored messages by reason, and reports them to operators at most once a minute for each
 // source, so that garbage cannot flood the log.
 
+import { assertAtMost } from "../base/assert.ts";
 import { after, type Instant, millis } from "../base/ids.ts";
 import type { Notice } from "../base/notice.ts";
 import type { DropReason } from "./protocol.ts";
@@ -65,5 +66,9 @@ export class DropLog {
       if (now < quietUntil) return;
       if (unreported === 0 || now >= after(quietUntil, QUIET_SPAN)) this.#sources.delete(name);
     }
+  }
+
+  checkBounds(): void {
+    assertAtMost("sources of drops", this.#sources, DROP_SOURCES_MAX + 1);
   }
 }

@@ -3,6 +3,7 @@
 // push/pull. The periodic push/pull is started by anti-entropy.ts, a ping by prober.ts.
 
 import { type Address, describeIp, sameAddress } from "../base/address.ts";
+import { assertAtMost } from "../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Instant, Micros, StreamId } from "../base/ids.ts";
 import { encodeStream } from "./codec/stream-codec.ts";
@@ -258,6 +259,11 @@ export class Exchanges {
     this.#requests.delete(requestId);
     if (reached > 0) this.#parts.serf.announceJoin();
     this.#parts.outbox.answer({ kind: "joined", requestId, reached, failures });
+  }
+
+  checkBounds(): void {
+    assertAtMost("joins", this.#requests, this.#streams.size);
+    this.#streams.checkBounds();
   }
 }
 

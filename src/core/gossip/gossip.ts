@@ -360,6 +360,12 @@ export class Gossip implements Machine<GossipEvent, GossipOutput> {
   stateOf(node: NodeId): MemberState | null {
     return this.#parts.roster.get(node)?.state ?? null;
   }
+
+  checkBounds(): void {
+    const { roster, rumors, serf, messaging, outbox } = this.#parts;
+    const own = [this.#responder, this.#exchanges, this.#departure];
+    for (const part of [roster, rumors, serf, messaging, outbox, ...own]) part.checkBounds();
+  }
 }
 
 function isQuestion({ message }: PacketPart): boolean {

@@ -72,6 +72,10 @@ export class Outbox {
     this.#output = emptyOutput();
     return output;
   }
+
+  checkBounds(): void {
+    this.#drops.checkBounds();
+  }
 }
 
 function emptyOutput(): Collected {

@@ -2,6 +2,7 @@
 // from memberlist's state and from join and leave intents, which have a Lamport time and may arrive
 // before the member itself is known. Also erases members that departed long ago.
 
+import { assertAtMost } from "../base/assert.ts";
 import { after, earlier, earliest, type Instant, NEVER, type NodeId } from "../base/ids.ts";
 import type { UsesBasic } from "./basic-parts.ts";
 import { decodeTags } from "./codec/tags.ts";
@@ -281,6 +282,10 @@ export class SerfMembers {
 
   #report(kind: MemberEvent["kind"], member: Member): void {
     this.#parts.outbox.memberChanged({ kind, member: toGossipMember(member) });
+  }
+
+  checkBounds(): void {
+    assertAtMost("early intents", this.#early, EARLY_INTENTS_MAX);
   }
 }
 

@@ -1,6 +1,7 @@
 // The open streams with their purposes and deadlines, and the limit on their number.
 
 import type { Address } from "../base/address.ts";
+import { assertAtMost } from "../base/assert.ts";
 import { after, earliest, type Instant, type Micros, type StreamId } from "../base/ids.ts";
 import { StreamReader } from "./codec/stream-codec.ts";
 import type { Ping } from "./messages.ts";
@@ -85,5 +86,9 @@ export class Streams {
   #add(stream: Stream): void {
     this.#open.set(stream.id, stream);
     if (stream.purpose.kind === "accepted") this.#accepted += 1;
+  }
+
+  checkBounds(): void {
+    assertAtMost("streams", this.#open, this.#countMax);
   }
 }

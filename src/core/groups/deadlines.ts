@@ -1,6 +1,6 @@
 // The deadlines of all groups in a heap, so that an alarm visits only the groups that are due.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import { type Instant, NEVER } from "../base/ids.ts";
 
 interface Alarm {
@@ -59,5 +59,10 @@ export class Deadlines {
     [a.slot, b.slot] = [b.slot, a.slot];
     this.#heap[a.slot] = a;
     this.#heap[b.slot] = b;
+  }
+
+  checkBounds(isLive: (name: string) => boolean): void {
+    assertOnlyLive("deadlines", this.#byName.keys(), isLive);
+    assertAtMost("alarms", this.#heap, this.#byName.size);
   }
 }

@@ -2,7 +2,7 @@
 // What must survive a change of leader is in the log: each generation is an entry, and offsets are
 // committed against the last one (src/core/state/groups.ts).
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, isCount, millis, NEVER, type RequestId } from "../base/ids.ts";
 import { type Machine, takeAll } from "../base/machine.ts";
@@ -241,6 +241,21 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
 
   #answer(id: RequestId, answer: GroupAnswer): void {
     this.#answers.push({ id, answer });
+  }
+
+  checkBounds(): void {
+    assertOnlyLive(
+      "inherited groups",
+      this.#inherited.keys(),
+      (name) => this.#host !== null && !this.#groups.has(name),
+    );
+    assertOnlyLive(
+      "groups",
+      this.#groups.keys(),
+      (name) => this.#host !== null && !this.#groups.get(name)?.isOver,
+    );
+    for (const group of this.#groups.values()) group.checkBounds();
+    this.#deadlines.checkBounds((name) => this.#groups.has(name));
   }
 }
 

@@ -37,6 +37,7 @@ export interface LedGroup {
   describe(): GroupDescription;
   /** Requests that wait for an answer. */
   waiting(): readonly RequestId[];
+  checkBounds(): void;
 }
 
 /** A generation that could not be proposed is tried again after this time. */

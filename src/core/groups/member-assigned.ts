@@ -13,7 +13,7 @@
 // - A join is answered only with a generation that has begun and includes the member.
 // - An assignment is answered only when no update of the generation is undecided.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import { type Fault, type GroupFault, limitReached } from "../base/faults.ts";
 import {
@@ -576,6 +576,11 @@ export class MemberAssignedGroup implements LedGroup {
   waiting(): readonly RequestId[] {
     const ids = [...this.#members.values()].flatMap(({ joining, syncing }) => [joining, syncing]);
     return ids.filter((id) => id !== null);
+  }
+
+  checkBounds(): void {
+    assertAtMost("members", this.#members, GROUP_MEMBERS_MAX);
+    assertOnlyLive("given ids", this.#givenIds.values(), (until) => until >= this.deadline);
   }
 }
 

@@ -11,7 +11,7 @@
 // - A member receives only partitions that the last committed generation gives it.
 // - One generation is proposed at a time, and it takes no partition from its present owner.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/encoding/bytes.ts";
 import type { Fault, GroupFault } from "../base/faults.ts";
 import {
@@ -564,6 +564,14 @@ export class ServerAssignedGroup implements LedGroup {
       partitions: [...member.owned.keys()].sort((a, b) => a - b),
       givesUp: [...member.givesUp].sort((a, b) => a - b),
     };
+  }
+
+  checkBounds(): void {
+    const isMember = (member: Member): boolean => this.#members.get(member.id) === member;
+    assertOnlyLive("owners", this.#owners.values(), isMember);
+    const isChanging = this.#next !== null || this.#plansAt !== NEVER;
+    assertOnlyLive("heirs", this.#heirs.values(), (heir) => isMember(heir) || isChanging);
+    assertOnlyLive("requests to leave", this.#leaving, () => isChanging);
   }
 }
 

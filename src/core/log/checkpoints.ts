@@ -3,7 +3,7 @@
 // there once everything before it is trimmed. A few from the time of the archive stay as well, for a
 // restore to that time. maintenance.ts writes and removes the files.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import type { LogPoint } from "../entries/entry.ts";
 import type { Flow } from "./flow.ts";
@@ -135,5 +135,11 @@ export class CheckpointList {
   reset(index: LogIndex): void {
     this.#indexes = [index];
     this.#points.clear();
+  }
+
+  checkBounds(): void {
+    assertOnlyLive("points of checkpoints", this.#points.keys(), (index) =>
+      this.#indexes.includes(index),
+    );
   }
 }

@@ -258,6 +258,11 @@ export class IncomingCheckpoint {
     this.#switchTo(null);
     this.#parts.reports.next.received.push({ kind: "broken", base: wanted });
   }
+
+  checkBounds(): void {
+    const bytes = this.#waiting.reduce((sum, part) => sum + part.length, 0);
+    assert(bytes <= this.#waitingBytes, "waiting parts of a checkpoint are counted", bytes);
+  }
 }
 
 function isSame(a: CheckpointHeader, b: CheckpointHeader): boolean {

@@ -404,6 +404,18 @@ export class Log implements Machine<LogEvent, LogOutput>, LogView, Lifecycle {
   get scrubPasses(): number {
     return this.#parts?.scrub.passes ?? 0;
   }
+
+  checkBounds(): void {
+    if (this.#parts === null || !this.isOpen) return;
+    const { bounds, checkpoints, incoming, reader, resident, archive, corruptEntries } =
+      this.#parts;
+    resident.checkBounds(bounds.durableIndex, this.#options.cacheBytesMax);
+    for (const part of [checkpoints, incoming, reader, archive.reader, corruptEntries])
+      part.checkBounds();
+    this.#parts.writer.checkBounds();
+    this.#parts.segments.checkBounds();
+    this.#parts.termRuns.checkBounds(bounds.end.index - bounds.start.index);
+  }
 }
 
 /** Says which part handles each request. */

@@ -1,7 +1,7 @@
 // What the log knows about one segment: its entries, where they are in the store file, and where it
 // ends. It does no I/O.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -204,5 +204,11 @@ export class Segment {
     const end = lastIndex - this.before.index;
     const slot = this.index.lastAtOrBefore(offset - this.baseOffset, end);
     return slot < 0 ? null : ((this.baseIndex + slot) as LogIndex);
+  }
+
+  checkBounds(): void {
+    assertAtMost("digests of entries", this.#digests, this.count);
+    assertAtMost("terms of a segment", this.#runs, this.count);
+    this.topics?.checkBounds(this.count);
   }
 }

@@ -214,4 +214,8 @@ export class Segments {
     }
     return low - 1;
   }
+
+  checkBounds(): void {
+    for (const segment of this.#list) segment.checkBounds();
+  }
 }

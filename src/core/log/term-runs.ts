@@ -1,7 +1,7 @@
 // The terms of all entries in the log, stored as runs, so that the term of an index is known
 // without a read. Raft keeps its own copy.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
 import type { EntryHead, TermRun } from "../entries/entry.ts";
 
@@ -59,5 +59,9 @@ export class TermRuns {
   /** Ascending; a copy. */
   list(): TermRun[] {
     return this.#runs.slice();
+  }
+
+  checkBounds(entryCount: number): void {
+    assertAtMost("terms of the log", this.#runs, entryCount + 1);
   }
 }

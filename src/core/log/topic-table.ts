@@ -2,7 +2,7 @@
 // by offset. A segment has this table in memory while its index is there; afterwards it is in a
 // file (topic-file.ts). Segments without such records have neither.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { LogIndex, Offset, PartitionId, Position } from "../base/ids.ts";
 import type { EntryHead, PartitionSpan } from "../entries/entry.ts";
 import { FRAME_HEADER_BYTES, isEmptied } from "../entries/entry.ts";
@@ -98,5 +98,11 @@ export class TopicTable {
     for (const [id, rows] of this.#partitions) {
       if (!rows.truncate(from)) this.#partitions.delete(id);
     }
+  }
+
+  checkBounds(entryCount: number): void {
+    const rows = [...this.#partitions.values()].reduce((sum, { count }) => sum + count, 0);
+    assertAtMost("partitions of a segment", this.#partitions, rows);
+    assert(rows <= entryCount, "a segment has one row for each entry at most", rows);
   }
 }

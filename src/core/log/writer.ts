@@ -14,7 +14,7 @@
 // it waits, too. Only hard states go ahead, if need be with the reserve: a vote that waited
 // behind entries could keep the cluster from electing the leader that frees space.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import { zeros } from "../base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type Position, type WriteId } from "../base/ids.ts";
 import { makesRoom } from "../entries/control.ts";
@@ -619,6 +619,15 @@ export class LogWriter {
       this.#parts.space.preallocationFailed();
     }
     this.#preallocating = false;
+  }
+
+  checkBounds(): void {
+    const { persistedId } = this.#bounds;
+    assertOnlyLive(
+      "writes",
+      this.#queue.map(({ writeId }) => writeId),
+      (id) => id > persistedId,
+    );
   }
 }
 

@@ -7,6 +7,7 @@
 // ignored for an hour, so that an operator can correct it. Right after a start, a leap cannot be
 // distinguished from a long time without records, so only retention waits (retention.ts).
 
+import { assertOnlyLive } from "../base/assert.ts";
 import {
   after,
   type Instant,
@@ -16,8 +17,9 @@ import {
   NEVER,
   type WallMs,
 } from "../base/ids.ts";
-import type { Membership } from "../entries/cluster-members.ts";
+import { keepMembers, type Membership } from "../entries/cluster-members.ts";
 import { LEAP_MS } from "../log/retention/retention.ts";
+import type { Live } from "./live.ts";
 import type { NodeOptions } from "./protocol.ts";
 
 /** A clock that differs by less than this is not reported as wrong. */
@@ -39,7 +41,7 @@ const millisOf = (now: Instant): number => now / 1000;
 export interface TimedLog {
   readonly self: MemberId | null;
   readonly state: {
-    readonly membership: Pick<Membership, "voters">;
+    readonly membership: Pick<Membership, "voters" | "members">;
     readonly end: { readonly timestamp: WallMs };
   };
   readonly logTimeSince: Instant;
@@ -110,14 +112,17 @@ export class Clocks {
     const known = this.#others.get(from);
     if (known === offset) return false;
     if (known != null && offset !== null && Math.abs(known - offset) < CHANGE_MS_MIN) return false;
+    // A removed member still answers for a moment.
+    if (!this.#log.state.membership.members.some(({ id }) => id === from)) return false;
     this.#others.set(from, offset);
     this.#settlesAt = after(now, SETTLING);
     this.#compare(now);
     return true;
   }
 
-  /** Counts the clocks that new voters have reported as learners. */
+  /** Counts the clocks that new voters have reported as learners, and forgets removed members. */
   votersChanged(now: Instant): void {
+    keepMembers(this.#others, this.#log.state.membership);
     this.#compare(now);
   }
 
@@ -258,6 +263,10 @@ export class Clocks {
     this.#suspectSince = null;
     const isSet = reached + millisOf(now) > SET_SINCE_MS;
     if (isLeap || (isSet && !this.#isFarDivided)) this.#beforeLeap = reached;
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("clocks of members", this.#others.keys(), live.isMember);
   }
 }
 

@@ -1,6 +1,7 @@
 // Runs one node on its ports: a mailbox for what comes in, and the execution of what the node puts
 // out. Production and simulation both use createNode; nothing differs between them from here on.
 
+import { assertAtMost } from "../base/assert.ts";
 import type { DiskResult } from "../base/disk.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
@@ -18,6 +19,7 @@ import type { LimitUsage } from "../state/limits.ts";
 import type { Producer } from "../state/producers.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
+import type { Surroundings } from "./live.ts";
 import { Mailbox, type MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import { Node } from "./node.ts";
@@ -171,6 +173,12 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
 
   checkTurn(): void {
     this.#node.checkTurn();
+  }
+
+  checkBounds(surroundings: Surroundings): void {
+    this.#mailbox.checkBounds();
+    assertAtMost("undelivered results", this.#undelivered, this.#mailbox.sizes().disk);
+    this.#node.checkBounds(surroundings);
   }
 
   mail(): Readonly<Record<MailClass, number>> {

@@ -2,7 +2,7 @@
 // takes no room from the others. Disk results are never refused; the node limits how many
 // operations are under way.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { RequestId } from "../base/ids.ts";
 import type { ClientRequest } from "../ports/client-requests.ts";
 import type { NodeEvent } from "./protocol.ts";
@@ -105,6 +105,10 @@ export class Mailbox {
     this.#size -= taken.length;
     return taken;
   }
+
+  checkBounds(): void {
+    for (const queue of this.#queues) queue.checkBounds();
+  }
 }
 
 /** First in, first out, in amortised constant time. */
@@ -143,5 +147,9 @@ class Queue {
       this.#from = 0;
     }
     return event;
+  }
+
+  checkBounds(): void {
+    assertAtMost("the places of a queue", this.#items, 2 * this.size);
   }
 }

@@ -93,7 +93,7 @@ export function buildParts(
   const sentTo = (peer: MemberId): number => transfer.uploads.sentTo(peer);
   const admin = new Administration(context, links, bootstrap, diskBudget, standing, sentTo);
   const comparison = new LogComparison(context, links);
-  const entryRepair = new EntryRepair(replica, links, output, timeout);
+  const entryRepair = new EntryRepair(replica, links, output, timeout, options.logSizes?.servedMax);
   const diskGuard = new DiskGuard(context, diskBudget);
   const appendSender = new AppendSender(replica, links, output, (index) => {
     // A corrupt entry that the other members have trimmed never comes back.

@@ -23,6 +23,7 @@ import type { Producer } from "../state/producers.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { FoundPartition } from "../state/topic-state.ts";
 import type { Survey } from "./health/setups.ts";
+import type { Surroundings } from "./live.ts";
 import type { MailClass } from "./mailbox.ts";
 import type { EncodedState, NodeMemory } from "./memory.ts";
 import type { OffloadStatus } from "./offload/status.ts";
@@ -98,6 +99,8 @@ export interface NodeHost {
   memory(): NodeMemory | null;
   /** For the simulator: see Node.checkTurn. */
   checkTurn(): void;
+  /** For the simulator: see Node.checkBounds. */
+  checkBounds?(surroundings: Surroundings): void;
   /** Events that wait, by class. */
   mail(): Readonly<Record<MailClass, number>>;
 }

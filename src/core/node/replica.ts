@@ -66,6 +66,7 @@ import { Raft } from "../raft/raft.ts";
 import { Contradiction } from "../state/contradiction.ts";
 import { packPolicyOf } from "../state/pack-policy.ts";
 import { State } from "../state/state.ts";
+import type { Live } from "./live.ts";
 import type { ReplicaMemory } from "./memory.ts";
 import type { NodeOptions } from "./protocol.ts";
 import { Checkpoints } from "./replica/checkpoints.ts";
@@ -182,12 +183,7 @@ export class Replica implements Storage {
     this.#log = new Log(logOptionsOf(options, instanceId, { ...repair, ...packs }));
     const taken = () => listener.checkpointTaken();
     this.staleKeys = new StaleKeys(this);
-    this.checkpoints = new Checkpoints(
-      this,
-      options.segmentBytesMax,
-      taken,
-      options.logSizes?.largeCheckpointBytes,
-    );
+    this.checkpoints = new Checkpoints(this, options.segmentBytesMax, taken, options.logSizes);
   }
 
   // ---- the way of an entry ----
@@ -681,5 +677,18 @@ export class Replica implements Storage {
     const { end, committed } = this.#state;
     const checkpointAwaits = this.checkpoints.awaitedIndex;
     return { log, raft, end, committed, pendingCount: this.#pending.size, checkpointAwaits };
+  }
+
+  checkBounds(live: Live): void {
+    this.#log.checkBounds();
+    // An idle log owes no result. Raft owes verdicts, reads in two roles, and a few transfers.
+    const uncommitted = this.#state.end.index - this.#state.committed.index;
+    const owed = uncommitted + 2 * this.#options.readsWaitingMax + 2 * live.nodeCount;
+    const isIdle =
+      this.#log.waitingSince === NEVER && this.#log.deadline === NEVER && this.#log.room !== "full";
+    if (isIdle) this.#pending.checkBounds(owed);
+    this.#state.checkBounds();
+    this.#raft?.checkBounds(live.nodeCount);
+    this.#syncTimes.checkBounds(this.#lastWriteId - this.#persistedId);
   }
 }

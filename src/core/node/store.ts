@@ -1,6 +1,6 @@
 // The node's side of the object store: numbers each operation, and passes its result to the caller.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { Instant } from "../base/ids.ts";
 import type { StoreOperation, StoreResult } from "../ports/object-store.ts";
 import type { OutputDraft } from "./output.ts";
@@ -26,5 +26,9 @@ export class Store {
     assert(then !== undefined, "an operation of the store completes exactly once", storeId);
     this.#waiting.delete(storeId);
     then(result, now);
+  }
+
+  checkBounds(max: number): void {
+    assertAtMost("operations of the store", this.#waiting, max);
   }
 }

@@ -41,6 +41,7 @@ export interface BuiltTopic {
 
 export class ObjectBuilder {
   readonly #blockBytesMax: number;
+  readonly #blockEntriesMax: number;
   readonly #parts: Uint8Array[] = [];
   /** In the order of `#parts`. */
   readonly #blocks = new Map<PartitionId, BlockRow[]>();
@@ -51,7 +52,8 @@ export class ObjectBuilder {
   #reach = NO_REACH;
   #blockBytes = 0;
 
-  constructor(blockBytesMax: number) {
+  constructor(blockBytesMax: number, blockEntriesMax: number = BLOCK_ENTRIES_MAX) {
+    this.#blockEntriesMax = blockEntriesMax;
     this.#blockBytesMax = blockBytesMax;
   }
 
@@ -68,7 +70,8 @@ export class ObjectBuilder {
     else assert(!this.#blocks.has(id), "the blocks of a partition are together", id);
     const { length } = entry.frame;
     const isFull =
-      this.#blockBytes + length > this.#blockBytesMax || this.#entries.length >= BLOCK_ENTRIES_MAX;
+      this.#blockBytes + length > this.#blockBytesMax ||
+      this.#entries.length >= this.#blockEntriesMax;
     // A block has consecutive offsets.
     if (last?.id !== id || isFull || offset > this.#reach.endOffset) this.#closeBlock();
     this.#entries.push(entry);

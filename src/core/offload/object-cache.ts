@@ -2,7 +2,7 @@
 // cache would lose every block between two answers once there are more partitions than fit. This one
 // evicts finished blocks first, and admits further downloads only while unread ones leave room.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import { after, type Instant, millis } from "../base/ids.ts";
 import { ENTRY_OBJECT_BYTES } from "../entries/entry.ts";
@@ -164,5 +164,13 @@ export class ObjectCache {
   #unlist(piece: Piece): void {
     if (this.#unread.delete(piece)) this.#unreadBytes -= piece.cost;
     else this.#finished.delete(piece);
+  }
+
+  checkBounds(): void {
+    const pieces = new Set([...this.#unread, ...this.#finished]);
+    assertOnlyLive("blocks", this.#byKey.values(), (piece) => pieces.has(piece));
+    const bytes = [...pieces].reduce((sum, { cost }) => sum + cost, 0);
+    assert(bytes === this.#bytes, "cached blocks are counted", bytes, this.#bytes);
+    assert(bytes <= this.#bytesMax || pieces.size === 1, "cached blocks fit their limit", bytes);
   }
 }

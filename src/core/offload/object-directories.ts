@@ -1,6 +1,7 @@
 // Keeps the directories that were read last, and for each topic the objects whose directories could
 // not be read. Searches go around those.
 
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type LogIndex, type PartitionId } from "../base/ids.ts";
 import type { ObjectRow, OffloadedTopic } from "../state/offload-checkpoint.ts";
@@ -26,13 +27,15 @@ export interface BadObject {
 
 export class ObjectDirectories {
   readonly #loads: ObjectLoads;
+  readonly #countMax: number;
   /** By name, the least recently used first. */
   readonly #cached = new Map<string, CachedDirectory>();
   /** By topic, the one that is forgotten next first. Each list is sorted by index. */
   readonly #bad = new Map<number, { readonly objects: BadObject[]; readonly until: Instant }>();
   #bytes = 0;
 
-  constructor(loads: ObjectLoads) {
+  constructor(loads: ObjectLoads, countMax: number = DIRECTORIES_MAX) {
+    this.#countMax = countMax;
     this.#loads = loads;
   }
 
@@ -86,7 +89,7 @@ export class ObjectDirectories {
   #keep(name: string, directory: CachedDirectory): void {
     const { cost, index, topicId } = directory;
     for (const [oldest, each] of this.#cached) {
-      if (this.#bytes + cost <= DIRECTORY_BYTES_MAX && this.#cached.size < DIRECTORIES_MAX) break;
+      if (this.#bytes + cost <= DIRECTORY_BYTES_MAX && this.#cached.size < this.#countMax) break;
       this.#cached.delete(oldest);
       this.#bytes -= each.cost;
     }
@@ -108,6 +111,14 @@ export class ObjectDirectories {
     this.#bad.delete(topicId);
     this.#bad.set(topicId, { objects, until: after(now, FORGET_AFTER) });
     this.#loads.fail(now, [name], fault);
+  }
+
+  checkBounds(): void {
+    assertAtMost("directories", this.#cached, this.#countMax);
+    const bytes = [...this.#cached.values()].reduce((sum, { cost }) => sum + cost, 0);
+    assert(bytes === this.#bytes, "directories are counted", bytes, this.#bytes);
+    for (const { objects } of this.#bad.values())
+      assertAtMost("bad objects", objects, new Set(objects.map(({ index }) => index)).size);
   }
 }
 

@@ -1,13 +1,14 @@
 // The downloads for readers: limits how many run, wakes the partitions that wait for them, and
 // remembers failures. Nobody waits in here: a partition is woken, and its reader then asks again.
 
+import { assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import type { FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, type Micros, millis, type PartitionId } from "../base/ids.ts";
 import type { ObjectRow } from "../state/offload-checkpoint.ts";
 import { type ByteRange, type ObjectSource, readRange } from "./object-reads.ts";
 
-const LOADS_MAX = 32;
+export const LOADS_MAX = 32;
 /** Loads that can be put off leave the others to readers that have nothing else. */
 const SPARE_SHARE = 3 / 4;
 /** A failed read is not repeated within a pause, which doubles. Damage gets the longest at once. */
@@ -121,5 +122,13 @@ export class ObjectLoads {
       this.#failures.set(key, { fault, pauseMs, until: after(now, millis(pauseMs)) });
     }
     this.#listener.failed(now, fault);
+  }
+
+  checkBounds(): void {
+    assertAtMost("loads", new Set(this.#waiting.values()), Math.min(this.#count, this.#countMax));
+    assertOnlyLive("queued loads", this.#queued, () => this.#count > 0);
+    const ends = [...this.#failures.values()].map(({ until }) => until);
+    const kept = FORGET_AFTER + 2 * millis(PAUSE_MS_MAX);
+    assertOnlyLive("failed loads", ends, (until) => (ends.at(-1) ?? 0) - until <= kept);
   }
 }

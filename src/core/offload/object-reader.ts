@@ -1,6 +1,7 @@
 // Gives readers the offloaded block with an offset or a time, and decides what to download with it:
 // the blocks beside it that other partitions' readers want, and those that its own reader wants next.
 
+import { assertAtMost } from "../base/assert.ts";
 import type { Fault } from "../base/faults.ts";
 import { after, type Instant, millis, type Offset, type PartitionId } from "../base/ids.ts";
 import type { LogSizes } from "../base/log-sizes.ts";
@@ -71,6 +72,8 @@ interface FailedRead {
 export class ObjectReader {
   readonly #listener: LoadListener;
   readonly #blockBytes: number;
+  readonly #aheadBytesMax: number;
+  readonly #readersMax: number;
   readonly #loads: ObjectLoads;
   readonly #cache: ObjectCache;
   readonly #directories: ObjectDirectories;
@@ -84,10 +87,12 @@ export class ObjectReader {
     const { objectBlockBytes = BLOCK_BYTES, objectCacheBytes = CACHE_BYTES } = sizes;
     this.#listener = listener;
     this.#blockBytes = objectBlockBytes;
+    this.#aheadBytesMax = sizes.objectAheadBytesMax ?? AHEAD_BYTES_MAX;
+    this.#readersMax = sizes.objectReadersMax ?? READERS_MAX;
     this.#loads = new ObjectLoads(store, listener, objectCacheBytes / 2, sizes.objectLoadsMax);
     this.#cache = new ObjectCache(this.#loads, objectCacheBytes);
-    this.#directories = new ObjectDirectories(this.#loads);
-    this.#search = new ObjectSearch(this.#directories);
+    this.#directories = new ObjectDirectories(this.#loads, sizes.directoriesMax);
+    this.#search = new ObjectSearch(this.#directories, sizes.probesAtOnce);
   }
 
   get cachedBytes(): number {
@@ -156,7 +161,7 @@ export class ObjectReader {
     const [{ objects }, { id }] = [query.topic, query.partition];
     const last = this.#cursors.get(id)?.found;
     const cursor: Cursor = { wanted, activeUntil: after(now, ACTIVE_FOR), found: last };
-    remember(this.#cursors, id, cursor);
+    this.#remember(this.#cursors, id, cursor);
     // The object may have been dropped, or adopted under another name.
     const isListed =
       last && objects[countBefore(objects, last.object.index)]?.name === last.object.name;
@@ -181,14 +186,14 @@ export class ObjectReader {
     const streak = this.#streaks.get(`${partition}:${firstOffset}`) ?? 0;
     const next = `${partition}:${endOffset}`;
     const hasReturned = streak > 0 || this.#streaks.has(next);
-    remember(this.#streaks, next, streak + bytes);
+    this.#remember(this.#streaks, next, streak + bytes);
     return hasReturned;
   }
 
   /** The window is half of what the reader has gone through, which bounds the waste when it stops. */
   #readAhead(now: Instant, topic: OffloadedTopic, found: Found, block: Block): void {
     const streak = this.#streaks.get(`${block.partition}:${block.firstOffset}`) ?? 0;
-    const windowBytes = Math.min(streak / 2, AHEAD_BYTES_MAX);
+    const windowBytes = Math.min(streak / 2, this.#aheadBytesMax);
     const first = countBefore(topic.objects, found.object.index);
     let aheadBytes = 0;
     for (const [step, object] of topic.objects
@@ -259,6 +264,18 @@ export class ObjectReader {
     if (this.#cache.get(key) !== undefined) return false;
     return !this.#loads.isLoading(key) && this.#loads.isTrusted(now, key);
   }
+
+  checkBounds(): void {
+    for (const readers of [this.#cursors, this.#streaks])
+      assertAtMost("readers of objects", readers, this.#readersMax);
+    for (const part of [this.#loads, this.#cache, this.#directories]) part.checkBounds();
+  }
+
+  #remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+    map.delete(key);
+    map.set(key, value);
+    if (map.size > this.#readersMax) map.delete(map.keys().next().value as Key);
+  }
 }
 
 function covers(row: DirectoryPartition, wanted: Reach): boolean {
@@ -271,10 +288,4 @@ function isNear(block: Block, row: DirectoryPartition, wanted: Reach): boolean {
   if (wanted.logTime > 0 || wanted.recordTime > 0) return covers(row, wanted);
   const { firstOffset, endOffset } = block;
   return firstOffset - wanted.endOffset < REQUEST_BLOCKS * (endOffset - firstOffset);
-}
-
-function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > READERS_MAX) map.delete(map.keys().next().value as Key);
 }

@@ -39,8 +39,10 @@ interface Range {
 
 export class ObjectSearch {
   readonly #directories: ObjectDirectories;
+  readonly #probesAtOnce: number;
 
-  constructor(directories: ObjectDirectories) {
+  constructor(directories: ObjectDirectories, probesAtOnce: number = PROBES_AT_ONCE) {
+    this.#probesAtOnce = probesAtOnce;
     this.#directories = directories;
   }
 
@@ -49,7 +51,8 @@ export class ObjectSearch {
     const range = this.#narrow(sought, wanted);
     const probe = probeIn(range, topic.objects, wanted);
     const bad = within(range, topic.objects, this.#directories.badObjects(now, topic.id));
-    const detours = bad.length === 0 ? [] : detoursIn(range, topic.objects, bad);
+    const detours =
+      bad.length === 0 ? [] : detoursIn(range, topic.objects, bad, this.#probesAtOnce);
     for (const nth of detours) {
       const directory = this.#directories.get(now, topic, nth, partition.id);
       if (directory !== "loading" && !("code" in directory)) return { nth, directory };
@@ -69,7 +72,12 @@ export class ObjectSearch {
   #retryOne(now: Instant, topic: OffloadedTopic, range: Range, bad: readonly BadObject[]): void {
     if (bad.some(({ failedAt }) => now < after(failedAt, RETRY_EVERY))) return;
     const oldest = bad.reduce((a, b) => (b.failedAt < a.failedAt ? b : a));
-    const [nth = countBefore(topic.objects, oldest.index)] = untriedIn(range, topic.objects, bad);
+    const [nth = countBefore(topic.objects, oldest.index)] = untriedIn(
+      range,
+      topic.objects,
+      bad,
+      1,
+    );
     this.#directories.get(now, topic, nth, null);
   }
 
@@ -111,6 +119,7 @@ function detoursIn(
   range: Range,
   objects: readonly ObjectRow[],
   bad: readonly BadObject[],
+  countMax: number,
 ): number[] {
   const { low, high } = range;
   const first = countBefore(objects, (bad[0] as BadObject).index);
@@ -121,8 +130,8 @@ function detoursIn(
   ];
   if (beside.length > 0) return beside;
   const damaged = bad.filter(({ fault }) => fault.code === "damaged");
-  const mayBeAway = 2 * damaged.length < bad.length && high - low > PROBES_AT_ONCE;
-  return mayBeAway ? [] : untriedIn(range, objects, bad);
+  const mayBeAway = 2 * damaged.length < bad.length && high - low > countMax;
+  return mayBeAway ? [] : untriedIn(range, objects, bad, countMax);
 }
 
 /** The first few. */
@@ -130,9 +139,10 @@ function untriedIn(
   { low, high }: Range,
   objects: readonly ObjectRow[],
   bad: readonly BadObject[],
+  countMax: number,
 ): number[] {
   const untried: number[] = [];
-  for (let nth = low; nth <= high && untried.length < PROBES_AT_ONCE; nth++)
+  for (let nth = low; nth <= high && untried.length < countMax; nth++)
     if (objects[nth]?.index !== bad[nth - low - untried.length]?.index) untried.push(nth);
   return untried;
 }

@@ -2,7 +2,7 @@
 // not. A truncation can remove it, so earlier ones are kept until a later one is committed.
 // membership-change.ts decides what a change looks like.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertOnlyLive } from "../base/assert.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import { isJoint, isVoterIn, type Membership } from "../entries/cluster-members.ts";
 import type { EntryHead } from "../entries/entry.ts";
@@ -114,5 +114,10 @@ export class Configuration {
   #update(): void {
     this.#effective = this.#uncommitted.at(-1) ?? this.#committed;
     this.#isVoter = isVoterIn(this.effective, this.#self);
+  }
+
+  checkBounds(commitIndex: LogIndex): void {
+    const indexes = this.#uncommitted.map(({ index }) => index);
+    assertOnlyLive("uncommitted configurations", indexes, (index) => index > commitIndex);
   }
 }

@@ -13,7 +13,7 @@
 // answers, because the copy's own list may be outdated.
 // test/model has a counterexample for each of these rules.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import type { MemberId, Term } from "../base/ids.ts";
 import { MEMBERS_MAX } from "../entries/cluster-members.ts";
 import { type EntryId, isBehind } from "../entries/entry.ts";
@@ -100,6 +100,11 @@ export class CopiedDisk {
       if (isBehind(lastOf(newest), lastOf(answer))) newest = answer;
     }
     return newest;
+  }
+
+  checkBounds(): void {
+    for (const servers of [this.#answers, this.#known])
+      assertAtMost("servers that a copy knows", servers, MEMBERS_MAX);
   }
 }
 

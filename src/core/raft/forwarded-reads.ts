@@ -2,6 +2,7 @@
 // which index must be applied before they may proceed. One request serves all reads that wait; it
 // is repeated until there is a reply, and sent again in a new term.
 
+import { assertAtMost } from "../base/assert.ts";
 import {
   after,
   earlier,
@@ -111,6 +112,10 @@ export class ForwardedReads {
     this.#fresh = [];
     this.#repeatAt = NEVER;
     return all;
+  }
+
+  checkBounds(): void {
+    assertAtMost("forwarded reads", this.#fresh, this.#waitingMax - this.#asked.length);
   }
 }
 

@@ -2,7 +2,7 @@
 // truncations and installed snapshots. It numbers the writes and knows `durableIndex`, the last
 // entry that would survive a crash now.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import { type Instant, type LogIndex, NEVER, type WriteId } from "../base/ids.ts";
 import type { Entry, HardState, LogWrite, Snapshot } from "../entries/entry.ts";
 
@@ -182,5 +182,15 @@ export class Journal {
 
   #nextWrite(): WriteId {
     return (this.#lastTaken + 1) as WriteId;
+  }
+
+  checkBounds(lastIndex: LogIndex): void {
+    assertAtMost("entries to write", this.#entries, lastIndex - this.#diskEnd);
+    const [first] = this.#pending;
+    assertAtMost(
+      "pending writes",
+      this.#pending,
+      first === undefined ? 0 : this.#lastTaken - first.writeId + 1,
+    );
   }
 }

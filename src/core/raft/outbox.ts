@@ -1,6 +1,7 @@
 // Collects the messages and answers for the next output. Holds messages back that depend on the
 // term or the vote until these are durable.
 
+import { assertAtMost } from "../base/assert.ts";
 import type { MemberId, WriteId } from "../base/ids.ts";
 import type { RaftMessage, ReadVerdict, Send, TransferVerdict, Verdict } from "./protocol.ts";
 
@@ -98,6 +99,11 @@ export class Outbox {
       reads: reads.length > 0 ? reads : NOTHING,
       transfers: transfers.length > 0 ? transfers : NOTHING,
     };
+  }
+
+  checkBounds(nodeCount: number): void {
+    // A vote, a request for one, and an answer to an append.
+    assertAtMost("held messages", this.#held, 3 * nodeCount);
   }
 }
 

@@ -18,6 +18,7 @@
 // A report ends when this server commits the removal or replacement of its sender. It does not end
 // merely because the membership lacks the sender: that membership may have been rolled back, too.
 
+import { assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import {
   after,
   type Instant,
@@ -105,6 +106,12 @@ export class PeerLogs {
       }
     }
     return this.awaited === null;
+  }
+
+  checkBounds(): void {
+    assertAtMost("logs of peers", this.#logs, MEMBERS_MAX);
+    assertOnlyLive("logs of peers", this.#logs.keys(), (peer) => !this.#removed.has(peer));
+    assertAtMost("removed peers", this.#removed, MEMBERS_MAX);
   }
 }
 

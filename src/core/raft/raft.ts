@@ -738,4 +738,13 @@ export class Raft implements Machine<RaftEvent, RaftOutput> {
     this.#dropped += 1;
     this.#lastDropped = why;
   }
+
+  checkBounds(nodeCount: number): void {
+    const { configuration, journal, outbox, reads, peerLogs, copiedDisk, log, commitIndex } =
+      this.#server;
+    configuration.checkBounds(commitIndex);
+    journal.checkBounds(log.lastIndex);
+    outbox.checkBounds(nodeCount);
+    for (const part of [reads, peerLogs, copiedDisk]) part?.checkBounds();
+  }
 }

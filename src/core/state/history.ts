@@ -6,6 +6,7 @@
 //   ---------------|----------------------|--------------------|
 //                 kept                committed               end
 
+import { assertAtMost, assertOnlyLive } from "../base/assert.ts";
 import { type LogIndex, NO_INDEX } from "../base/ids.ts";
 import { type Link, moveAfter, type UseOrder, unlink } from "./use-order.ts";
 
@@ -125,6 +126,12 @@ export class History {
     this.#changes.splice(0, this.#releasedCount);
     this.#committedCount -= this.#releasedCount;
     this.#releasedCount = 0;
+  }
+
+  checkBounds(): void {
+    const changes = this.#changes.slice(this.#releasedCount).map(({ index }) => index);
+    assertOnlyLive("changes", changes, (index) => index > this.#kept && index <= this.#end);
+    assertAtMost("places of changes", this.#changes, 2 * changes.length + 2 * 256);
   }
 }
 

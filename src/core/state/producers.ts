@@ -5,7 +5,7 @@
 // From feature level 3 on, producers leave only when an entry names them (idle-rows.ts). Below it,
 // every member replaces the longest idle producer of a full table by itself.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import { type Fault, PRODUCERS_FULL } from "../base/faults.ts";
 import type { LogIndex, PartitionId, WallMs } from "../base/ids.ts";
 import {
@@ -301,6 +301,11 @@ export class ProducerTable {
       } else if (this.#byKey.get(keyOf(oldest)) === oldest) return oldest;
       else this.#idle.pop();
     }
+  }
+
+  checkBounds(unreleased: number): void {
+    this.#recent.checkBounds(unreleased);
+    assertAtMost("idle producers", this.#idle, this.#producersMax);
   }
 }
 

@@ -2,6 +2,7 @@
 // appends in flight when it lost the leader can then learn the offset of each. Needs a few MiB in a
 // busy log, however many producers there are.
 
+import { assertAtMost } from "../base/assert.ts";
 import { TWO_32 } from "../base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Term } from "../base/ids.ts";
 
@@ -108,5 +109,9 @@ export class RecentBatches {
     }
     for (const found of older.values()) found.reverse();
     return older;
+  }
+
+  checkBounds(unreleased: number): void {
+    assertAtMost("recent batches", this.#batches, 2 * RECENT_ENTRIES + unreleased);
   }
 }

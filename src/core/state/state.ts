@@ -4,7 +4,7 @@
 // be committed before it, and each check is done only once. The node reports what was appended,
 // truncated and committed; history.ts undoes what was truncated.
 
-import { assert } from "../base/assert.ts";
+import { assert, assertAtMost } from "../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../base/encoding/bytes.ts";
 import type { Fault } from "../base/faults.ts";
 import { AGEING_LEVEL } from "../base/features.ts";
@@ -594,6 +594,13 @@ export class State {
     const entry = this.#tail[this.#released + index - this.#kept.index];
     assert(entry !== undefined, "the tail reaches from what is kept to the end", index);
     return entry;
+  }
+
+  checkBounds(): void {
+    const unreleased = this.#end.index - this.#kept.index;
+    assertAtMost("heads of entries", this.#tail, unreleased + 1024);
+    this.#history.checkBounds();
+    for (const table of this.#producers) table.checkBounds(unreleased);
   }
 }
 

@@ -14,7 +14,10 @@ const MONTHS = 200 * LEAP_MS;
 /** A node that leads `members`, an hour after it was started; `at` is in ms since then. */
 class Leader {
   readonly self = MEMBERS[0] as MemberId;
-  readonly state = { membership: { voters: MEMBERS }, end: { timestamp: 0 as WallMs } };
+  readonly state = {
+    membership: { voters: MEMBERS, members: MEMBERS.map((id) => ({ id, address: id })) },
+    end: { timestamp: 0 as WallMs },
+  };
   logTimeSince = 0 as Instant;
   readonly clocks: Clocks = new Clocks({ electionTimeoutMax: millis(300) }, this);
   at = HOUR;
@@ -205,4 +208,12 @@ test("log time that counts on from the last entry loses nothing by rounding", ()
     [end.timestamp, leader.logTimeSince] = [leader.clocks.stamp(leader.now), leader.now];
   }
   expect(end.timestamp).toBe(TRUE + HOUR + 1500);
+});
+
+test("the clock of a removed member is no longer reported, even if it still answers", () => {
+  const leader = new Leader().own(0).hears(1, 0).hears(2, MONTHS);
+  expect(leader.clocks.deviating).toHaveLength(1);
+  leader.state.membership.members.length = 2;
+  expect(leader.hasVoters(2).clocks.deviating).toEqual([]);
+  expect(leader.hears(2, MONTHS).clocks.deviating).toEqual([]);
 });

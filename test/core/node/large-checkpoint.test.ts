@@ -70,7 +70,9 @@ test("the next one waits for ten times its size, for some time, or for a disk th
   const log = { durableIndex: Infinity, room: "plenty" };
   const replica = { state, now: 0, log, stepLog: () => written++ };
   const segmentBytes = 2.1 * state.encodeCommitted().length;
-  const checkpoints = new Checkpoints(replica as unknown as Storage, segmentBytes, () => 0, 1000);
+  const checkpoints = new Checkpoints(replica as unknown as Storage, segmentBytes, () => 0, {
+    largeCheckpointBytes: 1000,
+  });
   const advance = (ms: number) => {
     for (const end = replica.now + 1000 * ms; checkpoints.deadline <= end; ) {
       replica.now = checkpoints.deadline;

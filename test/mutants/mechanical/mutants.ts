@@ -38,7 +38,8 @@ const OPERATORS = new Set([
   "UnaryOperator",
   "UpdateOperator",
 ]);
-const LEFT_OUT_NAMES = /^(assert\w*|unreachable|notice|status|metrics|describe\w*|check)$/;
+const LEFT_OUT_NAMES =
+  /^(assert\w*|unreachable|notice|status|metrics|describe\w*|check|checkBounds)$/;
 const EFFECTS = /^(Call|OptionalCall|New|Assignment|Update|Await|Yield|TaggedTemplate)Expression$/;
 const REMOVABLE = /^(Call|OptionalCall|Assignment|Update)Expression$/;
 const SILENT = { debug() {}, info() {}, warn() {}, isDebugEnabled: () => false };

@@ -184,4 +184,8 @@ export class Messaging {
     if (why === null) this.#parts.outbox.answer({ kind: "done", requestId });
     else this.#parts.outbox.answer({ kind: "refused", requestId, why });
   }
+
+  checkBounds(): void {
+    for (const part of [this.#events, this.#own, this.#queries]) part.checkBounds();
+  }
 }

@@ -1,6 +1,7 @@
 // The queries that this member sent, with their acks and answers. Only one ack and one answer count
 // for each member name; further ones are duplicates.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earliest, type Instant, type Micros, type NodeId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -125,5 +126,10 @@ export class OwnQueries {
     const [oldest] = this.#ended.keys();
     if (this.#ended.size > ENDED_MAX && oldest !== undefined) this.#ended.delete(oldest);
     listener.ended({ acks: acks.size, answers: answers.size, duplicates });
+  }
+
+  checkBounds(): void {
+    assertAtMost("running queries", this.#running, OWN_QUERIES_MAX);
+    assertAtMost("ended queries", this.#ended, ENDED_MAX);
   }
 }

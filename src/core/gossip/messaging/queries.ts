@@ -3,6 +3,7 @@
 // address in the query, which may be forged, so the bytes sent for each query are limited.
 
 import { type Address, sameAddress } from "../../base/address.ts";
+import { assertAtMost } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earliest, type Instant, type Micros } from "../../base/ids.ts";
 import type { UsesBasic } from "../basic-parts.ts";
@@ -223,6 +224,11 @@ export class Queries {
   #isMemberAt({ source, sourceNode }: Query): boolean {
     const member = sourceNode === null ? null : this.#parts.roster.get(sourceNode);
     return member?.isPresent === true && sameAddress(member.announcement.address, source);
+  }
+
+  checkBounds(): void {
+    assertAtMost("unanswered queries", this.#unanswered, UNANSWERED_MAX);
+    this.#recent.checkBounds();
   }
 }
 

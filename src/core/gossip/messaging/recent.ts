@@ -2,6 +2,7 @@
 // agents, a ring holds the latest times; the number of items per time and the total size are
 // limited, too.
 
+import { assert, assertAtMost } from "../../base/assert.ts";
 import type { LamportTime } from "../messages.ts";
 
 /** How many times behind the clock are kept; older items are refused. */
@@ -69,5 +70,16 @@ export class Recent<Item> {
   #forget(place: number): void {
     for (const item of this.#slots[place]?.items ?? []) this.#bytes -= this.#bytesOf(item);
     this.#slots[place] = undefined;
+  }
+
+  checkBounds(): void {
+    assertAtMost("recent times", this.#slots, RECENT_TIMES);
+    const items = this.slots.flatMap((slot) => slot.items);
+    const bytes = items.reduce((sum, item) => sum + this.#bytesOf(item), 0);
+    assert(
+      bytes === this.#bytes && bytes <= RECENT_BYTES_MAX,
+      "recent items fit their limit",
+      bytes,
+    );
   }
 }

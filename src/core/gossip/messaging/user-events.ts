@@ -1,6 +1,7 @@
 // User events: each one is delivered to the host once and forwarded once. Push/pulls carry the
 // recent ones, so that members that were cut off receive them, too.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { equalBytes, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { after, earlier, type Instant, type Micros, NEVER } from "../../base/ids.ts";
 import { encodeMessage } from "../codec/message-codec.ts";
@@ -125,6 +126,11 @@ export class UserEvents {
   #deliver(event: UserEvent): void {
     this.#outbox.deliver(event);
   }
+
+  checkBounds(): void {
+    this.#recent.checkBounds();
+    this.#coalescing.checkBounds();
+  }
 }
 
 /** Events that wait in one window; a further one ends it. */
@@ -175,5 +181,13 @@ export class Coalescing {
     this.#endsAt = NEVER;
     this.#quietAt = NEVER;
     for (const event of events) this.#deliver(event);
+  }
+
+  checkBounds(): void {
+    assertAtMost(
+      "coalesced events",
+      [...this.#latest.values()].flat(),
+      this.#endsAt === NEVER ? 0 : COALESCED_MAX,
+    );
   }
 }

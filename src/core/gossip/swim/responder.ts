@@ -2,6 +2,7 @@
 // number of such relayed pings is bounded, and so are the bytes that one packet makes us send.
 
 import type { Address } from "../../base/address.ts";
+import { assertAtMost } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { after, earliest, type Instant } from "../../base/ids.ts";
 import { encodeMessage } from "../codec/message-codec.ts";
@@ -129,6 +130,10 @@ export class Responder {
     if (least > budget.left) return false;
     budget.maybeSpend(this.#parts.disseminator.send(now, to, parts, budget.left));
     return true;
+  }
+
+  checkBounds(): void {
+    assertAtMost("relayed pings", this.#relays, RELAYS_MAX);
   }
 }
 

@@ -1,7 +1,7 @@
 // The table of all other members, in any state, with the order of probes and the choice of random
 // peers. The states are decided in swim-members.ts and serf-members.ts, which write them here.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import { after, type Instant, type Micros, type NodeId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Coordinate } from "../codec/coordinate.ts";
@@ -197,6 +197,13 @@ export class Roster {
     this.erase(first);
     return true;
   }
+
+  checkBounds(): void {
+    assertAtMost("members", this.#members, this.#countMax);
+    const listed = [...this.#departed, ...this.#suspected, ...this.#pruning];
+    assertOnlyLive("members", listed, (member) => this.#members.get(member.node) === member);
+    this.#order.checkBounds((name) => this.#members.has(name as NodeId));
+  }
 }
 
 export class ProbeOrder {
@@ -241,5 +248,9 @@ export class ProbeOrder {
   #beginLap(): void {
     this.#names = this.#prng.shuffled(this.#names);
     this.#next = 0;
+  }
+
+  checkBounds(isMember: (name: string) => boolean): void {
+    assertOnlyLive("names to probe", this.#names, isMember);
   }
 }

@@ -1,7 +1,7 @@
 // The rumors that we pass on: claims about members, Serf's intents, queries and user events. Each
 // kind has a queue, and packets are filled from them in that order.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import type { Instant, NodeId } from "../../base/ids.ts";
 import { encodeMessage } from "../codec/message-codec.ts";
@@ -90,6 +90,10 @@ export class Rumors {
       taken = [...taken, ...some];
     }
     return taken;
+  }
+
+  checkBounds(): void {
+    for (const queue of this.#queues) queue.checkBounds();
   }
 }
 
@@ -180,6 +184,10 @@ export class BroadcastQueue {
     }
     this.#rumors = this.#rumors.filter((rumor) => rumor !== worst);
     this.#evicted += 1;
+  }
+
+  checkBounds(): void {
+    assertAtMost("rumors", this.#rumors, this.#countMax);
   }
 }
 

@@ -178,7 +178,8 @@ export class Archive {
   }
 
   *newWriter(options: WriterOptions): Flow<FileWriter> {
-    return new FileWriter(yield* this.takeId(), this.runBytes, this.reader.blockSlots, options);
+    const all = { ...options, runsUnsyncedMax: this.#parts.options.sizes?.runsUnsyncedMax };
+    return new FileWriter(yield* this.takeId(), this.runBytes, this.reader.blockSlots, all);
   }
 
   /** Null if new files get no packs. A snapshot has a policy of its own. */

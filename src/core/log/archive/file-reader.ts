@@ -2,6 +2,7 @@
 // Bytes count as damaged only if two reads fail, because a disk may misread now and then. These
 // flows take no lock and write nothing, so a caller may abandon them.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import type { FileRange } from "../../base/disk.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -394,6 +395,15 @@ export class FileReader {
     const isBodyOnly = header.kind === "head" && isEntryAt(header.head, index, bytes.length);
     if (!isBodyOnly) yield* this.readContents(file);
     throw this.noteDamage(file, position, isBodyOnly ? header.head : null);
+  }
+
+  checkBounds(): void {
+    assertOnlyLive("unsaved tables", this.unsaved.keys(), this.#isListed);
+    assertOnlyLive(
+      "damaged files",
+      this.#damage.map(({ file }) => file.id),
+      this.#isListed,
+    );
   }
 }
 

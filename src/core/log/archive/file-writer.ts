@@ -23,6 +23,7 @@ export interface WriterOptions {
   readonly reserve?: DiskSpace | undefined;
   /** Absent or null: the file gets no packs. */
   readonly packer?: Packer | null;
+  readonly runsUnsyncedMax?: number | undefined;
 }
 
 /** Writes a new archive file. It counts only once a manifest lists it. */
@@ -30,6 +31,7 @@ export class FileWriter {
   readonly id: number;
   readonly table: TableBuilder;
   readonly #runBytes: number;
+  readonly #runsUnsyncedMax: number;
   readonly #blockSlots: number;
   readonly #reserve: DiskSpace | undefined;
   readonly #pace: Pace;
@@ -44,7 +46,8 @@ export class FileWriter {
   #finished: readonly ArchiveFile[] | null = null;
 
   constructor(id: number, runBytes: number, blockSlots: number, options: WriterOptions) {
-    const { pace, reserve, packer = null } = options;
+    const { pace, reserve, packer = null, runsUnsyncedMax = RUNS_UNSYNCED_MAX } = options;
+    this.#runsUnsyncedMax = runsUnsyncedMax;
     this.table = new TableBuilder(packer !== null);
     this.#packer = packer;
     this.#pace = pace;
@@ -91,7 +94,7 @@ export class FileWriter {
     this.#waitingBytes = 0;
     if (position === 0) yield* this.#withRoom(() => perform({ kind: "create", file }));
     yield* this.#withRoom(() => perform({ kind: "write-at", file, position, parts: [bytes] }));
-    if (this.table.facts.runs % RUNS_UNSYNCED_MAX === 0) yield* perform({ kind: "sync", file });
+    if (this.table.facts.runs % this.#runsUnsyncedMax === 0) yield* perform({ kind: "sync", file });
   }
 
   /** Sorts the waiting entries by partition, packs them, and adds them to the table. */

@@ -55,6 +55,7 @@ export function planMerges(
 export function planUrgentMerges(
   usages: readonly Usage[],
   bytesMax: number,
+  passBytesMax: number = URGENT_BYTES_MAX,
 ): { readonly groups: readonly (readonly Usage[])[]; readonly isWhole: boolean } {
   const gainOf = ({ file, liveBytes }: Usage) => file.bytes - liveBytes;
   const isWasteful = (usage: Usage) =>
@@ -67,7 +68,7 @@ export function planUrgentMerges(
   const groups: (readonly Usage[])[] = [];
   let bytes = 0;
   for (const usage of chosen) {
-    if (bytes >= URGENT_BYTES_MAX) return { groups, isWhole: false };
+    if (bytes >= passBytesMax) return { groups, isWhole: false };
     groups.push([usage]);
     bytes += usage.file.bytes;
   }

@@ -182,7 +182,7 @@ export class Merger implements MergeView {
     );
     const bytesMax = Math.min(options.segmentBytesMax, copyBytesMaxOf(headroom));
     const { groups, isWhole } = request.isUrgent
-      ? planUrgentMerges(usages, bytesMax)
+      ? planUrgentMerges(usages, bytesMax, this.#parts.options.sizes?.urgentPassBytes)
       : { groups: planMerges(usages, bytesMax), isWhole: true };
     let isClean = isWhole && !this.#parts.bounds.lacksStart;
     isClean &&= archive.files.every(({ id }) => measures.has(id));

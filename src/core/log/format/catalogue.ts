@@ -80,10 +80,13 @@ export function* readCatalogue(files: FileNames, identity: Identity): Flow<Found
  * The seals of these segments, whose seal files all exist. A seal that cannot be read is left out:
  * its segment is read instead, or a later update of the catalogue includes it.
  */
-export function* readSeals(bases: readonly LogIndex[]): Flow<Map<LogIndex, Seal>> {
+export function* readSeals(
+  bases: readonly LogIndex[],
+  { filesAtOnce = SEALS_AT_ONCE }: LogSizes = {},
+): Flow<Map<LogIndex, Seal>> {
   const seals = new Map<LogIndex, Seal>();
-  for (let n = 0; n < bases.length; n += SEALS_AT_ONCE) {
-    const some = bases.slice(n, n + SEALS_AT_ONCE);
+  for (let n = 0; n < bases.length; n += filesAtOnce) {
+    const some = bases.slice(n, n + filesAtOnce);
     const results = yield some.map(readingSeal);
     for (const [at, base] of some.entries()) {
       // A failed read ends its batch: those without a result are read again one by one.
@@ -96,9 +99,12 @@ export function* readSeals(bases: readonly LogIndex[]): Flow<Map<LogIndex, Seal>
 }
 
 /** Seals written since the start are still in memory; the others are read from their files. */
-function* sealsOf(segments: readonly Segment[]): Flow<Map<LogIndex, Seal>> {
+function* sealsOf(segments: readonly Segment[], sizes: LogSizes): Flow<Map<LogIndex, Seal>> {
   const unread = segments.filter(({ freshSeal }) => freshSeal === null);
-  const seals = yield* readSeals(unread.map(({ baseIndex }) => baseIndex));
+  const seals = yield* readSeals(
+    unread.map(({ baseIndex }) => baseIndex),
+    sizes,
+  );
   for (const segment of segments) {
     if (segment.freshSeal !== null) seals.set(segment.baseIndex, segment.freshSeal);
     segment.freshSeal = null;
@@ -116,7 +122,7 @@ function readingSeal(base: LogIndex): Operation {
 export class Catalogue {
   readonly #segments: Segments;
   readonly #identity: Identity;
-  readonly #surplusMax: number;
+  readonly #sizes: LogSizes;
   readonly #mutex = new Mutex();
   /** Null while there is no file. */
   #end: Position | null;
@@ -125,7 +131,7 @@ export class Catalogue {
 
   /** `found` has been checked as a whole. If its `end` is null, there is no file yet. */
   constructor(segments: Segments, identity: Identity, found: FoundCatalogue, sizes: LogSizes = {}) {
-    this.#surplusMax = sizes.surplusSealsMax ?? SURPLUS_MAX;
+    this.#sizes = sizes;
     this.#segments = segments;
     this.#identity = identity;
     this.#end = found.end;
@@ -148,10 +154,11 @@ export class Catalogue {
   *#update(): Flow<void> {
     const { settled } = this.#segments;
     const bases = settled.map(({ baseIndex }) => baseIndex);
-    const isLight = this.#bases.size <= 2 * bases.length + this.#surplusMax;
+    const { surplusSealsMax = SURPLUS_MAX } = this.#sizes;
+    const isLight = this.#bases.size <= 2 * bases.length + surplusSealsMax;
     const end = isLight ? this.#end : null;
     const missing = end === null ? settled : settled.filter((s) => !this.#bases.has(s.baseIndex));
-    const seals = yield* sealsOf(missing);
+    const seals = yield* sealsOf(missing, this.#sizes);
     if (seals.size === 0) return;
     const whole = encodeCatalogue(this.#identity, [...seals.values()]);
     if (end === null) {

@@ -8,6 +8,7 @@
 // Those parts take no lock and may assume that no entry or file is removed while they run: if one
 // is, the read is abandoned and begins again. A read that meets a wrong index has it rebuilt.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { DEFAULT_PARTITION, type LogIndex } from "../../base/ids.ts";
 import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
@@ -99,7 +100,7 @@ export class LogReader {
     // It may have begun to rebuild an index, and must release that lock.
     trial.return(OVERLOADED);
     if (begun.done === true) this.#answer(request, begun.value);
-    else if (this.#waiting.length < READS_WAITING_MAX) this.#waiting.push(request);
+    else if (this.#waiting.length < this.#waitingMax) this.#waiting.push(request);
     else this.#answer(request, OVERLOADED);
   }
 
@@ -301,6 +302,14 @@ export class LogReader {
       // This read need not wait for the search for corrupt entries.
       return corruptEntries.isBeingSearched(segment) ? MISSING.fault : thrown.fault;
     }
+  }
+
+  checkBounds(): void {
+    assertAtMost("waiting reads", this.#waiting, this.#inFlight === 0 ? 0 : this.#waitingMax);
+  }
+
+  get #waitingMax(): number {
+    return this.#parts.options.sizes?.logReadsWaitingMax ?? READS_WAITING_MAX;
   }
 }
 

@@ -1,7 +1,7 @@
 // The entries in memory: all that are not durable yet, and before them as many as the cache may
 // hold. They have no gaps, and end with the log.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import type { LogIndex, Offset, WallMs } from "../../base/ids.ts";
 import type { LogSizes } from "../../base/log-sizes.ts";
 import type { Entry } from "../../entries/entry.ts";
@@ -88,6 +88,7 @@ export class ResidentTail {
       this.#entries = this.#entries.slice(this.#head);
       this.#sizes = this.#sizes.slice(this.#head);
       this.#head = 0;
+      this.#setsBack = this.#setsBack.filter((index) => index >= this.firstIndex);
     }
   }
 
@@ -124,5 +125,12 @@ export class ResidentTail {
     const end = Math.min(this.#nextIndex, lastIndex + 1);
     const after = bisect(first, end, (index) => this.at(index as LogIndex).offset > offset);
     return after === first ? null : ((after - 1) as LogIndex);
+  }
+
+  checkBounds(durableIndex: LogIndex, bytesMax: number): void {
+    const isCached = this.firstIndex <= durableIndex;
+    assert(this.#bytes <= bytesMax || !isCached, "cached entries fit their limit", this.#bytes);
+    for (const places of [this.#sizes, this.#setsBack])
+      assertAtMost("places of entries", places, this.#entries.length);
   }
 }

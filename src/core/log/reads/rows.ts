@@ -117,7 +117,7 @@ export class RowRead<File> {
     this.#joins = joins;
     this.#source = source;
     this.#gapBytes = sizes.gapBytes ?? GAP_BYTES;
-    this.#frameBytesLeft = Math.min(bytesMax, FRAME_BYTES_MAX);
+    this.#frameBytesLeft = Math.min(bytesMax, sizes.frameBytesMax ?? FRAME_BYTES_MAX);
     this.#diskBytesLeft = sizes.spanBytesMax ?? SPAN_BYTES_MAX;
   }
 

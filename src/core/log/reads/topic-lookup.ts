@@ -52,7 +52,7 @@ export class TopicLookup implements RowSource<Segment> {
   readonly #indexes: SealedIndexes;
   readonly #limits: FrameLimits;
   readonly #blocks: BlockCache;
-  readonly #files = new Map<Segment, TopicFile>();
+  #files = new WeakMap<Segment, TopicFile>();
 
   constructor({ options, resident }: ReadContext, indexes: SealedIndexes) {
     this.#resident = resident;
@@ -64,7 +64,7 @@ export class TopicLookup implements RowSource<Segment> {
   /** Segments were removed or added, or their files were written again. */
   forget(): void {
     this.#blocks.clear();
-    this.#files.clear();
+    this.#files = new WeakMap();
   }
 
   isTableInMemory(segment: Segment): boolean {

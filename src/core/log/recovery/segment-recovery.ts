@@ -337,7 +337,7 @@ function* readChain(
   const { known } = found;
   const isApart = (base: LogIndex) => !known.has(base) && facts.files.has(sealFile(base));
   const apart = kept.slice(0, -1).filter(isApart);
-  const seals = yield* readSeals(apart);
+  const seals = yield* readSeals(apart, facts.options.sizes);
   const sizes = yield* sizesOfFiles(facts, apart);
   for (const base of kept) {
     const sealed = known.get(base);

@@ -7,7 +7,7 @@
 // The host makes sure that the frame it gives is committed. segment-recovery.ts decides with which
 // corrupt entries a log can be opened.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { equalBytes, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import type { LogIndex, Position } from "../../base/ids.ts";
 import { type Entry, type EntryHead, FRAME_HEADER_BYTES } from "../../entries/entry.ts";
@@ -121,6 +121,11 @@ export class CorruptEntries {
   forget(isGone: (index: LogIndex) => boolean): void {
     for (const { head, segment } of this.#list) if (isGone(head.index)) segment.corruptCount--;
     this.#list = this.#list.filter(({ head }) => !isGone(head.index));
+  }
+
+  checkBounds(): void {
+    const indexes = new Set(this.#list.map(({ head }) => head.index));
+    assertAtMost("corrupt entries", this.#list, indexes.size);
   }
 }
 

@@ -115,8 +115,9 @@ export class Scrub {
     yield* this.#archived.checkSizes();
     const [listed] = yield* perform({ kind: "list" });
     const files = new Set(listed?.kind === "listed" ? listed.files : []);
-    for (let n = 0; n < segments.length; n += SIZES_AT_ONCE) {
-      const some = segments.slice(n, n + SIZES_AT_ONCE);
+    const { filesAtOnce = SIZES_AT_ONCE } = this.#parts.options.sizes ?? {};
+    for (let n = 0; n < segments.length; n += filesAtOnce) {
+      const some = segments.slice(n, n + filesAtOnce);
       const there = some.map(({ store }) => store).filter((store) => files.has(store));
       const sizes = yield* sizesOf(...there);
       for (const segment of some) {

@@ -2,12 +2,14 @@
 // partitions into abort lists (src/core/entries/abort-list.ts). Only the ranges behind an open transaction
 // stay, until it ends.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER, type PartitionId } from "../../base/ids.ts";
 import { abortListDraft } from "../../entries/abort-list.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import type { Leadership } from "../gate.ts";
+import type { Live } from "../live.ts";
 
 /** About 4 MB of memory, and 1 MB of a checkpoint. */
 const RANGES_MAX = 50_000;
@@ -72,5 +74,9 @@ export class AbortLists implements Duty {
       else if (!leadership.propose(now, abortListDraft(list))) return false;
     }
     return true;
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("partitions to sweep", this.#left, live.isLeading ? live.partitionCount : 0);
   }
 }

@@ -2,7 +2,7 @@
 // member does this on its own, in rounds: adopt, read the keys of compacted topics, merge. While
 // its disk is nearly full, a round takes seconds instead of a minute.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -25,6 +25,7 @@ import { startsIn } from "../../state/starts.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty, Pressure } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import { pause, resultOf, type Task, TaskRunner } from "../task.ts";
 import { COMPACTED_MAX, encodeCompacted } from "../wire/compaction-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
@@ -469,5 +470,12 @@ export class Archiving implements Duty {
         );
       }
     }
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("commits of past rounds", this.#commits, FOLLOWER_ROUNDS);
+    assertAtMost("trims of past rounds", this.#freedTrimIndexes, FREEING_ROUNDS);
+    assertAtMost("the matches of followers", this.#matches, 2 * live.nodeCount);
+    this.#compacting.checkBounds(live);
   }
 }

@@ -4,7 +4,7 @@
 //
 // A record without a value is a tombstone, which deletes its key. tombstone-waits.ts says when it may go.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import {
   type Instant,
   type LogIndex,
@@ -24,6 +24,7 @@ import type { CompactionMark } from "../../log/archive/summary.ts";
 import type { Packing } from "../../ports/packing.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { Gate } from "../gate.ts";
+import type { Live } from "../live.ts";
 import { Outcomes } from "../replica/outcomes.ts";
 import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
@@ -296,6 +297,12 @@ export class Compacting {
         return { id, cleanTo, purgedTo: NO_INDEX, wait };
       return cleanTo > (mark?.cleanTo ?? NO_INDEX) ? { id, cleanTo, purgedTo: NO_INDEX } : [];
     });
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("compacted partitions", this.#known, live.partitionCount);
+    this.#sources.outcomes.checkBounds();
+    this.#tombstones.checkBounds(live);
   }
 }
 

@@ -2,6 +2,7 @@
 // voter. In a larger cluster, a restart must not bring back a deleted topic. Topics that exist are
 // never changed.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import { after, type Instant, millis, NEVER } from "../../base/ids.ts";
@@ -12,6 +13,7 @@ import { DEFAULT_TOPIC, hasKafkaSettings, type TopicChange } from "../../entries
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import type { Leadership } from "../gate.ts";
+import type { Live } from "../live.ts";
 import type { DeclaredTopic } from "../protocol.ts";
 
 /** A follower waits this long for its topics. Its leader may have another list, and never create them. */
@@ -174,5 +176,11 @@ export class DeclaredTopics implements Duty {
     const { duties, options } = this.#context;
     this.deadline = after(this.#context.now(), options.heartbeatInterval);
     duties.wake();
+  }
+
+  checkBounds(live: Live): void {
+    const { length = 0 } = this.#context.options.declaredTopics ?? {};
+    assertAtMost("declared topics", this.#due, length - this.#proposed.size);
+    assertAtMost("proposed topics", this.#proposed, live.isLeading ? length : 0);
   }
 }

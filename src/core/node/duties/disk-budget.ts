@@ -6,10 +6,11 @@
 // left out: one small disk, or one that other programs fill, is a fault that must not stop the
 // cluster. Such a member gives up leadership, and disk-guard.ts takes over when it is really full.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { AGEING_LEVEL } from "../../base/features.ts";
 import { after, type Instant, type MemberId, type Micros, millis, NEVER } from "../../base/ids.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
+import { keepMembers, nameOf } from "../../entries/cluster-members.ts";
 import { makesRoom } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogMeasured, LogOutput, SpaceFigures } from "../../log/protocol.ts";
@@ -18,6 +19,7 @@ import { reachedByQuorum } from "../../raft/quorum.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty, Pressure } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import { encodeSpace } from "../wire/space-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 
@@ -34,6 +36,8 @@ const DISK_FULL: Fault = { code: "disk-full" };
 const REMEDY =
   "add space, or delete a topic, trim one or lower its retention: " +
   "`cairn topics list --sizes` shows what each takes";
+
+type Warning = "batch" | "peer" | "full" | "scarce";
 
 interface Report {
   /** The value of `#admittedBytes` at which that member has nothing to spare. */
@@ -61,7 +65,7 @@ export class DiskBudget implements Duty {
   #figures: SpaceFigures | null = null;
   readonly #reports = new Map<MemberId, Report>();
   #isLeftOut = false;
-  readonly #warnedAt = new Map<string, Instant>();
+  readonly #warnedAt = new Map<Warning, Instant>();
 
   constructor(context: NodeContext, links: Pick<Links, "routeTo" | "send" | "isUp">) {
     this.#context = context;
@@ -132,6 +136,10 @@ export class DiskBudget implements Duty {
     this.#review(now);
   }
 
+  onMembership(): void {
+    keepMembers(this.#reports, this.#context.replica.state.membership);
+  }
+
   onLeadershipLost(): void {
     this.#reports.clear();
     this.#limitBytes = this.#ownLimitBytes;
@@ -195,7 +203,7 @@ export class DiskBudget implements Duty {
       this.#links.send(route.link, encodeSpace(route.route, { kind: "space", spareBytes }));
   }
 
-  #explain(now: Instant, kind: string, why: string): void {
+  #explain(now: Instant, kind: Warning, why: string): void {
     if (now - (this.#warnedAt.get(kind) ?? -Infinity) < WARN_AGAIN) return;
     this.#warnedAt.set(kind, now);
     const { replica, output } = this.#context;
@@ -252,5 +260,9 @@ export class DiskBudget implements Duty {
         [this.#limitBytes, this.#tightest] = [limit, peer];
     }
     this.#isLeftOut = own < floor;
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("reports of space", this.#reports, live.isLeading ? 2 * live.nodeCount : 0);
   }
 }

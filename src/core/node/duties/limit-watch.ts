@@ -1,6 +1,7 @@
 // The leader logs when a limit of the state comes near, with its largest users and the remedy. It does
 // so once, and again only after the use has fallen or the trouble has grown.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import { after, type Instant, millis } from "../../base/ids.ts";
 import {
   LIMIT_NAMES,
@@ -80,5 +81,10 @@ export class LimitWatch implements Duty {
     if (effect <= logged) return;
     const facts = { limit: name, size, inUse, max, effect: EFFECTS[effect] ?? "" };
     this.#context.output.notice("warn", "limit-near", { ...facts, largest: users(), remedy });
+  }
+
+  checkBounds(): void {
+    const names = limitsOf(this.#context, this.#context.now()).map(({ name }): string => name);
+    assertOnlyLive("limits", this.#near.keys(), (name) => names.includes(name));
   }
 }

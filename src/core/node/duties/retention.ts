@@ -21,6 +21,7 @@ import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Duty, Pressure } from "../duty.ts";
 import type { Gate, Leadership } from "../gate.ts";
+import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 import { AgeGuard, type Hold, type ReportNotice } from "./age-guard.ts";
 import { nextCheck, TopicRetention, trimFor } from "./topic-retention.ts";
@@ -226,5 +227,9 @@ export class Retention implements Duty {
     if (isProposed) this.#trimming = leadership;
     // This also covers a term that ends before the commit.
     this.#next = after(now, AGAIN_AFTER);
+  }
+
+  checkBounds(live: Live): void {
+    this.#sweep.checkBounds(live);
   }
 }

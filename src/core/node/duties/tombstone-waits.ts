@@ -6,6 +6,7 @@
 // The wait is measured in uptime, so no wrong clock can shorten it. The archive's summary saves it,
 // or a node that restarts every day would never come to its end.
 
+import { assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import {
   type Instant,
   type LogIndex,
@@ -14,9 +15,11 @@ import {
   NO_INDEX,
   type PartitionId,
 } from "../../base/ids.ts";
+import { keepMembers } from "../../entries/cluster-members.ts";
 import type { CompactionMark, TombstoneWait } from "../../log/archive/summary.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Topic } from "../../state/topic.ts";
+import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 import type { CompactionMessage } from "../wire/compaction-wire.ts";
 
@@ -55,6 +58,7 @@ export class TombstoneWaits {
   keep(ids: ReadonlySet<PartitionId>): void {
     for (const known of [this.#waits, this.#saved, this.#cleanTo])
       for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
+    this.#forgetDeleted();
   }
 
   received(from: MemberId, { partitions }: CompactionMessage): void {
@@ -63,8 +67,17 @@ export class TombstoneWaits {
     const known = this.#others.get(from) ?? new Map<PartitionId, LogIndex>();
     for (const [id, index] of partitions) known.set(id, index);
     this.#others.set(from, known);
-    for (const id of this.#others.keys()) {
-      if (!members.some((member) => member.id === id)) this.#others.delete(id);
+    keepMembers(this.#others, { members });
+  }
+
+  /** A report may be about a partition that this node has not created yet. That one stays. */
+  #forgetDeleted(): void {
+    const { topics } = this.#replica.state;
+    for (const known of this.#others.values()) {
+      for (const id of known.keys()) {
+        const isDeleted = topics.placeOf(id) === null && !topics.exists(id);
+        if (isDeleted && id <= topics.partitionsEverCreated) known.delete(id);
+      }
     }
   }
 
@@ -113,5 +126,11 @@ export class TombstoneWaits {
       through = Math.min(through, this.#others.get(member)?.get(id) ?? 0);
     }
     return through as LogIndex;
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("reports of compactions", this.#others, live.nodeCount);
+    assertAtMost("waits of tombstones", this.#waits, live.partitionCount);
+    assertOnlyLive("saved waits", this.#saved.keys(), (id) => this.#cleanTo.has(id));
   }
 }

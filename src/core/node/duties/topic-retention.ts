@@ -2,7 +2,7 @@
 // have limits, and proposes a trim for each that exceeds them. A sweep goes through the topics in
 // slices, so that no step takes long.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -29,6 +29,7 @@ import type {
 import type { State } from "../../state/state.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { Gate, Leadership } from "../gate.ts";
+import type { Live } from "../live.ts";
 import type { Replica } from "../replica.ts";
 
 /** How often ages are checked within the shortest limit. */
@@ -276,5 +277,9 @@ export class TopicRetention {
       open++;
       this.#trimming = leadership;
     }
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("topics to sweep", this.#left, live.isLeading ? live.partitionCount : 0);
   }
 }

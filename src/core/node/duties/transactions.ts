@@ -2,7 +2,7 @@
 // transactions that have timed out. Both follow from the replicated state, so a new leader takes over
 // without a recovery, and a proposal that fails is simply made again.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import {
   after,
   earlier,
@@ -16,8 +16,10 @@ import { controlDraft } from "../../entries/control.ts";
 import type { Draft, EntryHead } from "../../entries/entry.ts";
 import { markerDraft } from "../../entries/transaction-marker.ts";
 import type { TransactionalProducer } from "../../state/transactions/checkpoint.ts";
+import { OPEN_TRANSACTIONS_MAX } from "../../state/transactions/transactions.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 
 const TIMEOUTS_EVERY = millis(250);
 /** The duty pauses after this many entries in one turn, and when the log takes no more. */
@@ -114,6 +116,10 @@ export class TransactionDuty implements Duty {
     const ageMs = index > this.#inheritedTo ? 0 : this.#context.clocks.time(now) - timestamp;
     const leftMs = Math.max(0, timeoutMs - Math.max(0, ageMs));
     return this.#timeouts.get(index) ?? after(now, millis(leftMs));
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("timeouts", this.#timeouts, live.isLeading ? OPEN_TRANSACTIONS_MAX : 0);
   }
 }
 

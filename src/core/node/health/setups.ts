@@ -1,10 +1,11 @@
 // Exchanges the setups of agents between all members, in the report of health.ts.
 // The node's agent repeats its own every few seconds, so this duty needs no timer.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import { parseRetryTopic } from "../../base/dead-letters.ts";
 import { type Instant, type LinkId, type MemberId, millis } from "../../base/ids.ts";
 import { EMPTY_SETUP, type MemberSetup, type ReportedSetup } from "../../base/member-setup.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
+import { keepMembers, nameOf } from "../../entries/cluster-members.ts";
 import type { SettingChanges } from "../../entries/cluster-settings.ts";
 import { DEFAULT_TOPIC, largestLimitOf } from "../../entries/topics.ts";
 import type { Topic } from "../../state/topic.ts";
@@ -14,6 +15,7 @@ import type { Duty } from "../duty.ts";
 import { messageOf } from "../explanations.ts";
 import type { Links } from "../links/links.ts";
 import type { Stray } from "../links/strays.ts";
+import type { Live } from "../live.ts";
 import type { FirstSettings } from "../settings/first-settings.ts";
 import { reportedSettingsOf, type VoterSettings } from "../settings/voter-settings.ts";
 import { encodeReport } from "../wire/report-wire.ts";
@@ -57,8 +59,8 @@ export class Setups implements Duty {
   #own: MemberSetup | null = null;
   /** Whether this node has had an entry of its leader's term. Until then its state may be far behind. */
   #hasCaughtUp = false;
-  /** The links that have carried it. */
-  readonly #sent = new Set<LinkId>();
+  /** The link that has carried it to each member. */
+  readonly #sent = new Map<MemberId, LinkId>();
   readonly #reported = new Map<MemberId, { readonly setup: ReportedSetup; readonly at: Instant }>();
 
   constructor(
@@ -89,9 +91,9 @@ export class Setups implements Duty {
     if (this.#own === null) return;
     for (const { id } of replica.state.membership.members) {
       const to = this.#links.routeTo(id, "control");
-      if (to === null || this.#sent.has(to.link) || !this.#links.helloOf(id)?.knowsReports)
+      if (to === null || this.#sent.get(id) === to.link || !this.#links.helloOf(id)?.knowsReports)
         continue;
-      this.#sent.add(to.link);
+      this.#sent.set(id, to.link);
       const report = {
         conditions: duties.conditions,
         settings: reportedSettingsOf(options),
@@ -100,6 +102,10 @@ export class Setups implements Duty {
       };
       this.#links.send(to.link, encodeReport(to.route, { kind: "report", ...report }));
     }
+  }
+
+  onMembership(): void {
+    keepMembers(this.#sent, this.#context.replica.state.membership);
   }
 
   onMessage(now: Instant, from: MemberId, { kind, message }: PeerPayload): void {
@@ -152,6 +158,12 @@ export class Setups implements Duty {
 
   #forgetOld(now: Instant): void {
     for (const [id, { at }] of this.#reported) if (now - at > KEPT) this.#reported.delete(id);
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("receivers of the setup", this.#sent.keys(), live.isMember);
+    const times = [...this.#reported.values()].map(({ at }) => at);
+    assertOnlyLive("setups", times, (at) => Math.max(...times) - at <= KEPT);
   }
 }
 

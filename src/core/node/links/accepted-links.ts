@@ -2,7 +2,7 @@
 // number is limited, and of two links of one member the newer one counts. links.ts decides whether
 // a hello is accepted.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { earlier, type Instant, type LinkId, type MemberId, NEVER } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
 import type { Lane } from "../../ports/network.ts";
@@ -166,5 +166,9 @@ export class AcceptedLinks {
     const links = [...this.#links.keys()];
     this.#links.clear();
     return links;
+  }
+
+  checkBounds(): void {
+    assertAtMost("accepted links", this.#links, this.#acceptedMax);
   }
 }

@@ -3,6 +3,7 @@
 // draws a number at its start. A process that was replaced and comes back again is not a restart,
 // because a process that has ended never returns: its links are refused (links.ts).
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 
 /** One process of a member. */
@@ -73,5 +74,9 @@ export class DuplicateProcesses {
     if (oldest !== undefined && this.#members.size >= MEMBERS_MAX) this.#members.delete(oldest);
     const fresh = { former: null, first: run.start, returns: 0, copy: null };
     this.#members.set(member, { current: run, ...fresh });
+  }
+
+  checkBounds(): void {
+    assertAtMost("runs of members", this.#members, MEMBERS_MAX);
   }
 }

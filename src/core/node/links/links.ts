@@ -8,7 +8,7 @@
 // links that others dial. Raft decides whose messages count. This class has no socket: its caller
 // dials, sends and closes for it, and reports what was opened, received and closed.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import {
   after,
@@ -24,6 +24,7 @@ import type { Notice } from "../../base/notice.ts";
 import { MEMBERS_MAX, memberId, nameOf } from "../../entries/cluster-members.ts";
 import { type Founding, supersedes } from "../../entries/founding.ts";
 import type { Lane } from "../../ports/network.ts";
+import type { Live } from "../live.ts";
 import type { LinksOutput, MemberAddress } from "../protocol.ts";
 import { type ClusterInfo, clusterMismatch, type LogReach } from "../wire/cluster-info.ts";
 import { type Route, RouteBytes } from "../wire/head.ts";
@@ -793,6 +794,14 @@ export class Links {
   ): void {
     const { id: peer, address } = target;
     this.#output.notices.push({ level, what, facts: { peer, address, lane, ...facts } });
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("starts of members", this.#starts, MEMBERS_MAX);
+    const targets = [this.#contacts, this.#members, this.#awaited, this.#hints].flat();
+    assertAtMost("dialed links", this.#outgoing, 2 * (targets.length + live.nodeCount));
+    for (const table of [this.#accepted, this.#faults, this.#doubles, this.strays])
+      table.checkBounds();
   }
 }
 

@@ -1,6 +1,7 @@
 // Counts messages that no correct peer sends, and logs them at most once a minute for each peer, so
 // that a faulty peer cannot fill the disk with log lines.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { after, type Instant, type Micros, millis } from "../../base/ids.ts";
 
 /** Time between two log lines about one peer. */
@@ -41,5 +42,9 @@ export class PeerFaults {
     }
     this.#peers.set(peer, { loggedAt: now, count: counted.count, untold: 0 });
     return counted;
+  }
+
+  checkBounds(): void {
+    assertAtMost("faulty peers", this.#peers, PEERS_MAX);
   }
 }

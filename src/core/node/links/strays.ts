@@ -1,6 +1,7 @@
 // Remembers the nodes that were refused lately and should not run at all, for `cairn doctor`. Such a
 // node dials again and again, so it is forgotten soon after it stops.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { type Instant, millis, type NodeId } from "../../base/ids.ts";
 
 const KEPT = millis(10_000);
@@ -24,5 +25,9 @@ export class Strays {
 
   recent(now: Instant): Stray[] {
     return [...this.#seen.values()].flatMap(({ stray, at }) => (now - at > KEPT ? [] : stray));
+  }
+
+  checkBounds(): void {
+    assertAtMost("strays", this.#seen, STRAYS_MAX);
   }
 }

@@ -1,7 +1,7 @@
 // Feeds a user's state machine with the committed entries, in order, read back from the log in
 // batches.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { concat, type FrozenBytes, freeze } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import {
@@ -31,6 +31,7 @@ import type { Packing } from "../../ports/packing.ts";
 import { decodeEarlierMachine } from "../../state/earlier-machine.ts";
 import { checkBytes, checkNothing, type StateMachine } from "../../state/state-machine.ts";
 import type { Place, TopicState } from "../../state/topic-state.ts";
+import type { Live } from "../live.ts";
 import type { ReadPlace } from "../replica.ts";
 import { HeldEntries } from "./held-entries.ts";
 
@@ -252,5 +253,10 @@ export class Applier {
       this.#failed(method, error);
       return false;
     }
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("the partitions of a machine", this.#places, live.partitionCount);
+    this.#held.checkBounds((id) => this.#places.has(id));
   }
 }

@@ -2,6 +2,7 @@
 // are saved with the machine, so what it gets depends on the log alone, and a checkpoint never waits
 // for a transaction.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import { concat, type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { type Entry, partitionOf } from "../../entries/entry.ts";
@@ -53,5 +54,10 @@ export class HeldEntries {
       at += decoded.length;
     }
     return bytes.subarray(at);
+  }
+
+  checkBounds(isApplied: (id: PartitionId) => boolean): void {
+    const partitions = [...this.#open.values()].map(([first]) => partitionOf(first as Entry));
+    assertOnlyLive("partitions of held entries", partitions, isApplied);
   }
 }

@@ -1,6 +1,7 @@
 // Requests of operators that only the leader accepts: membership changes and leadership transfers.
 // The steps of a membership change are in changes.ts.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, MemberId, NodeId, RequestId } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
@@ -12,6 +13,7 @@ import type { DiskBudget } from "../duties/disk-budget.ts";
 import type { Duty } from "../duty.ts";
 import type { Gate } from "../gate.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import type { MemberRelation } from "../wire/wire.ts";
@@ -67,7 +69,11 @@ export class Administration implements Duty {
     this.#replica = replica;
     this.#gate = gate;
     this.#links = links;
-    this.#changes = new Changes(options.autoReplaceWiped, output);
+    this.#changes = new Changes(
+      options.autoReplaceWiped,
+      output,
+      options.logSizes?.changesWaitingMax,
+    );
     this.#oldLogs = new OldLogs(replica);
   }
 
@@ -176,5 +182,11 @@ export class Administration implements Duty {
 
   #refuse(requestId: RequestId, fault: Fault): void {
     this.#output.answer({ kind: "fault", requestId, fault });
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("transfers", this.#transfers, live.isOpen);
+    this.#changes.checkBounds(live);
+    this.#oldLogs.checkBounds(live);
   }
 }

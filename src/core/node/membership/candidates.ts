@@ -3,6 +3,7 @@
 // (change-plan.ts), a failed member is removed only when an operator allowed that, and every change
 // is committed by Raft. The timing is in discovery.ts.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { type Membership, memberId } from "../../entries/cluster-members.ts";
 import type { Founding } from "../../entries/founding.ts";
@@ -190,6 +191,10 @@ export class OperatorChanges {
       if (!isPresent || votes) this.#names.delete(name);
     }
     this.#before = members;
+  }
+
+  checkBounds(nodeCount: number): void {
+    assertAtMost("changes by the operator", this.#names, nodeCount);
   }
 }
 

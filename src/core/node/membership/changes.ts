@@ -4,7 +4,7 @@
 // disk is automatically replaced by the new instance at its address (docs/internals/design.md). Which changes
 // are safe is decided by Raft.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -21,6 +21,7 @@ import type { Founding } from "../../entries/founding.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
 import type { MembershipTarget, Verdict } from "../../raft/protocol.ts";
 import type { Greeting } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { MemberAddress } from "../protocol.ts";
 import type { Then } from "../replica/pending.ts";
@@ -93,6 +94,7 @@ export class Changes {
   readonly #replacesWiped: boolean;
   readonly #output: AnswerOutput;
   readonly #waiting: Operation[] = [];
+  readonly #waitingMax: number;
   #current: Operation | null = null;
   /** No member is replaced automatically before this time. */
   #nextReplacement = 0 as Instant;
@@ -103,7 +105,8 @@ export class Changes {
   #membership: Membership = NO_MEMBERS;
 
   /** `replacesWiped`: automatically replace a member that lost its disk. */
-  constructor(replacesWiped: boolean, output: AnswerOutput) {
+  constructor(replacesWiped: boolean, output: AnswerOutput, waitingMax: number = WAITING_MAX) {
+    this.#waitingMax = waitingMax;
     this.#output = output;
     this.#replacesWiped = replacesWiped;
   }
@@ -140,7 +143,7 @@ export class Changes {
   }
 
   request(now: Instant, { requestId, change }: ChangeRequest): void {
-    if (this.#waiting.length >= WAITING_MAX) {
+    if (this.#waiting.length >= this.#waitingMax) {
       const what = "membership changes";
       this.#refuse(requestId, { code: "overloaded", what, retryAfterMs: 1000 });
       return;
@@ -342,6 +345,12 @@ export class Changes {
 
   #refuse(requestId: RequestId, fault: Fault): void {
     this.#output.answer({ kind: "fault", requestId, fault });
+  }
+
+  checkBounds(live: Live): void {
+    const requests = this.#waiting.flatMap(({ requestId }) => requestId ?? []);
+    assertOnlyLive("changes of members", requests, live.isOpen);
+    assertAtMost("paused changes", this.#pausedUntil, live.nodeCount);
   }
 }
 

@@ -3,6 +3,7 @@
 // src/api/gossip-host/discovery-loop.ts, or the simulator, passes the results to gossip and to the node.
 // The rules are in candidates.ts.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { after, type Instant, type Micros, millis, type NodeId } from "../../base/ids.ts";
 import type { Notice } from "../../base/notice.ts";
@@ -248,6 +249,12 @@ export class Discovery {
     if (change === null || !("name" in change)) return null;
     this.#change = change;
     return change;
+  }
+
+  checkBounds(nodeCount: number): void {
+    for (const times of [this.#failedSince, this.#overdueAt, this.#postponed])
+      assertAtMost("names in discovery", times, nodeCount);
+    this.#operatorChanges.checkBounds(nodeCount);
   }
 }
 

@@ -1,6 +1,7 @@
 // Tells the operator why this node has no leader, is not admitted, or does not count yet. Each row of
 // the table finds one situation, which is logged once it has lasted for the row's grace period.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import {
   after,
   earlier,
@@ -125,6 +126,10 @@ export class Watches implements Duty {
     this.#context.output.notice(level, what, facts);
     situation.logged = why;
     situation.dueAt = typeof repeat === "number" ? after(now, repeat) : NEVER;
+  }
+
+  checkBounds(): void {
+    assertOnlyLive("situations", this.#situations.keys(), (watch) => this.#watches.includes(watch));
   }
 }
 

@@ -2,13 +2,15 @@
 // keys, and compares it with its own frames. That finds a leader with a wrong bucket, a wrong key or
 // a wrong frame. Both sides are here. The leader repeats its request until it has the outcome.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { equalBytes } from "../../base/encoding/bytes.ts";
 import type { Instant, MemberId, Offset, PartitionId, WallMs } from "../../base/ids.ts";
-import { nameOf } from "../../entries/cluster-members.ts";
+import { MEMBERS_MAX, nameOf } from "../../entries/cluster-members.ts";
 import type { Entry, PartitionSpan } from "../../entries/entry.ts";
 import type { StoredObject } from "../../entries/offload.ts";
 import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import { pause, resultWithin, type Task, TaskRunner } from "../task.ts";
 import { type CompareMessage, encodeCompare } from "../wire/compare-wire.ts";
 import { BadObject, Problem } from "./problem.ts";
@@ -240,6 +242,11 @@ export class ObjectComparison {
         nth += same;
       }
     });
+  }
+
+  checkBounds(live: Live): void {
+    for (const members of [this.#allowPlaintext, this.#refusePlaintext, this.#failing])
+      assertAtMost("witnesses", members, live.isLeading ? MEMBERS_MAX : 0);
   }
 }
 

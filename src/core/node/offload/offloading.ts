@@ -18,6 +18,7 @@ import type { EntryHead } from "../../entries/entry.ts";
 import { isUploadPaused, NO_STORE, startsOffloading } from "../../entries/offload-settings.ts";
 import type { OffloadSizes } from "../../entries/topics.ts";
 import type { LogOutput } from "../../log/protocol.ts";
+import { LOADS_MAX } from "../../offload/object-loads.ts";
 import { ObjectReader } from "../../offload/object-reader.ts";
 import { describeFault } from "../../offload/object-reads.ts";
 import type { ClientRequest } from "../../ports/client-requests.ts";
@@ -27,6 +28,7 @@ import type { Retention } from "../duties/retention.ts";
 import type { Duty } from "../duty.ts";
 import type { Leadership } from "../gate.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { Then } from "../replica/pending.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import { isAdopting, ObjectAdoption } from "./adoption.ts";
@@ -327,5 +329,14 @@ export class Offloading implements Duty {
     if (now < this.#warnAt[of]) return;
     this.#warnAt[of] = after(now, WARN_AGAIN);
     this.#context.output.notice("warn", "object-unreadable", { why: describeFault(fault) });
+  }
+
+  checkBounds(live: Live): void {
+    const { store, options } = this.#context;
+    // Each job waits for one operation. So do the check and the comparison.
+    store.checkBounds((options.logSizes?.objectLoadsMax ?? LOADS_MAX) + this.#allJobs.length + 2);
+    this.objects.checkBounds();
+    this.#comparison.checkBounds(live);
+    this.#sweep.checkBounds();
   }
 }

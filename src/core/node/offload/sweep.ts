@@ -2,7 +2,7 @@
 // and then written to the store. The listing of the claims gives the store's clock, and shows whether
 // a copy of this cluster is alive, which may still need the objects.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { encodeUtf8 } from "../../base/encoding/utf8.ts";
 import { after, type Instant, millis, NEVER } from "../../base/ids.ts";
 import { writerOf } from "../../entries/offload.ts";
@@ -71,6 +71,10 @@ export class ObjectSweep {
 
   get #deletionsMax(): number {
     return this.#steps.context.options.logSizes?.deletionsMax ?? DELETIONS_MAX;
+  }
+
+  get #refusalsMax(): number {
+    return this.#steps.context.options.logSizes?.refusalsMax ?? REFUSALS_MAX;
   }
 
   get #keepMs(): number {
@@ -160,7 +164,7 @@ export class ObjectSweep {
     for (const { name, nonce } of claims.toSorted((a, b) => a.writtenMs - b.writtenMs)) {
       const problem = yield* attempt(this.#steps.perform({ kind: "delete", name }));
       if (problem === null) this.#own.delete(nonce);
-      else if (problems.push(problem) === REFUSALS_MAX) break;
+      else if (problems.push(problem) === this.#refusalsMax) break;
     }
     if (problems.length > 0) throw problems[0];
   }
@@ -190,7 +194,7 @@ export class ObjectSweep {
     assert(!this.#table.listsAny(new Set(due)), "no topic lists a dead object");
     const isUntried = (name: string) => !this.#deleted.has(name) && !this.#refused.has(name);
     if (!due.some(isUntried)) this.#refused.clear();
-    const [keepMs, refusalsMax] = [this.#keepMs, this.#refused.size + REFUSALS_MAX];
+    const [keepMs, refusalsMax] = [this.#keepMs, this.#refused.size + this.#refusalsMax];
     for (const name of due.filter(isUntried)) {
       // The writer changes when a copy adopts the objects.
       const isOwn = writerOf(name) === claim.writer && claim.writer === steps.writer;
@@ -226,6 +230,11 @@ export class ObjectSweep {
       this.#refused.delete(name);
       this.#deleted.delete(name);
     }
+  }
+
+  checkBounds(): void {
+    assertAtMost("deleted objects", this.#deleted, this.#deletionsMax);
+    assertAtMost("refused deletions", this.#refused, this.#deletionsMax);
   }
 }
 

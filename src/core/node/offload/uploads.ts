@@ -183,7 +183,10 @@ export class ObjectUploads {
 
   /** The partitions with the oldest records come first, so that objects expire in their order. */
   *#collect({ topic, partitions }: DueTopic): Task<ObjectBuilder> {
-    const builder = new ObjectBuilder(this.#steps.blockBytes);
+    const builder = new ObjectBuilder(
+      this.#steps.blockBytes,
+      this.#steps.context.options.logSizes?.objectBlockEntries,
+    );
     const { packing } = this.#steps.context;
     const spanMs = (this.#topics.settingsOf(topic).retentionMs ?? Infinity) / SPANS_IN_RETENTION;
     const reads = new StepReads(READ_BYTES);
@@ -293,9 +296,10 @@ export class ObjectUploads {
     const isConfirmed = last.directoryCrc === confirmed.directoryCrc;
     assert(isConfirmed, "records leave the disks only for a confirmed object", last.name);
     const all = this.#untrimmedOf(topicId);
-    for (let at = 0; at < all.length; at += TRIMS_AT_ONCE) {
+    const { trimsAtOnce = TRIMS_AT_ONCE } = this.#steps.context.options.logSizes ?? {};
+    for (let at = 0; at < all.length; at += trimsAtOnce) {
       const drafts: Draft[] = [];
-      for (const id of all.slice(at, at + TRIMS_AT_ONCE)) drafts.push(...(yield* this.#trimOf(id)));
+      for (const id of all.slice(at, at + trimsAtOnce)) drafts.push(...(yield* this.#trimOf(id)));
       if (drafts.length === 0) continue;
       if (!(yield* this.#steps.maybeCommitAll(drafts)))
         throw new Problem("the log takes no entries now");

@@ -1,6 +1,7 @@
 // Carries messages between the links and Raft, and hands all others to the duties. It also decides
 // which cluster an empty node listens to.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { FrozenBytes } from "../../base/encoding/bytes.ts";
 import { type Instant, type LinkId, type MemberId, NO_TERM, type NodeId } from "../../base/ids.ts";
 import { nameOf } from "../../entries/cluster-members.ts";
@@ -12,6 +13,7 @@ import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import { describeDivergence } from "../explanations.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { Bootstrap } from "../membership/bootstrap.ts";
 import type { Replica } from "../replica.ts";
 import type { Snapshots } from "../transfer/snapshots.ts";
@@ -245,6 +247,11 @@ export class Peers implements Duty {
     this.#founding = founding;
     this.#hadLog = hasLog;
     this.#links.belongs(now);
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("assumed replies", this.#assumedReplies, 0);
+    this.#snapshots.checkBounds(live);
   }
 }
 

@@ -4,6 +4,7 @@
 // restart, are computed by reading the entries again. If two members differ, disputes.ts decides
 // which of them is right.
 
+import { assertAtMost } from "../../base/assert.ts";
 import {
   after,
   earlier,
@@ -40,10 +41,9 @@ interface Reading {
 }
 
 /** Digests that wait until their entries are on this disk; more of them are not compared. */
-const WAITING_MAX = 64;
+const DIGESTS_MAX = 64;
 /** A digest that was refused is proposed again after this time, unless too many wait. */
 const RETRY_AFTER = millis(250);
-const UNSENT_MAX = 64;
 
 export interface DigestCounts {
   readonly checked: number;
@@ -56,6 +56,7 @@ export class Digests {
   readonly #gate: Gate;
   readonly #disputes: Disputes;
   readonly #readBytes: number;
+  readonly #digestsMax: number;
   readonly #waiting: PeerDigest[] = [];
   /** Last entries of sealed segments whose digests wait for room on the disk, or were refused. */
   readonly #unsent: LogIndex[] = [];
@@ -66,6 +67,7 @@ export class Digests {
 
   constructor(replica: Replica, gate: Gate, disputes: Disputes, sizes: LogSizes = {}) {
     this.#readBytes = sizes.digestReadBytes ?? READ_BYTES;
+    this.#digestsMax = sizes.digestsMax ?? DIGESTS_MAX;
     this.#replica = replica;
     this.#gate = gate;
     this.#disputes = disputes;
@@ -110,7 +112,7 @@ export class Digests {
 
   /** A leader refuses entries while a disk is full, it transfers its leadership, or too much is uncommitted. */
   #retryLater(now: Instant, last: LogIndex): void {
-    if (this.#unsent.length < UNSENT_MAX) this.#unsent.push(last);
+    if (this.#unsent.length < this.#digestsMax) this.#unsent.push(last);
     this.#retryAt = earlier(this.#retryAt, after(now, RETRY_AFTER));
   }
 
@@ -119,7 +121,7 @@ export class Digests {
     if (control?.kind !== "digest") return;
     const { firstIndex, lastIndex, digest } = control;
     this.#waiting.push({ asker: null, firstIndex, lastIndex, digest });
-    if (this.#waiting.length <= WAITING_MAX) return;
+    if (this.#waiting.length <= this.#digestsMax) return;
     this.#waiting.shift();
     this.#unchecked++;
   }
@@ -129,7 +131,7 @@ export class Digests {
     this.#disputes.received(from, message);
     // Entries that are not known to be committed may still be different here.
     const isKnown = message.lastIndex <= this.#replica.state.committed.index;
-    if (!message.asks || !isKnown || this.#waiting.length >= WAITING_MAX) return;
+    if (!message.asks || !isKnown || this.#waiting.length >= this.#digestsMax) return;
     const { firstIndex, lastIndex, digest } = message;
     this.#waiting.push({ asker: from, firstIndex, lastIndex, digest });
     this.advance(now);
@@ -198,5 +200,12 @@ export class Digests {
     this.#replica.read(now, { from, lastIndex, bytesMax: this.#readBytes }, (read, then) => {
       this.#hasRead(then, reading, read);
     });
+  }
+
+  checkBounds(): void {
+    assertAtMost("digests to compare", this.#waiting, this.#digestsMax);
+    // On a full disk each new seal waits, too.
+    if (this.#replica.log.room !== "full")
+      assertAtMost("unsent digests", this.#unsent, this.#digestsMax);
   }
 }

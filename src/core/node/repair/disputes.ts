@@ -8,6 +8,7 @@
 //   3. Each member counts the answers by itself. Without a majority no node stops, and all report
 //      the difference.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { after, type Instant, type MemberId, millis, NEVER } from "../../base/ids.ts";
 import type { SegmentDigest } from "../../entries/entry.ts";
 import { jointOutcome } from "../../raft/quorum.ts";
@@ -36,6 +37,7 @@ interface AddressedMessage {
 export class Disputes {
   readonly #replica: DisputeSource;
   readonly #output: OutputDraft;
+  readonly #openMax: number;
   #open: Dispute[] = [];
   #askAt: Instant = NEVER;
   #messages: AddressedMessage[] = [];
@@ -43,7 +45,8 @@ export class Disputes {
   /** The node stops soon. Until then, it and the voters would ask each other back and forth. */
   #isOutvoted = false;
 
-  constructor(replica: DisputeSource, output: OutputDraft) {
+  constructor(replica: DisputeSource, output: OutputDraft, openMax: number = DISPUTES_MAX) {
+    this.#openMax = openMax;
     this.#replica = replica;
     this.#output = output;
   }
@@ -62,7 +65,7 @@ export class Disputes {
   begin(now: Instant, own: SegmentDigest): void {
     const { self } = this.#replica;
     const isKnown = this.#isOutvoted || this.#find(own) !== null;
-    if (self === null || isKnown || this.#open.length === DISPUTES_MAX) return;
+    if (self === null || isKnown || this.#open.length === this.#openMax) return;
     const { firstIndex: first, lastIndex: last } = own;
     this.#output.notice("error", "log-differs", { first, last });
     const dispute: Dispute = { own, digests: new Map([[self, own.digest]]) };
@@ -142,5 +145,10 @@ export class Disputes {
       if (digest !== own.digest) this.#lost ??= own;
       return;
     }
+  }
+
+  checkBounds(): void {
+    assertAtMost("disputes", this.#open, this.#openMax);
+    assertAtMost("unsent messages of disputes", this.#messages, 0);
   }
 }

@@ -7,6 +7,7 @@
 // An entry that all other members have trimmed stays missing. Only a follower that is equally far
 // behind still needs it; a leader that cannot serve it gives up leadership (../health/handover.ts).
 
+import { assertAtMost } from "../../base/assert.ts";
 import {
   after,
   type Instant,
@@ -17,7 +18,12 @@ import {
 } from "../../base/ids.ts";
 import type { Entry, EntryHead, LogPoint } from "../../entries/entry.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
-import { type CorruptEntry, isFrameOf, isVersionOf } from "../../log/repair/corrupt-entries.ts";
+import {
+  CORRUPT_ENTRIES_MAX,
+  type CorruptEntry,
+  isFrameOf,
+  isVersionOf,
+} from "../../log/repair/corrupt-entries.ts";
 import type { LogView } from "../../log/view.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { State } from "../../state/state.ts";
@@ -66,19 +72,22 @@ export class EntryRepair implements Duty {
   /** When to ask, or to ask the next peer. */
   #next: Instant = NEVER;
   /** Corrupt entries that a peer has trimmed, so that readers cannot request them any more. */
-  readonly #trimmed = new Set<LogIndex>();
+  #trimmed = new Set<LogIndex>();
   #lacksEntries = false;
   /** Whether Raft was notified that an entry or the start of the log (start-repair.ts) is missing. */
   #lacksAny = false;
   /** Frames that are being read for peers. */
   #served = 0;
+  readonly #servedMax: number;
 
   constructor(
     replica: RepairedReplica,
     links: RepairLinks,
     output: Pick<OutputDraft, "notice">,
     timeout: Micros,
+    servedMax: number = SERVED_MAX,
   ) {
+    this.#servedMax = servedMax;
     this.#replica = replica;
     this.#links = links;
     this.#output = output;
@@ -185,7 +194,9 @@ export class EntryRepair implements Duty {
       if (!isRight) return `${WRONG_FRAME} ${index}`;
       this.#replica.stepLog(now, { kind: "fill", index, frame });
     } else if (isTrimmed(corrupt.head, this.#replica.state)) {
-      this.#trimmed.add(index);
+      const { corruptEntries } = this.#replica.log;
+      const still = corruptEntries.map(({ head }) => head.index).filter((at) => this.isTrimmed(at));
+      this.#trimmed = new Set([...still, index]);
     }
     return null;
   }
@@ -200,7 +211,7 @@ export class EntryRepair implements Duty {
     if (index <= origin.index) this.#give(to, request, lacksStart ? "later" : "trimmed");
     else if (index > state.committed.index || (!isArchived && raft?.termAt(index) !== term)) {
       this.#give(to, request, "later");
-    } else if (this.#served < SERVED_MAX) {
+    } else if (this.#served < this.#servedMax) {
       this.#served++;
       const from: ReadFrom = isArchived
         ? { kind: "kept", after: (index - 1) as LogIndex }
@@ -226,6 +237,10 @@ export class EntryRepair implements Duty {
   #send(to: MemberId, message: FrameMessage): void {
     const route = this.#links.routeTo(to, message.kind === "frame-reply" ? "bulk" : "control");
     if (route !== null) this.#links.send(route.link, encodeFrame(route.route, message));
+  }
+
+  checkBounds(): void {
+    assertAtMost("trimmed corrupt entries", this.#trimmed, CORRUPT_ENTRIES_MAX + 1);
   }
 }
 

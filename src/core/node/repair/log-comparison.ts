@@ -23,7 +23,7 @@ export class LogComparison implements Duty {
   constructor({ options, replica, gate, output }: NodeContext, links: Links) {
     this.#replica = replica;
     this.#links = links;
-    this.#disputes = new Disputes(replica, output);
+    this.#disputes = new Disputes(replica, output, options.logSizes?.disputesMax);
     this.#digests = new Digests(replica, gate, this.#disputes, options.logSizes);
   }
 
@@ -77,5 +77,10 @@ export class LogComparison implements Duty {
   onSnapshot(): void {
     this.#digests.reset();
     this.#disputes.reset();
+  }
+
+  checkBounds(): void {
+    this.#digests.checkBounds();
+    this.#disputes.checkBounds();
   }
 }

@@ -6,6 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import { after, type Instant, type LogIndex, millis, NEVER, NO_INDEX } from "../../base/ids.ts";
+import type { LogSizes } from "../../base/log-sizes.ts";
 import type { LogEvent } from "../../log/protocol.ts";
 import { encodeInSteps } from "../../state/checkpoint.ts";
 import type { StateAt } from "../../state/state.ts";
@@ -34,6 +35,7 @@ export class Checkpoints {
   readonly #replica: Storage;
   readonly #segmentBytesMax: number;
   readonly #largeBytes: number;
+  readonly #restEntriesMax: number;
   readonly #taken: () => void;
   /** The size of the last one since the start. */
   bytes = 0;
@@ -50,13 +52,9 @@ export class Checkpoints {
   #applicableIndex = NO_INDEX;
 
   /** `taken` is called when a checkpoint is on its way to the log. */
-  constructor(
-    replica: Storage,
-    segmentBytesMax: number,
-    taken: () => void,
-    largeBytes = LARGE_BYTES,
-  ) {
-    this.#largeBytes = largeBytes;
+  constructor(replica: Storage, segmentBytesMax: number, taken: () => void, sizes: LogSizes = {}) {
+    this.#restEntriesMax = sizes.restEntriesMax ?? REST_ENTRIES_MAX;
+    this.#largeBytes = sizes.largeCheckpointBytes ?? LARGE_BYTES;
     this.#replica = replica;
     this.#segmentBytesMax = segmentBytesMax;
     this.#taken = taken;
@@ -118,7 +116,7 @@ export class Checkpoints {
     const { log, state } = this.#replica;
     if (this.#rest === null || log.room !== "plenty" || log.lacksCheckpoint) return false;
     const hasShrunk = 2 * state.rowCount < this.#rest.rowCount;
-    return !hasShrunk && state.committed.index - this.#index < REST_ENTRIES_MAX;
+    return !hasShrunk && state.committed.index - this.#index < this.#restEntriesMax;
   }
 
   #step(steps: Steps<void>): void {

@@ -133,6 +133,14 @@ export class Outcomes {
     if (end === 0) return { kind: "failed", readId: read.readId, fault };
     return end === -1 ? read : { ...read, entries: read.entries.slice(0, end) };
   }
+
+  checkBounds(): void {
+    const costs = [...this.#cache.values()].map(costOf);
+    const cost = costs.reduce((sum, each) => sum + each, 0);
+    assert(cost === this.#cachedRanges, "cached ranges are counted", cost);
+    const older = cost - (costs.at(-1) ?? 0);
+    assert(older <= this.#cachedRangesMax, "cached ranges fit their limit", older);
+  }
 }
 
 function costOf(lists: readonly AbortList[]): number {

@@ -1,6 +1,7 @@
 // Passes each result to the code that requested it. The log and Raft answer a request by its
 // number; this class keeps the callback for each number.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Instant } from "../../base/ids.ts";
 
 /** Called once with the result of a request, in the turn in which it arrives. */
@@ -25,5 +26,9 @@ export class Pending {
     const then = this.#waiting.get(id) as Then<Result> | undefined;
     this.#waiting.delete(id);
     then?.(result, now);
+  }
+
+  checkBounds(max: number): void {
+    assertAtMost("callbacks", this.#waiting, max);
   }
 }

@@ -8,6 +8,7 @@
 // member from a removed one at a start. If files stay, the node assumes a removal, unless the snapshot
 // skips too little time for a tombstone to expire.
 
+import { assertAtMost } from "../../base/assert.ts";
 import { ARCHIVE_LEVEL } from "../../base/features.ts";
 import {
   type Instant,
@@ -18,6 +19,7 @@ import {
 } from "../../base/ids.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import type { Storage } from "./storage.ts";
@@ -165,5 +167,11 @@ export class StaleKeys implements Duty {
   get #isListed(): boolean {
     const { state, self } = this.#replica;
     return state.committedMembership.members.some(({ id }) => id === self);
+  }
+
+  checkBounds(live: Live): void {
+    const isAbsent = this.#replica.log.absence !== undefined;
+    assertAtMost("reports after an absence", this.#reported, isAbsent ? 2 * live.nodeCount : 0);
+    assertAtMost("partitions that have caught up", this.#caughtUp, live.partitionCount);
   }
 }

@@ -1,5 +1,6 @@
 // Remembers when entries became durable on this node's disk, for traces of appends.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Instant, LogIndex, WriteId } from "../../base/ids.ts";
 
 /** Older ones are forgotten, because no trace includes an append that took so long. */
@@ -44,5 +45,10 @@ export class SyncTimes {
       found = sync.at;
     }
     return found;
+  }
+
+  checkBounds(pendingWrites: number): void {
+    assertAtMost("times of syncs", this.#syncs, SYNCS_MAX);
+    assertAtMost("writes without a sync", this.#written, pendingWrites);
   }
 }

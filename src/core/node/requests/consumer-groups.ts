@@ -1,6 +1,7 @@
 // Consumer groups at this node. While it leads, the machine of src/core/groups decides who owns which
 // partition, and each of its generations becomes an entry of the log.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { KAFKA_LEVEL } from "../../base/features.ts";
 import {
@@ -27,6 +28,7 @@ import type { Clocks } from "../clocks.ts";
 import type { NodeContext } from "../context.ts";
 import type { Expiry } from "../duties/expiry.ts";
 import type { Gate } from "../gate.ts";
+import type { Live } from "../live.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import { placesOf } from "./group-reads.ts";
@@ -247,5 +249,10 @@ export class ConsumerGroups {
       }),
     );
     this.#output.answer({ kind: "group-member", requestId, answer, places, topicIds });
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("requests of groups", this.#waiting.keys(), live.isOpen);
+    this.#machine.checkBounds();
   }
 }

@@ -5,7 +5,7 @@
 // is read alone. It shows how large records are, and so how many partitions the rest of the answer has
 // room for. Those are read side by side, in waves that double, which the disk takes with one trip each.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -26,6 +26,7 @@ import { frameBytesOf } from "../../entries/joining/joined-batch.ts";
 import type { Demand, ObjectReader } from "../../offload/object-reader.ts";
 import type { ClientRequest, FetchedPart, FetchPart } from "../../ports/client-requests.ts";
 import type { FoundPartition } from "../../state/topic-state.ts";
+import type { Live } from "../live.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { NodeOptions } from "../protocol.ts";
 import { Outcomes } from "../replica/outcomes.ts";
@@ -89,6 +90,7 @@ export class Fetches {
   readonly #openMax: number;
   readonly #gatheredBytesMax: number;
   readonly #readsMax: number;
+  readonly #sideBySideMax: number;
   readonly #open = new Map<RequestId, Fetch>();
   /** Answered, and kept for the fetch that continues them. */
   readonly #kept = new Map<RequestId, Fetch>();
@@ -108,6 +110,7 @@ export class Fetches {
   ) {
     this.#gatheredBytesMax = limits.gatheredBytesMax ?? GATHERED_BYTES_MAX;
     this.#readsMax = limits.logSizes?.fetchReadsMax ?? READS_MAX;
+    this.#sideBySideMax = limits.logSizes?.sideBySideMax ?? SIDE_BY_SIDE_MAX;
     this.#objects = objects;
     this.#output = output;
     this.#source = source;
@@ -231,7 +234,11 @@ export class Fetches {
         now >= fetch.dueAt ||
         this.#gatheredBytes - bytes > this.#gatheredBytesMax);
     const wave: PlannedRead[] = [];
-    const waveMax = Math.min(reads, this.#readsMax - reads, SIDE_BY_SIDE_MAX - this.#pendingReads);
+    const waveMax = Math.min(
+      reads,
+      this.#readsMax - reads,
+      this.#sideBySideMax - this.#pendingReads,
+    );
     let bytesLeft = request.bytesMax - bytes;
     for (const slot of fetch.ready) {
       // They stay ready, and so come first in the next answer.
@@ -387,6 +394,13 @@ export class Fetches {
     if (!this.#open.delete(requestId)) this.#kept.delete(requestId);
     if (keeps) this.#kept.set(requestId, fetch);
     else for (const slot of fetch.slots) this.#drop(slot);
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("fetches", this.#open.keys(), live.isOpen);
+    assertAtMost("kept fetches", this.#kept, this.#openMax);
+    assertAtMost("woken fetches", this.#woken, 0);
+    this.#outcomes.checkBounds();
   }
 }
 

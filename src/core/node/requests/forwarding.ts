@@ -2,6 +2,7 @@
 // themselves, but Kafka's ask any broker. The follower has checked the client's rights. A change is
 // sent once, and its outcome is unknown if no answer comes.
 
+import { assertAtMost, assertOnlyLive } from "../../base/assert.ts";
 import { ACCESS_LEVEL, AGEING_LEVEL, KAFKA_LEVEL } from "../../base/features.ts";
 import {
   after,
@@ -17,6 +18,7 @@ import type { Answer } from "../../ports/client-requests.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import { encodeForward, type ForwardMessage } from "../wire/forward-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
 import type { AppendRequest } from "./appends/admission.ts";
@@ -54,7 +56,8 @@ export class Forwarding implements Duty {
     now: Instant,
     { requestId, draft: { control }, mayForward }: AppendRequest,
   ): boolean {
-    if (mayForward !== true || this.#sent.size >= SENT_MAX) return false;
+    if (mayForward !== true) return false;
+    if (this.#sent.size >= (this.#context.options.logSizes?.forwardedMax ?? SENT_MAX)) return false;
     if (control?.kind !== "topic" && control?.kind !== "settings" && control?.kind !== "access")
       return false;
     const level = LEVELS[control.kind];
@@ -133,5 +136,12 @@ export class Forwarding implements Duty {
     const way = this.#links.routeTo(to, "control");
     if (way !== null) this.#links.send(way.link, encodeForward(way.route, message));
     return way !== null;
+  }
+
+  checkBounds(live: Live): void {
+    const sent = [...this.#sent.values()].map(({ requestId }) => requestId);
+    assertOnlyLive("forwarded changes", sent, live.isOpen);
+    assertOnlyLive("received changes", this.#received.keys(), () => live.isLeading);
+    assertAtMost("seen changes", this.#seen, SENT_MAX);
   }
 }

@@ -2,6 +2,7 @@
 // applied, and the answer waits here until it has. With a time limit, any member keeps asking the
 // leader until then. Without one, only the leader accepts the request.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import {
   after,
@@ -16,6 +17,7 @@ import { takeAll } from "../../base/machine.ts";
 import type { TopicPlace } from "../../entries/topics.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../ports/client-requests.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 import type { AnswerOutput } from "../output.ts";
 import type { Replica } from "../replica.ts";
 
@@ -132,5 +134,9 @@ export class Reads implements Duty {
   #refuse(requestId: RequestId, fault: Fault): void {
     this.#waiting.delete(requestId);
     this.#output.answer({ kind: "fault", requestId, fault });
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("reads", [...this.#waiting.keys(), ...this.#confirmed], live.isOpen);
   }
 }

@@ -7,6 +7,7 @@ import { after, type Instant, type MemberId, millis, type RequestId } from "../.
 import type { EntryHead } from "../../entries/entry.ts";
 import type { Answer, ClientRequest } from "../../ports/client-requests.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 import type { Administration, AdminRequest } from "../membership/administration.ts";
 import type { Offloading, OffloadRequest } from "../offload/offloading.ts";
 import type { OutputDraft } from "../output.ts";
@@ -285,5 +286,11 @@ export class Requests implements Duty {
     const { standing, replica } = this.#parts;
     const isLeader = replica.raft?.role === "leader";
     return standing.notServing() ?? (isLeader ? null : standing.notLeader());
+  }
+
+  checkBounds(live: Live): void {
+    this.#parts.appends.checkBounds(live);
+    this.#parts.fetches.checkBounds(live);
+    this.#sizes.checkBounds(live);
   }
 }

@@ -1,8 +1,10 @@
 // Answers how much disk space the partitions take. That reads a table of every file, so requests
 // that arrive during one measurement share the next.
 
+import { assertOnlyLive } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import type { Instant, RequestId } from "../../base/ids.ts";
+import type { Live } from "../live.ts";
 import type { Offloading } from "../offload/offloading.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
@@ -52,5 +54,9 @@ export class Sizes {
       this.#isMeasuring = false;
       this.#maybeMeasure(then);
     });
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("requests for sizes", this.#waiting, live.isOpen);
   }
 }

@@ -1,6 +1,7 @@
 // Collects the settings that the voters were started with, from their reports (health.ts). Whatever
 // acts on such a setting asks here, so that the outcome does not depend on which member leads.
 
+import { assertAtMost } from "../../base/assert.ts";
 import type { Instant, MemberId, NodeId } from "../../base/ids.ts";
 import type { MemberSetup } from "../../base/member-setup.ts";
 import { NO_MEMBERS, nameOf } from "../../entries/cluster-members.ts";
@@ -8,6 +9,7 @@ import type { RetentionLimits } from "../../log/retention/retention.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { NodeOptions } from "../protocol.ts";
 import type { ReportedSettings } from "../wire/report-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
@@ -135,5 +137,10 @@ export class VoterSettings implements Duty {
   #reportOf(peer: MemberId): Report | undefined {
     const report = this.#reports.get(peer);
     return report?.start === this.#links.startOf(peer) ? report : undefined;
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("reports of settings", this.#reports, live.nodeCount);
+    assertAtMost("names of voters", this.#voterNames, live.nodeCount);
   }
 }

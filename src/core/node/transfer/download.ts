@@ -16,7 +16,7 @@
 // Invariant: the receiver acknowledges only frames that its log has taken, without a gap, and the
 // end of the range stays as it was requested. No message of a peer can fail an assertion.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import {
   after,
   type Instant,
@@ -174,5 +174,9 @@ export class Download {
   #send(kind: TransferMessage["kind"]): void {
     const { from, id: download } = this.options;
     this.#sendTo(from, { ...this.#wanted, kind, download, upload: this.#upload });
+  }
+
+  checkBounds(): void {
+    assertAtMost("early parts", this.#early, WINDOW_PARTS);
   }
 }

@@ -234,4 +234,8 @@ export class Downloads implements Duty {
     this.#last = new Download(now, { ...what, ...own }, replica, this.#send);
     this.#running = { download: this.#last, ended };
   }
+
+  checkBounds(): void {
+    this.#running?.download.checkBounds();
+  }
 }

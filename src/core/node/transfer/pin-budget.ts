@@ -2,13 +2,14 @@
 // that is slow or never finishes could fill the disk. Pins are therefore revoked from time to time.
 // The peer keeps what it has, and continues after the pause.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { after, type Instant, type LogIndex, type Micros, millis, NEVER } from "../../base/ids.ts";
 import { makesRoom } from "../../entries/control.ts";
 import type { EntryHead } from "../../entries/entry.ts";
 import type { LogOutput } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 
 /** A pause lasts for one round of merging, and comes after this many. */
 const ROUNDS_MAX = 15;
@@ -113,5 +114,10 @@ export class PinBudget implements Duty {
     if (isPinned === this.#isPinned) return;
     this.#isPinned = isPinned;
     this.#context.replica.pin(isPinned ? (1 as LogIndex) : null, "transfer");
+  }
+
+  checkBounds(live: Live): void {
+    // A peer may get a snapshot and an upload.
+    assertAtMost("leases", this.#leases, this.#isPinned ? 2 * live.nodeCount : 0);
   }
 }

@@ -17,7 +17,7 @@
 // Parts and replies may be lost, duplicated or late. A silent receiver is asked again. If it never
 // answers, the attempt ends and Raft begins a new one.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import { EMPTY_BYTES, type FrozenBytes } from "../../base/encoding/bytes.ts";
 import {
   after,
@@ -35,6 +35,7 @@ import type { CheckpointHeader } from "../../log/format/checkpoint.ts";
 import type { LogBase, LogReceived } from "../../log/protocol.ts";
 import type { RaftEvent, Send } from "../../raft/protocol.ts";
 import type { Links } from "../links/links.ts";
+import type { Live } from "../live.ts";
 import type { OutputDraft } from "../output.ts";
 import type { Replica } from "../replica.ts";
 import {
@@ -421,6 +422,10 @@ export class Snapshots {
     if (route === null) return;
     const reply: Reply = { kind: "snapshot-reply", index: at.index, crc, position };
     this.#links.send(route.link, encodeSnapshot(route.route, reply));
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("snapshots being sent", this.#sendings, live.isLeading ? live.nodeCount : 0);
   }
 }
 

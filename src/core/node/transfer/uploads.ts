@@ -5,7 +5,7 @@
 // Invariants: frames are sent only under the pin, and only committed ones. Each part continues the
 // one before it, and at most WINDOW_PARTS are unacknowledged.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import {
   after,
   earlier,
@@ -20,6 +20,7 @@ import type { ArchiveSummary, StartOf } from "../../log/archive/summary.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
 import type { Duty } from "../duty.ts";
+import type { Live } from "../live.ts";
 import { WINDOW_PARTS } from "../wire/snapshot-wire.ts";
 import type { TransferMessage } from "../wire/transfer-wire.ts";
 import type { PeerPayload } from "../wire/wire.ts";
@@ -217,6 +218,10 @@ export class Uploads implements Duty {
     own: Partial<TransferMessage> & Pick<TransferMessage, "kind">,
   ): void {
     this.#send(to, { ...ids, after: sent, last: sent, ...own });
+  }
+
+  checkBounds(live: Live): void {
+    assertAtMost("uploads", this.#uploads, 2 * live.nodeCount);
   }
 }
 

@@ -50,7 +50,9 @@ export class PeerTable {
   /** See Raft.check. */
   check(): void {
     const { configuration, log } = this.#server;
-    for (const { peer, mode, matchIndex, nextIndex } of this) {
+    for (const progress of this.#progress.values()) {
+      const { peer, mode, matchIndex, nextIndex } = progress;
+      progress.checkBounds();
       assert(
         configuration.has(peer) !== this.#departing.has(peer),
         "a peer stays or departs",

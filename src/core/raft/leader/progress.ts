@@ -25,7 +25,7 @@
 // knows the sizes of old entries, so the host decides how many fit into an append, and only the
 // reply tells where the next one begins.
 
-import { assert } from "../../base/assert.ts";
+import { assert, assertAtMost } from "../../base/assert.ts";
 import {
   after,
   type Instant,
@@ -442,5 +442,13 @@ export class Progress {
     this.#inFlight.length = 0;
     this.#arrivedIndex = this.#matchIndex;
     this.#nextIndex = (this.#matchIndex + 1) as LogIndex;
+  }
+
+  checkBounds(): void {
+    assertAtMost(
+      "appends in flight",
+      this.#inFlight,
+      this.#mode === "replicate" ? this.#inFlightMax : 0,
+    );
   }
 }

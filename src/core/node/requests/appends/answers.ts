@@ -1,7 +1,7 @@
 // Keeps appends until their answer. An append waits for Raft's verdict, a duplicate for the commit of
 // its original, and a refusal for the commit of the entry that is its reason.
 
-import { assert } from "../../../base/assert.ts";
+import { assert, assertOnlyLive } from "../../../base/assert.ts";
 import type { Fault } from "../../../base/faults.ts";
 import {
   type Instant,
@@ -17,6 +17,7 @@ import type { Verdict } from "../../../raft/protocol.ts";
 import type { AcceptedBatch } from "../../../state/recent-batches.ts";
 import type { FoundPartition, TopicRefusal } from "../../../state/topic-state.ts";
 import type { Leadership } from "../../gate.ts";
+import type { Live } from "../../live.ts";
 import type { AnswerOutput } from "../../output.ts";
 import type { Replica } from "../../replica.ts";
 
@@ -185,5 +186,10 @@ export class AppendAnswers {
   abandon(): void {
     for (const requestId of this.#proposed.keys()) this.refuse(requestId, UNKNOWN);
     this.#proposed.clear();
+  }
+
+  checkBounds(live: Live): void {
+    const requests = [...this.#suspended, ...this.#proposed.keys(), ...this.#waiters.keys()];
+    assertOnlyLive("appends", requests, live.isOpen);
   }
 }

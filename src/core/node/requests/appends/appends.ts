@@ -7,12 +7,14 @@
 //   3. admission.ts The state admits it against the whole log, or knows it as a duplicate.
 //   4. answers.ts   It is proposed, and waits for its commit.
 
+import { assertOnlyLive } from "../../../base/assert.ts";
 import type { Fault } from "../../../base/faults.ts";
 import { AGEING_LEVEL } from "../../../base/features.ts";
 import type { Instant } from "../../../base/ids.ts";
 import { isClientControl, makesRoom } from "../../../entries/control.ts";
 import { type Draft, FRAME_HEADER_BYTES } from "../../../entries/entry.ts";
 import { BATCH_BYTES_MAX } from "../../../entries/topics.ts";
+import type { Live } from "../../live.ts";
 import { Admission, type AppendParts, type AppendRequest } from "./admission.ts";
 import { AppendAnswers, OVERLOADED } from "./answers.ts";
 import { ChangeAdmission } from "./changes.ts";
@@ -89,5 +91,10 @@ export class Appends {
   leadershipLost(): void {
     this.#held.length = 0;
     this.answers.leadershipLost();
+  }
+
+  checkBounds(live: Live): void {
+    assertOnlyLive("held appends", this.#held, () => live.isLeading);
+    this.answers.checkBounds(live);
   }
 }
