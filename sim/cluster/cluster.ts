@@ -267,11 +267,12 @@ export class SimCluster {
   /** Why the cluster cannot recover, judged by its disks; null if it has to. */
   excuse(): string | null {
     if (this.#isAbsorbed) return null;
-    const { options } = this.#parts.plan;
+    const { options, bounded } = this.#parts.plan;
     const left = this.#ours.filter(({ isLost, isOutside }) => !isLost && !isOutside);
     // While all nodes are there, a trim must free any number of full disks.
     const spareBytes = left.length === this.#ours.length ? Infinity : reserveBytesOf(options);
-    const disks = left.flatMap(({ disk, isRolledBack: isCopy, replacedAtIndex }): LeftDisk[] => {
+    const disks = left.flatMap((computer): LeftDisk[] => {
+      const { disk, isRolledBack: isCopy, replacedAtIndex, raft } = computer;
       const log = logIn(disk.writtenImage(), options.producersMax);
       const hasRoomFor = (bytes: number) => bytes <= spareBytes || disk.hasRoomFor(bytes);
       // A copy with all entries, new ones among them, has caught up, whatever its node says.
@@ -280,7 +281,8 @@ export class SimCluster {
         (log?.end.index ?? 0) < Math.max(replacedAtIndex + 1, furthestIndexOn(this.#ours));
       const isDamaged =
         disk.isDamaged || disk.hasWrongNames || hasLostTrim(disk.readImage(), disk.writtenImage());
-      return log === null ? [] : [{ ...log, isDamaged, isRolledBack, hasRoomFor }];
+      const committedIndex = bounded ? undefined : raft?.commitIndex;
+      return log === null ? [] : [{ ...log, isDamaged, isRolledBack, committedIndex, hasRoomFor }];
     });
     // A node that has not even made its directory is stuck, and empty founders have to bootstrap.
     const canBootstrap = this.#founders.every((each) => left.includes(each));

@@ -1,5 +1,5 @@
 // The one excuse for a cluster that does not recover: the disks that are left cannot form a quorum.
-// It is computed from those disks and the plan. No node is asked.
+// It is computed from those disks and the plan. No node is asked, except how far it has committed.
 
 import type { MemberId } from "../../src/core/base/ids.ts";
 import { isVoterIn, type Membership, nameOf } from "../../src/core/entries/cluster-members.ts";
@@ -11,6 +11,8 @@ export interface LeftDisk extends DiskLog {
   readonly isDamaged: boolean;
   /** The plan has replaced it by an older copy. Without a leader it waits for all other voters. */
   readonly isRolledBack: boolean;
+  /** Only after unbounded losses: its entries are committed up to here, and a majority may lack them. */
+  readonly committedIndex?: number | undefined;
   /** Whether it can take so many more bytes, if need be with its reserve. */
   hasRoomFor(bytes: number): boolean;
 }
@@ -31,6 +33,8 @@ function canLead(candidate: LeftDisk, disks: readonly LeftDisk[]): boolean {
   const isVoter = disks.some(({ membership }) => isVoterIn(membership, candidate.self));
   const counted = disks.filter((disk) => mayVote(disk, disks));
   if (!isVoter || candidate.isDamaged || !counted.includes(candidate)) return false;
+  // An election would drop those entries, so it waits for an operator.
+  if (disks.some(({ committedIndex = 0 }) => committedIndex > candidate.end.index)) return false;
   const voting = counted.filter((voter) => !isAhead(voter, candidate));
   const following = counted.filter((voter) => canCatchUp(voter, candidate));
   return isQuorum(voting, candidate.membership) && isQuorum(following, candidate.membership);

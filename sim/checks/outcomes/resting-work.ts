@@ -4,6 +4,7 @@
 
 import type { LogIndex } from "../../../src/core/base/ids.ts";
 import { isEmptied } from "../../../src/core/entries/entry.ts";
+import { WINDOW_PARTS } from "../../../src/core/node/wire/snapshot-wire.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
 import type { ClientRequest } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
@@ -116,6 +117,14 @@ export class RestingWork extends Outcome {
     );
   }
 
+  /** A link that drops most of each window of parts may need longer for a snapshot than a leader lasts. */
+  #awaitsSnapshot({ raft }: Computer): boolean {
+    if (this.stage.plan.network.linkFramesMax >= WINDOW_PARTS || raft === null) return false;
+    return this.truth.members.some(
+      ({ host }) => (host?.log().startIndex ?? 0) > raft.lastIndex + 1,
+    );
+  }
+
   #findOnDisks(
     partition: PartitionModel,
     due: readonly TopicBatch[],
@@ -125,7 +134,8 @@ export class RestingWork extends Outcome {
     // A member needs its time after it has joined, and tombstones wait for all members.
     const joined = this.truth.committed.heads.findLast(({ kind }) => kind === "membership");
     if (joined === undefined || !this.#isOverdue(joined.index, limitMs)) return null;
-    return firstOf(this.truth.members, ({ name }) => {
+    const members = this.truth.members.filter((member) => !this.#awaitsSnapshot(member));
+    return firstOf(members, ({ name }) => {
       const { stores, archive } = this.truth.diskOf(name);
       const files = [...stores.map(({ watch }) => watch), ...archive.map(([, watch]) => watch)];
       const heads = files.flatMap(({ archived }) => archived.map(({ head }) => head));

@@ -83,6 +83,21 @@ test.each([
   },
 );
 
+test.each([
+  ["committed, on a damaged disk", true, 9, true],
+  ["committed, on an intact disk", false, 9, false],
+  ["not committed", true, 1, false],
+])(
+  "the others may wait for entries that one voter has: %s",
+  (_, isDamaged, committedIndex, isExcused) => {
+    const membership = { voters: ["a", "b", "c"], outgoing: [] };
+    const whole = { membership, end: { index: 1, term: 1 }, entries: [], hasRoomFor: () => true };
+    const ahead = { self: "a", end: { index: 9, term: 1 }, isDamaged, committedIndex };
+    const disks = [ahead, { self: "b" }, { self: "c" }].map((disk) => ({ ...whole, ...disk }));
+    expect(proveNoQuorum(disks as never) !== null).toBe(isExcused);
+  },
+);
+
 test("an assertion that fails in a node's turn fails the run, whatever was lost", () => {
   const mishaps = [
     { kind: "older-image", node: 0, ageMs: 700, atMs: 1500, downMs: 9, returns: true },
