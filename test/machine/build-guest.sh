@@ -32,6 +32,7 @@ if [ ! -e "$dir/installed" ]; then
 fi
 
 install "$(realpath "$(command -v node)")" "$tree/usr/local/bin/node"
+chroot "$tree" /usr/local/bin/node --version || { echo "this Node.js needs libraries that the guest lacks: use a build of nodejs.org" >&2; exit 2; }
 mkdir -p "$tree/usr/local/lib/node_modules/npm"
 cp -a "$(dirname "$(realpath "$(command -v npm)")")/../." "$tree/usr/local/lib/node_modules/npm"
 rm -f "$tree/usr/local/lib/node_modules/npm/npmrc"
