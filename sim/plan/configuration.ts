@@ -107,7 +107,7 @@ const SMALL_SIZES: Record<Exclude<keyof LogSizes, "scanChunkBytes">, readonly nu
   logReadsWaitingMax: [16],
   frameBytesMax: [1500, 6000],
   runsUnsyncedMax: [1],
-  urgentPassBytes: [1],
+  urgentPassBytes: [12_000],
   filesAtOnce: [1, 2],
   digestsMax: [2, 4],
   disputesMax: [4],

@@ -82,6 +82,12 @@ test("a change of members explains a late read, but no late append and no warnin
   expect(foundAfter([], change, warning("snapshot-given-up"))).toEqual(["symptom-caused"]);
 });
 
+test("a node may say that it is no member only after a change or a fault", () => {
+  const removed = warning("not-a-member");
+  expect(foundAfter([], served("change-membership", 10), removed)).toEqual([]);
+  expect(foundAfter([], removed)).toEqual(["symptom-caused"]);
+});
+
 test("a full link explains a warning only if it drops a frame that is not sent again", () => {
   const drops =
     (type: number): Symptom =>

@@ -45,6 +45,7 @@ const WARNINGS: Readonly<Record<string, Explanation>> = {
   "disk-hung": ["stall"],
   "commit-stalled": DISTURBANCE,
   "withholds-records": ANY_CAUSE,
+  "not-a-member": ANY_CAUSE,
   "log-time-set-back": ["clocks"],
   "compaction-paused": ["old-level"],
   "wrong-store": ["store"],

@@ -114,8 +114,10 @@ export class Audit {
     const isAtLoss = next?.offset === earlyEnd && isLost(next) && isIn(gaps, 0, earlyEnd);
     demand(isAtLoss, "default ends at a lost record", { earlyEnd });
     const lastRunOf = (all: StoredRecord[]): number => all.length - 1 - all.findLastIndex(isLost);
-    const counted = records.filter(({ index }) => index < this.#survivors.tornIndex);
-    demand(lastRunOf(earlier) > lastRunOf(counted), "default keeps its longer run", { earlyEnd });
+    const later = records
+      .slice(earlier.length)
+      .filter(({ index }) => index < this.#survivors.tornIndex);
+    demand(lastRunOf(earlier) > lastRunOf(later), "default keeps its longer run", { earlyEnd });
     const limited = ({ index, value }: Fact<number>) => ({
       index,
       value: Math.min(value, earlyEnd),
