@@ -74,6 +74,8 @@ export class KafkaLogins {
   readonly #tool: Tool;
   /** The processes that have accepted a login. Others may not know yet that the log has users. */
   readonly #informed = new WeakSet<NodeService>();
+  /** The processes that have not answered root's last request to them. Root prefers the others. */
+  readonly #silent = new WeakSet<NodeService>();
   /** False once a change has an unknown outcome. It could still arrive after the removal. */
   #isCertain = true;
 
@@ -259,9 +261,12 @@ export class KafkaLogins {
     api: Of,
     request: GivenOf<Of["request"]>,
   ): Promise<DecodedOf<Of["response"]> | null> {
-    const [socket] = dialAny(this.#environment) ?? [];
-    const response = (await socket?.send(api, request, CHANGE_MS, ANY_VERSION)) ?? null;
-    socket?.close();
+    const [socket, service] = dialAny(this.#environment, this.#silent) ?? [];
+    if (socket === undefined || service === undefined) return null;
+    const response = await socket.send(api, request, CHANGE_MS, ANY_VERSION);
+    socket.close();
+    if (response === null) this.#silent.add(service);
+    else this.#silent.delete(service);
     return errorsIn(response).length === 0 ? response : null;
   }
 

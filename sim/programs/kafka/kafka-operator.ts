@@ -25,9 +25,16 @@ export async function operate(
   await Promise.all(asked);
 }
 
-/** A connection to any running node, which sim/checks/kafka does not see. Null if all are down. */
-export function dialAny(environment: Environment): [KafkaSocket, NodeService] | null {
-  const [service] = environment.prng.shuffled(servicesOf(environment));
+/**
+ * A connection to any running node, if possible one that is not `silent`. sim/checks/kafka does not
+ * see it. Null if all are down.
+ */
+export function dialAny(
+  environment: Environment,
+  silent?: WeakSet<NodeService>,
+): [KafkaSocket, NodeService] | null {
+  const services = environment.prng.shuffled(servicesOf(environment));
+  const service = services.find((each) => !silent?.has(each)) ?? services[0];
   if (service === undefined) return null;
   const parts = environment.partsFor(service.computer.address);
   return [new KafkaSocket(service, parts, undefined, SECURE), service];
