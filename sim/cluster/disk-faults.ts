@@ -110,18 +110,23 @@ export class DiskFaults {
   }
 
   /**
-   * A batch that is larger than a segment needs room for its copy, too, which a small disk may lack
-   * after every trim. So an operator adds space if the run has not ended in half of its time.
-   * A disk that stays full gets none, because trims must free that one.
+   * An operator adds space to small disks if the run has not ended in half of its time, but only where
+   * no trim can help. A batch that is larger than a segment needs room for its copy, too. And large
+   * checkpoints fill a disk that would be enough without them.
    */
   healed(): void {
     const { plan, timeline, computers } = this.#parts;
+    if (plan.disk.capacityBytes === 0) return;
     const hasLargeBatch = plan.operations.some(
       (each) => each.kind === "append" && each.records * each.bytes > plan.options.segmentBytesMax,
     );
-    if (plan.disk.capacityBytes === 0 || !hasLargeBatch) return;
+    const fitsWithoutCheckpoints = plan.disk.capacityBytes >= leastDiskBytes(plan.options, 0);
     timeline.after(Math.floor(plan.settleMs / 2) * 1000, () => {
-      for (const { disk, host } of computers) if (host?.status().disk.room !== "full") disk.free();
+      for (const computer of computers) {
+        const isFull = computer.host?.status().disk.room === "full";
+        if (isFull && fitsWithoutCheckpoints) this.#addSpaceForCheckpoints(computer);
+        else if (!isFull && hasLargeBatch) computer.disk.free();
+      }
     });
   }
 
@@ -152,8 +157,13 @@ export class DiskFaults {
     }
     if (!isFull) return;
     if (isLate && this.#blocksTrims(computer)) disk.free();
+    this.#addSpaceForCheckpoints(computer);
+  }
+
+  #addSpaceForCheckpoints({ disk }: SimComputer): void {
+    const { options } = this.#parts.plan;
     for (const [file, { length }] of disk.writtenImage()) {
-      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(plan.options, length));
+      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(options, length));
     }
   }
 
