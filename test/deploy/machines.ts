@@ -12,6 +12,9 @@ import { afterAll, beforeAll } from "vitest";
 import { cleanEnvironment, Running, repository } from "../e2e/program.ts";
 import { excuse, run, systemProgram } from "./tools.ts";
 
+/** A pattern for the name of a Node.js process. Since Node.js 24, that is the name of its main thread. */
+export const NODE_PROCESS = "node|.*MainThread";
+
 /** Makes a writable copy of the root file system, and waits in it. */
 const MACHINE = String.raw`
 set -eu

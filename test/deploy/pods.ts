@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { bracketed } from "../../src/agent/config/member-names.ts";
 import type { Running } from "../e2e/program.ts";
 import { API_ADDRESS, type ClusterApi } from "./cluster-api.ts";
-import type { Machine, Network } from "./machines.ts";
+import { type Machine, type Network, NODE_PROCESS } from "./machines.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 
@@ -45,7 +45,7 @@ export class Pod {
     this.agent = null;
     if (agent === null) return;
     // The agent is a child of nsenter, in a pid namespace of its own.
-    this.machine.run(`pkill -${signal.slice(3)} -x node`);
+    this.machine.run(`pkill -${signal.slice(3)} -x '${NODE_PROCESS}'`);
     await agent.ended;
   }
 }

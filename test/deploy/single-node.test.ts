@@ -4,7 +4,7 @@
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { type Running, useProgram } from "../e2e/program.ts";
-import { hasMachines, type Machine, useNetwork } from "./machines.ts";
+import { hasMachines, type Machine, NODE_PROCESS, useNetwork } from "./machines.ts";
 import { blocksOf } from "./page.ts";
 
 useProgram();
@@ -61,7 +61,7 @@ describe.skipIf(!hasMachines)("one node", () => {
     }
     const [second = "", third = "", transfer = ""] = add.trim().split("\n");
     on("n1").run(second);
-    on("n1").run("pkill -TERM -x node");
+    on("n1").run(`pkill -TERM -x '${NODE_PROCESS}'`);
     await agent.ended;
     agent = on("n1").start(split(blocksOf("Run one node")[0]).agents[0] ?? "");
     await agent.says(/"msg":"serving"/);
