@@ -30,7 +30,7 @@ const SEEDS_PER_FUZZER_SEED = 5;
 async function measure(options: Options): Promise<number> {
   const { count, jobs, sample: seed = String(randomInt(1e9)) } = options;
   const root = repositoryRoot();
-  const folder = options.folder.replace(/^src\/core\/?/, "");
+  const folder = options.folder.replace(/^src\/core\/?|\/$/g, "");
   printLine(`drawing the sample ${seed}`);
   const sample = await drawSample(path.join(root, "dist/src/core"), { seed, count, folder });
   if (sample.mutants.length === 0)
@@ -45,9 +45,12 @@ async function measure(options: Options): Promise<number> {
   try {
     const runs = runners.map((runner) => (job: Job) => runner.run(job));
     const search = new Search(sample.mutants, runs, printLine);
-    const fates = await search.fates(unitsOf(options));
+    const units = unitsOf(options);
+    printLine(`${units.length} runs: one for each seed, and one for each fuzzer of a seed`);
+    const fates = await search.fates(units);
     for (const alarm of search.alarms) printLine(`fails without a mutant: ${alarm}`);
     report(sample, fates);
+    printLine(`repeat: the same command with --sample ${seed}`);
     return search.alarms.length > 0 ? 1 : 0;
   } finally {
     cleanUp();
@@ -69,9 +72,11 @@ function unitsOf({ seeds, from }: Options): Unit[] {
 function report({ population }: Sample, fates: readonly Fate[]): void {
   const short = (code: string): string => code.replace(/\s+/g, " ").slice(0, 100);
   const survivors = fates.filter(({ killedBy }) => killedBy === null);
+  if (survivors.length > 0) printLine("survivors:");
   for (const { mutant, reachedIn, changesIn } of survivors) {
     const change = `${short(mutant.from)} => ${short(mutant.to)}`;
-    printLine(`${mutant.place}: ${change} (${reachedIn} runs reach it, it acts in ${changesIn})`);
+    const runs = `${reachedIn} runs reach it, and it changes a value or a call in ${changesIn}`;
+    printLine(`  ${mutant.place}: ${change} (${runs})`);
   }
   const row = (...cells: (string | number)[]): void =>
     printLine(cells.map((cell) => String(cell).padStart(12)).join(""));
@@ -89,7 +94,9 @@ function report({ population }: Sample, fates: readonly Fate[]): void {
   }
   const killed = fates.length - survivors.length;
   const share = killed / fates.length;
-  const margin = 1.96 * Math.sqrt((share * (1 - share)) / fates.length);
+  // Agresti and Coull's interval at 95 %, which also holds for small samples.
+  const adjusted = (killed + 2) / (fates.length + 4);
+  const margin = 1.96 * Math.sqrt((adjusted * (1 - adjusted)) / (fates.length + 4));
   const percent = `${Math.round(100 * share)} % ± ${Math.round(100 * margin)}`;
   printLine(`score: ${killed} of ${fates.length} mutants killed (${percent})`);
 }

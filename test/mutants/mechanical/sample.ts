@@ -67,7 +67,8 @@ export async function drawSample(core: string, choice: SampleChoice): Promise<Sa
 function filesByPart(core: string, folder: string): (readonly [string, string[]])[] {
   const files = readdirSync(core, { recursive: true, encoding: "utf8" })
     .map((file) => file.replaceAll(path.sep, "/"))
-    .filter((file) => file.endsWith(".js") && !LEFT_OUT_FILES.test(file) && file.startsWith(folder))
+    .filter((file) => file.endsWith(".js") && !LEFT_OUT_FILES.test(file))
+    .filter((file) => folder === "" || file.startsWith(`${folder}/`))
     .sort();
   return Object.entries(PARTS)
     .map(([part, folders]) => {

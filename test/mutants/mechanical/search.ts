@@ -62,10 +62,14 @@ export class Search {
   }
 
   async fates(units: readonly Unit[]): Promise<Fate[]> {
-    await this.#each("without mutants", units, (run, unit) => this.#measure(run, unit));
+    await this.#each("runs without mutants", units, (run, unit) => this.#measure(run, unit));
     this.#units.sort((one, other) => one.clean.cpuSeconds - other.clean.cpuSeconds);
-    await this.#each("alone", this.#candidates, (run, one) => this.#alone(run, one, ALONE_SECONDS));
-    await this.#each("together", this.#units, (run, unit) => this.#together(run, unit));
+    await this.#each("mutants, each in its best runs", this.#candidates, (run, one) =>
+      this.#alone(run, one, ALONE_SECONDS),
+    );
+    await this.#each("runs with all survivors", this.#units, (run, unit) =>
+      this.#together(run, unit),
+    );
     return this.#candidates.map((candidate) => ({
       mutant: candidate.mutant,
       killedBy: candidate.killedBy,
