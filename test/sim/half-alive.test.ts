@@ -81,7 +81,13 @@ test("moved members name the voter that they wait for", () => {
   expect(leadersIn(events)).toEqual([]);
 });
 
-test("a removed node that misses the commit of its removal blames no disk or network", () => {
+test.each([
+  ["the commit of its removal", (now, committed) => now.members.length < committed.members.length],
+  [
+    "the end of the joint membership",
+    (now, committed) => now.outgoing.length > committed.outgoing.length,
+  ],
+])("a removed node that misses %s blames no disk or network", (_, isMissing) => {
   let misses = 0;
   for (let afterMs = 1; afterMs < 60 && misses === 0; afterMs++) {
     const plan = planOf({
@@ -104,7 +110,7 @@ test("a removed node that misses the commit of its removal blames no disk or net
         },
         raftChanged({ place }, { membership, committedMembership }) {
           if (place === 2 && stage.now < plan.healAtMs * 1000)
-            hasMissed = membership.members.length < committedMembership.members.length;
+            hasMissed = isMissing(membership, committedMembership);
         },
         noticed({ place }, { facts }) {
           hasWarned ||= place === 2 && hasMissed && facts.condition === "commit-stalled";
