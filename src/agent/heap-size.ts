@@ -15,14 +15,19 @@ import { ownMemory } from "./idle-memory.ts";
 const GROWING_PERCENT = { usual: 200, small: 50 };
 
 /** These were measured on Node.js 24 only. V8 prints an error for a flag that it does not know. */
-export const FLAGS_OF_NODE_24: Readonly<Record<"always" | "unlessSmall", readonly string[]>> = {
+export const FLAGS_OF_NODE_24: Readonly<Record<"always" | "small" | "usual", readonly string[]>> = {
   always: [
     // Makes new buffers cause a minor collection sooner. By default a full one comes first, again and
     // again during a replay. The flag no longer sizes the young generation of a running process.
     "--scavenger-max-new-space-capacity-mb=4",
   ],
+  small: [
+    // Frees the memory of each compilation at once. On a busy machine, background threads let up to
+    // 30 MiB of it pile up, and the C library keeps that peak.
+    "--no-maglev-destroy-on-background",
+  ],
   // The compiler and its code take up to 27 MiB.
-  unlessSmall: [
+  usual: [
     // Optimises a function with the cheap compiler after 30 calls. A small load needs long for the usual 400.
     "--invocation-count-for-maglev=30",
     // Otherwise a function waits for 500 more calls whenever it sees a new kind of object.
@@ -42,8 +47,8 @@ export function keepHeapSmall(memoryBytes: number, electionTimeoutMs: number): v
 export function tuneV8(memoryBytes: number): void {
   sizeHeap(memoryBytes);
   if (!process.versions.node.startsWith("24.")) return;
-  const { always, unlessSmall } = FLAGS_OF_NODE_24;
-  for (const flag of isSmall(memoryBytes) ? always : [...always, ...unlessSmall])
+  const { always, small, usual } = FLAGS_OF_NODE_24;
+  for (const flag of [...always, ...(isSmall(memoryBytes) ? small : usual)])
     setFlagsFromString(flag);
 }
 
