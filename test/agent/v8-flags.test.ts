@@ -19,7 +19,7 @@ const FLAGS = readdirSync(path.join(repository, "src"), { recursive: true, encod
 
 const isNode24 = process.versions.node.startsWith("24.");
 const isOnlyFor24 = (flag: string) =>
-  Object.values(FLAGS_OF_NODE_24).some((all) => all.some((each) => each.startsWith(`${flag}=`)));
+  Object.values(FLAGS_OF_NODE_24).some((all) => all.some((each) => each.split("=")[0] === flag));
 const OPTIONS = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
 
 test("the search finds flags in calls and in lists", () => {
