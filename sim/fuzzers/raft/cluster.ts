@@ -576,7 +576,7 @@ export class Cluster {
   }
 
   #withEntries(node: ClusterNode, send: Extract<Send, { kind: "entries" }>): RaftMessage {
-    const { kind: _, to: __, lastIndex, bytesMax, ...rest } = send;
+    const { kind: _, to: __, isPipelined: ___, lastIndex, bytesMax, ...rest } = send;
     this.oracle.demand(rest.term === node.raft.term, "entries leave in the term that is led");
     const entries: Entry[] = [];
     let bytes = 0;

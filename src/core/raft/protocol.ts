@@ -315,6 +315,8 @@ export type Send =
       readonly prevTerm: Term;
       readonly lastIndex: LogIndex;
       readonly bytesMax: number;
+      /** All these entries fit, and the next append begins behind them. So the host must send all. */
+      readonly isPipelined: boolean;
       readonly commitIndex: LogIndex;
       readonly round: number;
     }

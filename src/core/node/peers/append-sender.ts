@@ -13,6 +13,9 @@ import { encodeRaft } from "../wire/raft-wire.ts";
 
 type EntriesSend = Extract<Send, { kind: "entries" }>;
 
+/** The log counts the padding and the markers between frames towards a read's limit, and Raft does not. */
+const FILE_BYTES_FACTOR = 2;
+
 /** Called when a peer needs an entry whose body this node has lost. */
 export type EntryLacks = (index: LogIndex) => void;
 
@@ -37,8 +40,13 @@ export class AppendSender {
       this.#links.send(route.link, encodeRaft(route.route, send.message, undefined, wallMs));
       return;
     }
+    this.#load(now, send);
+  }
+
+  #load(now: Instant, send: EntriesSend): void {
     if (this.#links.routeTo(send.to, "bulk") === null) return;
-    const { lastIndex, bytesMax } = send;
+    const { lastIndex, isPipelined } = send;
+    const bytesMax = isPipelined ? FILE_BYTES_FACTOR * send.bytesMax : send.bytesMax;
     const index = (send.prevIndex + 1) as LogIndex;
     const entries = this.#replica.log.readResident(index, lastIndex, bytesMax);
     if (entries !== null) {
@@ -46,13 +54,17 @@ export class AppendSender {
       return;
     }
     const place = { from: { kind: "index", index }, lastIndex, bytesMax } as const;
-    this.#replica.read(now, place, (read) => this.#hasRead(send, read));
+    this.#replica.read(now, place, (read, at) => this.#hasRead(at, send, read));
   }
 
-  #hasRead(send: EntriesSend, read: LogRead): void {
+  #hasRead(now: Instant, send: EntriesSend, read: LogRead): void {
     if (!this.#isLed(send)) return;
     if (read.kind === "entries") {
       this.#sendEntries(send, read.entries);
+      // A read ends with its file. The peer would refuse the next append if the rest stayed behind.
+      const last = read.entries.at(-1);
+      if (send.isPipelined && last !== undefined && last.index < send.lastIndex)
+        this.#load(now, { ...send, prevIndex: last.index, prevTerm: last.term });
       return;
     }
     const index = (send.prevIndex + 1) as LogIndex;

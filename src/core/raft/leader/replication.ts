@@ -126,7 +126,8 @@ export class Replication {
       // Without the term of the entry before the log's first one, no append can be built.
       if (prevTerm === null) return;
       const bytesMax = options.appendBytesMax;
-      const lastIndex = peer.mode === "probe" ? log.lastIndex : log.lastWithin(prevIndex, bytesMax);
+      const isPipelined = peer.mode === "replicate";
+      const lastIndex = isPipelined ? log.lastWithin(prevIndex, bytesMax) : log.lastIndex;
       outbox.send({
         kind: "entries",
         to: peer.peer,
@@ -135,6 +136,7 @@ export class Replication {
         prevTerm,
         lastIndex,
         bytesMax,
+        isPipelined,
         commitIndex,
         round: this.#round,
       });
