@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
+import type { Membership } from "../../src/core/entries/cluster-members.ts";
 
 /** The events of a run with production's timeouts, in which n0 leads when the faults begin. */
 function eventsOf(forMs: number, ...mishaps: PlanDraft["mishaps"]) {
@@ -81,7 +82,7 @@ test("moved members name the voter that they wait for", () => {
   expect(leadersIn(events)).toEqual([]);
 });
 
-test.each([
+test.each<[string, (now: Membership, committed: Membership) => boolean]>([
   ["the commit of its removal", (now, committed) => now.members.length < committed.members.length],
   [
     "the end of the joint membership",
