@@ -29,9 +29,9 @@ const refusal: Symptom = (checker) =>
   checker.answered(N0, { kind: "fault", fault: { code: "disk-full" } } as never);
 
 const served =
-  (kind: string, afterMs: number, fault?: object): Symptom =>
+  (kind: string, afterMs: number, fault?: object, mayForward = false): Symptom =>
   (checker) => {
-    checker.offered(N0, { kind, requestId: 1, to: "n1" } as never);
+    checker.offered(N0, { kind, requestId: 1, to: "n1", mayForward } as never);
     now += 1000 * afterMs;
     checker.answered(N0, { kind: fault ? "fault" : "done", requestId: 1, fault } as never);
   };
@@ -73,6 +73,16 @@ test("a transfer explains one election", () => {
     checker.offered(N0, { kind: "transfer-leadership" } as never);
   expect(foundAfter([], transfer, election)).toEqual([]);
   expect(foundAfter([], transfer, election, election)).toEqual(["symptom-caused"]);
+});
+
+test("a transfer explains an unknown outcome only for a change that may be passed to the leader", () => {
+  const transfer = served("transfer-leadership", 10);
+  const unknown = { code: "outcome-unknown" };
+  expect(foundAfter([], transfer, served("append", 10, unknown, true))).toEqual([]);
+  expect(foundAfter([], served("append", 10, unknown, true))).toEqual(["symptom-caused"]);
+  expect(foundAfter([], transfer, served("append", 10, unknown))).toEqual(["symptom-caused"]);
+  const full = served("append", 10, { code: "disk-full" }, true);
+  expect(foundAfter([], transfer, full)).toEqual(["symptom-caused"]);
 });
 
 test("a change of members explains a late read, but no late append and no warning", () => {

@@ -2,6 +2,7 @@
 // wrongly believes itself damaged, or gives up its leadership, still keeps every other promise.
 
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
+import type { Fault } from "../../../src/core/base/faults.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { nameOf } from "../../../src/core/entries/cluster-members.ts";
@@ -34,6 +35,7 @@ export class ExplainedSymptoms extends Checker {
   /** By node and number. Only kept while a delay could still be without a cause. */
   readonly #open = new Map<string, { readonly request: ClientRequest; readonly at: Instant }>();
   #transferEndedAt = Number.NEGATIVE_INFINITY;
+  #hasTransferBegun = false;
 
   override attach(stage: Stage): void {
     super.attach(stage);
@@ -59,6 +61,7 @@ export class ExplainedSymptoms extends Checker {
     if (kind !== "cancel" && !DISTURBANCE.some((cause) => this.#injected.has(cause)))
       this.#open.set(`${name} ${requestId}`, { request, at: this.stage.now });
     if (kind === "transfer-leadership" || kind === "change-membership") this.#freeElections++;
+    this.#hasTransferBegun ||= kind === "transfer-leadership";
   }
 
   noticed(node: Computer, notice: Notice): void {
@@ -74,7 +77,7 @@ export class ExplainedSymptoms extends Checker {
     const key = `${node.name} ${answer.requestId}`;
     const { request, at = this.stage.now } = this.#open.get(key) ?? {};
     this.#open.delete(key);
-    if (answer.kind === "fault") {
+    if (answer.kind === "fault" && !this.#isLeftByTransfer(request, answer.fault)) {
       const causes = explanationOfRefusal(answer.fault, this.#isFairTransfer(node, request, at));
       const what = request === undefined ? "a request" : `"${request.kind}"`;
       if (causes !== "clients")
@@ -84,6 +87,12 @@ export class ExplainedSymptoms extends Checker {
     if (request.kind === "transfer-leadership") this.#transferEndedAt = this.stage.now;
     const ms = Math.round((this.stage.now - at) / 1000);
     this.#check(node, `answers "${request.kind}" after ${ms} ms`, explanationOfDelay(request, ms));
+  }
+
+  /** A follower that has passed a change on does not wait for a leader that was replaced. */
+  #isLeftByTransfer(request: ClientRequest | undefined, { code }: Fault): boolean {
+    const mayForward = request?.kind === "append" && request.mayForward === true;
+    return mayForward && code === "outcome-unknown" && this.#hasTransferBegun;
   }
 
   /** Whether it names a voter, and no other transfer was open meanwhile. */
