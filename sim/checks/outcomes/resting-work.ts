@@ -93,6 +93,7 @@ export class RestingWork extends Outcome {
    * tombstones, which no plan lasts, so this needs a restart after each rest.
    */
   #findReplaced(partition: PartitionModel, limitMs: number): Finding | null {
+    if (compactsSlowly(this.stage.plan)) return null;
     const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
@@ -180,6 +181,15 @@ export function onlyRests(plan: Plan): boolean {
       ? fault.request === "repair"
       : ["wall-step", "stop", "crash", "crash-at-moment"].includes(fault.kind);
   return plan.hasRests === true && plan.mishaps.every(isRest);
+}
+
+/**
+ * A compaction that reads one batch at a time, in several passes, can take longer than a run.
+ * The manual says that a restart begins it again.
+ */
+function compactsSlowly({ options }: Plan): boolean {
+  const { compactReadBytes, keysBytesMax } = options.logSizes ?? {};
+  return compactReadBytes === 1 && keysBytesMax !== undefined;
 }
 
 function restsOf({ mishaps }: Plan): number[] {
