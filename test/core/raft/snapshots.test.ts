@@ -264,6 +264,14 @@ describe("a leader whose log is trimmed", () => {
     expect(server.sends.filter(({ kind }) => kind === "snapshot")).toMatchObject([{ at: 9 }]);
   });
 
+  test("steps down if a full peer's snapshot does not advance, and no entry arrives", () => {
+    const server = stuck().propose(11);
+    const full = { term: term(1), matchIndex: at(1), waitingIndex: at(1), conflict: null };
+    for (let beat = 0; beat < 100 && server.elapse(ms(50)).raft.role === "leader"; beat++)
+      server.ack("b", 10).receive("c", { kind: "append-reply", round: server.round, ...full });
+    expect(server.raft.role).toBe("follower");
+  });
+
   test("tries again if the host gave up, once the peer replies", () => {
     const server = ended(stuck().forget(), false);
     expect(toC(server)).toEqual([]);

@@ -128,9 +128,9 @@ export class Progress {
     return this.#isFull;
   }
 
-  /** Whether only its disk holds the peer up, and no entries that are still on their way. */
+  /** Whether only its disk holds the peer up, and no entries or snapshot that are still on their way. */
   get lacksOnlyRoom(): boolean {
-    return this.#isFull && (this.#mode === "snapshot" || this.#appendsInFlight() === 0);
+    return this.#isFull && this.#appendsInFlight() === 0;
   }
 
   get isUnread(): boolean {
