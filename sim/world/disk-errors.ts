@@ -23,6 +23,7 @@ export class DiskErrors {
   readonly #spells = new Set<DiskSpell>();
   #refused = 0;
   #misread = 0;
+  #failedReads = 0;
   #metEarlier = 0;
 
   constructor(prng: Prng) {
@@ -34,7 +35,7 @@ export class DiskErrors {
     return this.#refused;
   }
 
-  /** The reads that failed or returned a wrong byte. */
+  /** The operations that failed, and the reads that returned a wrong byte. */
   get met(): number {
     return this.#refused + this.#misread;
   }
@@ -49,11 +50,17 @@ export class DiskErrors {
     return this.#misread;
   }
 
+  /** Reads of the current life that failed or returned a wrong byte. */
+  get badReads(): number {
+    return this.#failedReads + this.#misread;
+  }
+
   /** A new node starts on the disk. */
   beginLife(): void {
     this.#metEarlier = this.metEver;
     this.#refused = 0;
     this.#misread = 0;
+    this.#failedReads = 0;
   }
 
   begin(spell: DiskSpell): void {
@@ -71,6 +78,7 @@ export class DiskErrors {
       const isMeant = error === "full" ? grows : errorOf(operation) === error;
       if (error === "misread" || !isMeant || !this.#prng.chance(failPerMille, 1000)) continue;
       this.#refused++;
+      if (error === "read") this.#failedReads++;
       return error === "full" ? "ENOSPC" : "EIO";
     }
     return null;

@@ -18,8 +18,8 @@ export interface DiskView {
   readonly errors?: {
     /** Injected errors and wrong reads. A missing file or a lack of space is none. */
     readonly metEver: number;
-    /** Wrong reads since the node last started. */
-    readonly misread: number;
+    /** Failed and wrong reads since the node last started. */
+    readonly badReads: number;
   };
   /** Operations have been submitted and are not complete. */
   readonly isBusy: boolean;

@@ -216,8 +216,8 @@ mustFail((truth) => new KafkaResponses(truth), {
   },
 });
 
-// Only a single node reports damage to a consumer, and not after one wrong read.
-for (const [members, misread] of [
+// Only a single node reports damage to a consumer, and not after one bad read.
+for (const [members, badReads] of [
   [1, 1],
   [3, 2],
 ] as const)
@@ -225,7 +225,7 @@ for (const [members, misread] of [
     "refusal-true": (r) => {
       const fetch = (length: number, count: number) => {
         r.turn({ membership: { members: Array.from({ length }) } });
-        r.set(r.leader.disk, { errors: { misread: count } });
+        r.set(r.leader.disk, { errors: { badReads: count } });
         const partitions = [{ partitionIndex: 0, errorCode: ERROR.corruptMessage }];
         const asked = { api: Fetch, version: 12, request: { topics: [] } };
         const responses = [{ topic: r.topic, partitions }];
@@ -233,7 +233,7 @@ for (const [members, misread] of [
       };
       fetch(1, 2);
       expect(r.found).toEqual([]);
-      fetch(members, misread);
+      fetch(members, badReads);
     },
   });
 

@@ -77,10 +77,10 @@ export class KafkaResponses extends Checker {
   }
 }
 
-/** Consumers throw on this error, so it needs a node without peers, and more than one wrong read. */
+/** Consumers throw on this error, so it needs a node without peers, and more than one bad read. */
 function mayReportDamage({ raft, disk }: Computer): boolean {
   return (
-    raft?.membership.members.length === 1 && (disk.isDamaged || (disk.errors?.misread ?? 0) > 1)
+    raft?.membership.members.length === 1 && (disk.isDamaged || (disk.errors?.badReads ?? 0) > 1)
   );
 }
 
