@@ -3,6 +3,7 @@
 // one is judged before the faults end. Its times leave out the rests, which take no simulated time.
 
 import type { LogIndex } from "../../../src/core/base/ids.ts";
+import type { Notice } from "../../../src/core/base/notice.ts";
 import { isEmptied } from "../../../src/core/entries/entry.ts";
 import { WINDOW_PARTS } from "../../../src/core/node/wire/snapshot-wire.ts";
 import type { RaftStatus } from "../../../src/core/raft/protocol.ts";
@@ -31,9 +32,17 @@ export class RestingWork extends Outcome {
   readonly #offeredAt = new Map<number, number>();
 
   readonly #starts = new Map<Computer, number>();
+  /** When each running backup began, in ms. */
+  readonly #backups = new Map<Computer, number>();
 
   nodeStarted(node: Computer): void {
     this.#starts.set(node, (this.#starts.get(node) ?? 0) + 1);
+    this.#backups.delete(node);
+  }
+
+  noticed(node: Computer, { what }: Notice): void {
+    if (what === "backup-began") this.#backups.set(node, this.stage.now / 1000);
+    if (what === "backup-ended") this.#backups.delete(node);
   }
 
   offered(_node: Computer, request: ClientRequest): void {
@@ -126,6 +135,11 @@ export class RestingWork extends Outcome {
     );
   }
 
+  /** A backup keeps its files. If its client has lost the answer, it lasts until its timeout. */
+  #hasLongBackup(member: Computer): boolean {
+    return this.stage.now / 1000 - (this.#backups.get(member) ?? Infinity) > SLACK_MS;
+  }
+
   #findOnDisks(
     partition: PartitionModel,
     due: readonly TopicBatch[],
@@ -135,7 +149,9 @@ export class RestingWork extends Outcome {
     // A member needs its time after it has joined, and tombstones wait for all members.
     const joined = this.truth.committed.heads.findLast(({ kind }) => kind === "membership");
     if (joined === undefined || !this.#isOverdue(joined.index, limitMs)) return null;
-    const members = this.truth.members.filter((member) => !this.#awaitsSnapshot(member));
+    const members = this.truth.members.filter(
+      (member) => !this.#awaitsSnapshot(member) && !this.#hasLongBackup(member),
+    );
     return firstOf(members, ({ name }) => {
       const { stores, archive } = this.truth.diskOf(name);
       const files = [...stores.map(({ watch }) => watch), ...archive.map(([, watch]) => watch)];
