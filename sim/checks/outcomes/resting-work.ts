@@ -24,6 +24,8 @@ import { Outcome } from "./outcome.ts";
 const SLACK_MS = 9000;
 /** A node must doubt a longer rest, because it looks like a wrong clock. */
 const DOUBTED_MS = 25 * 3_600_000;
+/** With less memory for keys, a compaction of the topic needs several passes. */
+const KEYS_BYTES = 1000;
 
 export class RestingWork extends Outcome {
   /** When each entry was first committed, in ms, by index. */
@@ -102,7 +104,7 @@ export class RestingWork extends Outcome {
    * tombstones, which no plan lasts, so this needs a restart after each rest.
    */
   #findReplaced(partition: PartitionModel, limitMs: number): Finding | null {
-    if (compactsSlowly(this.stage.plan)) return null;
+    if (needsSeveralPasses(this.stage.plan)) return null;
     const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
@@ -199,13 +201,9 @@ export function onlyRests(plan: Plan): boolean {
   return plan.hasRests === true && plan.mishaps.every(isRest);
 }
 
-/**
- * A compaction that reads one batch at a time, in several passes, can take longer than a run.
- * The manual says that a restart begins it again.
- */
-function compactsSlowly({ options }: Plan): boolean {
-  const { compactReadBytes, keysBytesMax } = options.logSizes ?? {};
-  return compactReadBytes === 1 && keysBytesMax !== undefined;
+/** Several passes can take longer than a run, and the manual says that a restart begins them again. */
+function needsSeveralPasses({ options }: Plan): boolean {
+  return (options.logSizes?.keysBytesMax ?? Infinity) < KEYS_BYTES;
 }
 
 function restsOf({ mishaps }: Plan): number[] {
