@@ -522,8 +522,12 @@ mustFail(() => new RefusalReasons(), {
   "refusal-true": (r) => {
     const refuse = () =>
       r.asks({ kind: "append", draft: { control: {} } }).answers(refusal("disk-full"));
-    r.event("operationCompleted", { kind: "write-at" }, { kind: "failed", code: "ENOSPC" });
-    completes(r, { kind: "write-at" });
+    r.event(
+      "operationCompleted",
+      { kind: "write-at", file: "a" },
+      { kind: "failed", code: "ENOSPC" },
+    );
+    completes(r, { kind: "write-at", file: "a" });
     refuse();
     expect(r.found).toEqual([]);
     r.set(r.stage, { now: r.stage.now + NEWS_MICROS });

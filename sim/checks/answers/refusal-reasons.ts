@@ -65,6 +65,8 @@ export class RefusalReasons extends Checker {
   readonly #incomplete = new Set<Computer>();
   /** What disks have reported as free, each until its next report. A refused write counts as 0. */
   #spaces: { readonly node: Computer; readonly freeBytes: number; until: number }[] = [];
+  /** The size of the largest checkpoint that any node has written. */
+  #checkpointBytes = 0;
 
   nodeStarted({ place }: Computer): void {
     const facts = {
@@ -108,6 +110,13 @@ export class RefusalReasons extends Checker {
   operationCompleted(node: Computer, operation: DiskOperation, result: DiskResult): void {
     const life = this.#lives[node.place];
     if (life === undefined) return;
+    if (operation.kind === "write-at" && operation.file.endsWith(".checkpoint.tmp")) {
+      const end = operation.parts.reduce<number>(
+        (at, part) => at + part.length,
+        operation.position,
+      );
+      this.#checkpointBytes = Math.max(this.#checkpointBytes, end);
+    }
     const isFull = result.kind === "failed" && result.code === "ENOSPC";
     if (result.kind === "space") this.#noteSpace(node, result.freeBytes);
     else if (isFull) this.#noteSpace(node, 0);
@@ -200,7 +209,7 @@ export class RefusalReasons extends Checker {
       this.#report(node, first, "its log is complete");
     if (reason === "log-replaced" && !life.hasSnapshot)
       this.#report(node, first, "it has received no snapshot");
-    const mayBeFull = life.failures > 0 || isNearlyFull(this.stage.plan, this.#freeBytesMin);
+    const mayBeFull = life.failures > 0 || this.#isNearlyFull(0);
     if (reason === "disk-full" && !mayBeFull)
       this.#report(node, first, "its disk has refused nothing");
   }
@@ -221,7 +230,13 @@ export class RefusalReasons extends Checker {
 
   #mayStopRecords(request: ClientRequest): boolean {
     if (request.kind !== "append" || request.draft.control !== undefined) return false;
-    return isNearlyFull(this.stage.plan, this.#freeBytesMin, request.draft.bytes.length);
+    return this.#isNearlyFull(request.draft.bytes.length);
+  }
+
+  /** The headroom also has room for two checkpoints. */
+  #isNearlyFull(batchBytes: number): boolean {
+    const freeBytes = this.#freeBytesMin - 2 * this.#checkpointBytes;
+    return isNearlyFull(this.stage.plan, freeBytes, batchBytes);
   }
 
   #contradictRecovering({ request, offeredAt }: Open, life: Life, node: Computer): string | null {
