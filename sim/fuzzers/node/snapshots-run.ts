@@ -277,6 +277,7 @@ export class SnapshotsRun {
       });
     };
     const log: SnapshotLog = {
+      log: { start: LOG_START },
       readBase: (_now, then) =>
         later(then, (attempt) => {
           const base = this.#baseOf(id);

@@ -105,7 +105,10 @@ export interface ReceiverState {
 export type MembershipIn = (snapshot: Omit<Snapshot, "membership">) => Membership | null;
 
 /** What snapshots need of this node's replica. */
-export type SnapshotLog = Pick<Replica, "readBase" | "readBasePart" | "consult" | "stepLog">;
+export interface SnapshotLog
+  extends Pick<Replica, "readBase" | "readBasePart" | "consult" | "stepLog"> {
+  readonly log: Pick<Replica["log"], "start">;
+}
 
 /** What a snapshot with frames needs besides. */
 export interface SnapshotArchive {
@@ -184,10 +187,13 @@ export class Snapshots {
       return;
     }
     const { to: peer } = sending.send;
-    // The checkpoint may have been trimmed meanwhile. Then Raft asks again, and there is a newer
-    // one.
-    const why = isLarge ? "it is too large to send" : read.kind;
-    this.#output.notice(name === null ? "error" : "warn", "snapshot-not-sent", { peer, why });
+    if (name !== null && name.at.index < this.#log.log.start.index) {
+      // Raft asks again, and there is a newer checkpoint.
+      this.#output.notice("info", "snapshot-not-sent", { peer, why: "a trim has removed it" });
+    } else {
+      const why = isLarge ? "it is too large to send" : read.kind;
+      this.#output.notice(name === null ? "error" : "warn", "snapshot-not-sent", { peer, why });
+    }
     this.#log.consult(now, this.#end(peer, false));
   }
 

@@ -1,7 +1,7 @@
 // A checkpoint that is sent to another member in parts: over links that lose parts, from a log that
 // trims it meanwhile, and to a receiver that is slow, has no room, or restarts.
 
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import {
   concat,
   equalBytes,
@@ -21,6 +21,7 @@ import type {
 } from "../../../../src/core/base/ids.ts";
 import { millis } from "../../../../src/core/base/ids.ts";
 import { membershipOf } from "../../../../src/core/entries/cluster-members.ts";
+import { LOG_START } from "../../../../src/core/entries/entry.ts";
 import { CHECKPOINT_HEADER_BYTES } from "../../../../src/core/log/format/checkpoint.ts";
 import { incomingFile } from "../../../../src/core/log/format/file-names.ts";
 import { OutputDraft } from "../../../../src/core/node/output.ts";
@@ -57,6 +58,8 @@ class End {
   readonly snapshots: Snapshots;
   sent: SnapshotMessage[] = [];
   readonly dropped: string[] = [];
+  readonly output = new OutputDraft();
+  readonly log = { start: LOG_START };
   isUp = true;
   /** What it asks its own log for. */
   readonly asked = new Asked();
@@ -83,8 +86,8 @@ class End {
     };
     const { readBase, readBasePart, stepLog } = this.asked;
     const consult = (_: Instant, event: RaftEvent) => hear(event);
-    const log = { readBase, readBasePart, stepLog, consult };
-    this.snapshots = new Snapshots(bounds, log, links, new OutputDraft(), () => MEMBERSHIP);
+    const log = { readBase, readBasePart, stepLog, consult, log: this.log };
+    this.snapshots = new Snapshots(bounds, log, links, this.output, () => MEMBERSHIP);
   }
 
   takeSent(): SnapshotMessage[] {
@@ -229,12 +232,18 @@ describe("a checkpoint", () => {
     expect(questions).toBeLessThanOrEqual(3);
   });
 
-  test("that a trim removes meanwhile is given up, and Raft asks for the next", () => {
+  test.each([
+    ["a trim removes", 1_000_000, "info"],
+    ["gets lost", 0, "warn"],
+  ])("that %s meanwhile is given up, and Raft asks for the next", (_, start, level) => {
     begin();
     exchange();
     answerReads(2);
+    leader.log.start = { ...LOG_START, index: start as LogIndex };
+    const notice = vi.spyOn(leader.output, "notice");
     const fault = { code: "disk-failed", operation: "read-at", message: "ENOENT" } as const;
     read({ kind: "failed", fault });
+    expect(notice.mock.calls).toMatchObject([[level, "snapshot-not-sent", { peer: B }]]);
     expect(events).toEqual([{ kind: "snapshot-ended", peer: B, ok: false }]);
     answerReads();
     expect(leader.takeSent()).toHaveLength(2);
