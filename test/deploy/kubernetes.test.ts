@@ -54,7 +54,7 @@ describe.skipIf(programs === null || !hasMachines)("a cluster on Kubernetes", ()
   }
 
   async function untilVoters(pod: Pod, count: number): Promise<void> {
-    while (votersOf(pod).length !== count) await sleep(300);
+    for (; votersOf(pod).length !== count; await sleep(300)) pods.checkAgents();
   }
 
   test("begins with one pod", async () => {

@@ -88,7 +88,10 @@ export class Machine {
   /** What all names mean on this machine. A name may have several addresses. */
   setNames(names: readonly (readonly [name: string, address: string])[]): void {
     const lines = [["localhost", "127.0.0.1"], ...names].map(([name, at]) => `${at} ${name}`);
-    this.run(`cat > /etc/hosts <<'END'\n${lines.join("\n")}\nEND`);
+    // A lookup must not see the file half written.
+    this.run(
+      `cat > /etc/hosts.new <<'END'\n${lines.join("\n")}\nEND\nmv /etc/hosts.new /etc/hosts`,
+    );
   }
 
   end(): void {

@@ -15,8 +15,10 @@ export class Pod {
   readonly machine: Machine;
   address: string;
   agent: Running | null = null;
+  readonly #checkAgents: () => void;
 
-  constructor(name: string, machine: Machine, address: string) {
+  constructor(name: string, machine: Machine, address: string, checkAgents: () => void) {
+    this.#checkAgents = checkAgents;
     this.name = name;
     this.machine = machine;
     this.address = address;
@@ -31,7 +33,7 @@ export class Pod {
   }
 
   async untilReady(): Promise<void> {
-    while (this.probe("readyz") !== "200") await sleep(100);
+    for (; this.probe("readyz") !== "200"; await sleep(100)) this.#checkAgents();
   }
 
   /** Runs a command of Cairn in the pod, as `kubectl exec` does. */
@@ -74,13 +76,23 @@ export class StatefulSetPods {
     return pod;
   }
 
+  /** Throws if an agent has ended unasked. No kubelet restarts it here, so a test would wait in vain. */
+  checkAgents(): void {
+    for (const { name, agent } of this.#pods) {
+      const end = agent?.child.exitCode ?? agent?.child.signalCode ?? null;
+      if (end !== null) throw new Error(`the agent of ${name} ended (${end}):\n${agent?.output}`);
+    }
+  }
+
   /** Starts the pod's agent, at a new address. A volume that exists is used again. */
   async start(ordinal: number): Promise<Pod> {
     const name = `${this.#set}-${ordinal}`;
     const address = `${this.#prefix}${++this.#addresses}`;
     let pod = this.#pods[ordinal];
     if (pod === undefined) {
-      pod = new Pod(name, await this.#network.add(name, address), address);
+      pod = new Pod(name, await this.#network.add(name, address), address, () =>
+        this.checkAgents(),
+      );
       this.#pods[ordinal] = pod;
     } else {
       pod.address = address;
@@ -89,16 +101,17 @@ export class StatefulSetPods {
     const { spec } = this.#api.get("statefulset", this.#set).spec.template;
     this.#mount(pod, spec);
     for (const init of spec.initContainers ?? []) pod.machine.run(this.#commandOf(pod, init));
+    // A kubelet gives a pod its own name before it starts, and the agent needs that.
+    this.#publish(pod);
     pod.agent = pod.machine.start(this.#commandOf(pod, spec.containers[0]));
-    this.publish();
     await pod.agent.says(/"msg":"listening"/);
     return pod;
   }
 
   /** What the headless service says: the pods that run, ready or not. */
-  publish(): void {
+  #publish(starting: Pod): void {
     const service = `${this.#set}-pods.default.svc.cluster.local`;
-    const running = this.#pods.filter(({ agent }) => agent !== null);
+    const running = this.#pods.filter((pod) => pod.agent !== null || pod === starting);
     const names = running.flatMap(({ name, address }) => [
       [`${name}.${service}`, address] as const,
       [service, address] as const,
