@@ -10,11 +10,9 @@ function report() {
   collect();
   collect();
   const { heapUsed, external, rss } = process.memoryUsage();
-  // V8 keeps bytecode and the data of optimized functions in its trusted spaces.
-  const code = v8
-    .getHeapSpaceStatistics()
-    .filter(({ space_name: name }) => /code|trusted/.test(name))
-    .reduce((sum, { space_used_size: bytes }) => sum + bytes, 0);
+  // With bytecode and the data of optimized functions, which Node.js 20 keeps among other objects.
+  const sizes = v8.getHeapCodeStatistics();
+  const code = sizes.code_and_metadata_size + sizes.bytecode_and_metadata_size;
   console.log(`memory ${JSON.stringify({ heapUsed, code, external, rss })}`);
 }
 
