@@ -197,7 +197,9 @@ const READERS = {
       console.error(error);
       if (restart) return;
       // kafkajs gives up if one request to each broker fails, as when a jump times out all of them.
-      if (error.cause?.name !== "KafkaJSGroupCoordinatorNotFound") process.exit(1);
+      // It also gives up if a jump times out a login.
+      const isLoginLate = /SaslAuthenticate\(.*\) timed out/.test(error.message);
+      if (error.cause?.name !== "KafkaJSGroupCoordinatorNotFound" && !isLoginLate) process.exit(1);
       void READERS["kafkajs-consumer"]();
     });
     await begin(() => consumer.connect());
