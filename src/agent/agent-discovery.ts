@@ -104,7 +104,7 @@ export class AgentDiscovery {
       ports.telemetry.notice({ level: "info", what: "gossiping", facts });
       return new AgentDiscovery(membership, discovery, keyring, feed);
     } catch (error) {
-      throw new CommandError(`bind-addr: ${describeError(error)}`);
+      throw new CommandError(`gossip cannot start: ${describeError(error)}`);
     }
   }
 

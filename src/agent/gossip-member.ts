@@ -19,8 +19,6 @@ import type { Notice } from "../core/base/notice.ts";
 import { Prng } from "../core/base/prng.ts";
 import { GOSSIP_PORT } from "./config/member-names.ts";
 
-/** The default port of Serf agents. */
-
 export interface CreateMembershipOptions extends MembershipOptions {
   /** The `host:port` to listen on, for UDP and TCP; port 0 picks a free one. */
   readonly bindAddr: string;
@@ -92,11 +90,14 @@ export async function checkCanListen(bindAddr: string): Promise<void> {
 }
 
 async function resolveOwn(what: string, hostPort: string): Promise<Address> {
-  const found = await resolve(hostPort).catch(() => []);
-  const first = found[0];
+  const refusal = (why: string) =>
+    new MembershipError("bad-options", `${what} ${JSON.stringify(hostPort)}: ${why}`);
+  const [first] = await resolve(hostPort).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === undefined) return [];
+    throw refusal(`the lookup of this host name has failed with ${error.code}`);
+  });
   if (first !== undefined) return first;
-  const expected = "expected host:port of this machine, such as 127.0.0.1:7946";
-  throw new MembershipError("bad-options", `${what} ${JSON.stringify(hostPort)}: ${expected}`);
+  throw refusal("expected host:port of this machine, such as 127.0.0.1:7946");
 }
 
 async function resolve(hostPort: string): Promise<readonly Address[]> {
