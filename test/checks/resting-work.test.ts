@@ -1,0 +1,81 @@
+// The checker of work between rests has three exceptions. Each must end exactly where its reason ends.
+
+import { expect, test } from "vitest";
+import { RestingWork } from "../../sim/checks/outcomes/resting-work.ts";
+import { WINDOW_PARTS } from "../../src/core/node/wire/snapshot-wire.ts";
+import { entry } from "./cluster.ts";
+
+const END_MS = 60_000;
+const EXPIRING = { cleanup: "delete", retentionMs: 1000, retentionBytes: null };
+const COMPACTED = { cleanup: "compact", tombstoneMs: 1000, compactAfterMs: 0 };
+
+/** Entry 2 is expired and replaced from the start. Returns what is reported if n1 still has it a minute later. */
+function judge({
+  settings = EXPIRING as object,
+  keysBytesMax = 1_000_000,
+  linkFramesMax = 256,
+  lastIndex = 9,
+  notices = [] as [string, number][],
+}) {
+  const member = (name, startIndex, lastIndex) => ({
+    name,
+    raft: { lastIndex },
+    host: { log: () => ({ startIndex }) },
+  });
+  const members = [member("n1", 1, lastIndex), member("n2", 5, 9)];
+  const batches = [0, 1].map((offset) => ({ index: offset + 2, offset, end: offset + 1 }));
+  const records = batches.map(({ offset }) => ({ offset, key: [7], value: [1] }));
+  const partitions = [{ topic: "t", number: 0, batches, starts: [] }];
+  const topic = { name: "t", id: 1, settings, local: null, partitions };
+  const kept = { watch: { archived: [{ head: entry(2, 1) }] } };
+  const checker = new RestingWork({
+    members,
+    committed: { heads: [{ kind: "membership", index: 1 }] },
+    topics: { topicsAt: () => [topic], topicAt: () => topic, settingAt: () => Infinity },
+    contents: { of: () => records },
+    diskOf: (name) => ({ stores: name === "n1" ? [kept] : [], archive: [] }),
+  } as never);
+  const found: string[] = [];
+  const stage = {
+    plan: { options: { logSizes: { keysBytesMax } }, network: { linkFramesMax }, mishaps: [] },
+    now: 0,
+    nodes: members,
+    report: ({ property }) => found.push(property),
+  };
+  const n1 = members[0] as never;
+  checker.attach(stage as never);
+  for (const each of members) checker.nodeStarted(each as never);
+  checker.raftChanged(n1, { commitIndex: 9 } as never);
+  for (const [what, atMs] of notices) {
+    stage.now = atMs * 1000;
+    if (what === "restart") checker.nodeStarted(n1);
+    else checker.noticed(n1, { what } as never);
+  }
+  stage.now = END_MS * 1000;
+  checker.healed();
+  return found;
+}
+
+const TINY_LINK = { linkFramesMax: WINDOW_PARTS - 1 };
+const BEGAN = ["backup-began", 1000];
+
+test.each([
+  ["compaction needs several passes", { settings: COMPACTED, keysBytesMax: 400 }],
+  ["a backup has kept its files for long", { notices: [BEGAN] }],
+  ["the member awaits a snapshot on a tiny link", { ...TINY_LINK, lastIndex: 3 }],
+])("work may wait if %s", (_, situation) => {
+  expect(judge(situation as never)).toEqual([]);
+});
+
+test.each([
+  ["nothing excuses it", {}],
+  ["compaction needs one pass", { settings: COMPACTED, keysBytesMax: 1500 }],
+  ["memory for keys is short, but the record has expired", { keysBytesMax: 400 }],
+  ["a long backup has ended", { notices: [BEGAN, ["backup-ended", 30_000]] }],
+  ["a restart has ended a long backup", { notices: [BEGAN, ["restart", 30_000]] }],
+  ["a backup has just begun", { notices: [["backup-began", END_MS - 1000]] }],
+  ["the link is tiny, but the member needs no snapshot", { ...TINY_LINK, lastIndex: 4 }],
+  ["the member awaits a snapshot on a usual link", { linkFramesMax: WINDOW_PARTS, lastIndex: 3 }],
+])("rests-delay-only fails if %s", (_, situation) => {
+  expect(judge(situation as never)).toEqual(["rests-delay-only"]);
+});
