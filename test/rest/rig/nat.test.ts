@@ -47,3 +47,14 @@ test("after its restart, only an end with keep-alives learns that the connection
   await open();
   expect([plain.bytesRead, plain.readyState]).toEqual([1, "open"]);
 });
+
+test("an end whose keep-alives it could not see at its restart learns it later", async () => {
+  const { nat, open } = await echoBehindNat();
+  const late = await open();
+  nat.forgetAll();
+  const reset = once(late, "error");
+  late.setKeepAlive(true, MINUTE);
+  const looking = setInterval(() => nat.forgetIdle(), 10);
+  onTestFinished(() => clearInterval(looking));
+  expect(await reset).toMatchObject([{ code: "ECONNRESET" }]);
+});

@@ -29,6 +29,8 @@ export class Nat {
   readonly #sockets = new Set<Socket>();
   /** The connections that it has not forgotten. */
   readonly #flows = new Set<Flow>();
+  /** The open ends of those that it has forgotten. */
+  readonly #orphans = new Set<Socket>();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -58,22 +60,30 @@ export class Nat {
 
   /** Forgets the connections that are idle now. */
   forgetIdle(): void {
-    const idle = [...this.#flows].filter(({ usedMs }) => this.#nowMs() - usedMs >= IDLE_MS);
-    if (idle.length === 0) return;
-    const isProbed = probedSockets();
-    for (const flow of idle) if (!flow.ends.some(isProbed)) this.#flows.delete(flow);
+    this.#forget(
+      ({ usedMs, ends }, isProbed) => this.#nowMs() - usedMs >= IDLE_MS && !ends.some(isProbed),
+    );
   }
 
   /** Forgets all connections, as at a restart of the gateway. */
   forgetAll(): void {
-    const probed = [...this.#flows].flatMap(({ ends }) => ends).filter(probedSockets());
-    this.#flows.clear();
-    for (const socket of probed) socket.resetAndDestroy();
+    this.#forget(() => true);
   }
 
   close(): void {
     for (const server of this.#servers) server.close();
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Linux hides the keep-alive timer of a socket with data in flight, so each call asks again for all orphans. */
+  #forget(isLost: (flow: Flow, isProbed: (socket: Socket) => boolean) => boolean): void {
+    const isProbed = probedSockets();
+    for (const flow of this.#flows) {
+      if (!isLost(flow, isProbed)) continue;
+      this.#flows.delete(flow);
+      for (const end of flow.ends) if (!end.destroyed) this.#orphans.add(end);
+    }
+    for (const end of this.#orphans) if (isProbed(end)) end.resetAndDestroy();
   }
 
   #copy(flow: Flow, from: Socket, to: Socket): void {
@@ -86,6 +96,7 @@ export class Nat {
     from.on("error", () => this.#flows.has(flow) && to.resetAndDestroy());
     from.on("close", () => {
       this.#sockets.delete(from);
+      this.#orphans.delete(from);
       if (to.destroyed) this.#flows.delete(flow);
     });
   }
