@@ -1,11 +1,13 @@
-// The first steps of docs/build/kafka.md, and what an agent keeps and loads.
+// The first steps of docs/build/kafka.md, its advice for kafkajs, and what an agent keeps and loads.
 
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { Kafka, logLevel } from "kafkajs";
 import { expect, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { CreateTopics, DescribeConfigs } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
+import { startCluster } from "../../../src/exports/testing.ts";
 import { RawClient } from "../../api/kafka/raw-client.ts";
 import { batchOf } from "../../api/kafka/samples.ts";
 import { fetchTool } from "../../deploy/tools.ts";
@@ -37,6 +39,26 @@ test.skipIf(kafkajs === null)("the example runs against cairn dev --kafka", asyn
   await new Running(process.execPath, ["try.mjs"], { cwd }).says(/ann: 2 apples/);
   expect((await cairn(["consume", "--topic", "orders"], { cwd })).stdout).toBe("2 apples\n");
   await stop(dev);
+});
+
+test("a kafkajs consumer with few retries survives a leader that dies just after its join", async () => {
+  await using cluster = await startCluster({ nodes: 3, topics: { orders: 1 } });
+  await cluster.client.topic("orders").append([{ value: "2 apples" }]);
+  const retry = { retries: 100_000, maxRetryTime: 1000 };
+  const kafka = new Kafka({ brokers: cluster.kafkaBrokers, logLevel: logLevel.NOTHING, retry });
+  const session = { sessionTimeout: 6000, heartbeatInterval: 1000 };
+  const consumer = kafka.consumer({ groupId: "shop", retry: { retries: 5 }, ...session });
+  await consumer.subscribe({ topic: "orders", fromBeginning: true });
+  const leader = await cluster.leader();
+  const removeListener = consumer.on(consumer.events.GROUP_JOIN, () => {
+    removeListener();
+    void cluster.kill(leader);
+  });
+  const got: string[] = [];
+  await consumer.run({ eachMessage: async ({ message }) => void got.push(`${message.value}`) });
+  await expect.poll(() => got[0]).toBe("2 apples");
+  expect(await cluster.leader()).not.toBe(leader);
+  await consumer.disconnect();
 });
 
 test("an agent without the listener does not load it, and keeps Kafka's configuration", async () => {

@@ -192,7 +192,9 @@ const READERS = {
   },
 
   async "kafkajs-consumer"() {
-    const consumer = (await kafka()).consumer({ groupId: topic, retry, ...SHORT_SESSION });
+    // As the manual says: it uses up all retries on a dead coordinator before it looks for another.
+    const options = { groupId: topic, retry: { retries: 5 }, ...SHORT_SESSION };
+    const consumer = (await kafka()).consumer(options);
     consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
       console.error(error);
       if (restart) return;
