@@ -253,6 +253,7 @@ export class Clocks {
 
   #settle(now: Instant): void {
     const reached = this.#reached as number;
+    this.#acceptLoggedLeap(reached);
     const isLeap = this.#beforeLeap !== null && reached - this.#beforeLeap > LEAP_MS;
     if (!isLeap) this.#suspectSince = null;
     else this.#suspectSince ??= millisOf(now);
@@ -263,6 +264,14 @@ export class Clocks {
     this.#suspectSince = null;
     const isSet = reached + millisOf(now) > SET_SINCE_MS;
     if (isLeap || (isSet && !this.#isFarDivided)) this.#beforeLeap = reached;
+  }
+
+  /** Accepts a leap that log time has made under another leader. Ignoring it would only stop log time. */
+  #acceptLoggedLeap(reached: number): void {
+    const { state, logTimeSince } = this.#log;
+    const logged = state.end.timestamp - millisOf(logTimeSince);
+    const hasLeapt = this.#beforeLeap !== null && logged - this.#beforeLeap > LEAP_MS;
+    if (hasLeapt && logged - reached < CLOCK_TOLERANCE_MS) this.#beforeLeap = logged;
   }
 
   checkBounds(live: Live): void {

@@ -131,6 +131,36 @@ describe("a leader's time", () => {
     expect(leader.later(1).error).toBe(MONTHS);
   });
 
+  describe("after another leader has moved log time months ahead", () => {
+    function formerLeader(aheadMs: number): Leader {
+      const leader = new Leader().own(0).hears(1, 0).hears(2, 0);
+      leader.clocks.leadershipChanged(leader.now, false);
+      leader.own(MONTHS).later(2 * HOUR);
+      leader.state.end.timestamp = (TRUE + leader.at + MONTHS) as WallMs;
+      leader.logTimeSince = leader.now;
+      leader.later(7 * LEAP_MS).own(aheadMs);
+      return leader.elected().hears(1, aheadMs).hears(2, aheadMs);
+    }
+
+    test("does not wait an hour for the same jump again", () => {
+      const leader = formerLeader(MONTHS);
+      expect([leader.error, leader.clocks.isSuspect]).toEqual([MONTHS, false]);
+    });
+
+    test("ignores only the further jump", () => {
+      const leader = formerLeader(2 * MONTHS);
+      expect(leader.error).toBe(MONTHS);
+      expect(leader.later(HOUR).error).toBe(2 * MONTHS);
+    });
+
+    test("follows corrected clocks, and ignores a jump that falls short of log time", () => {
+      const leader = formerLeader(0);
+      expect(leader.error).toBe(0);
+      const half = MONTHS / 2;
+      expect(leader.own(half).hears(1, half).hears(2, half).error).toBe(0);
+    });
+  });
+
   test("is its own clock's if older releases report none", () => {
     const leader = new Leader().own(7).hears(1, null).hears(2, null);
     expect([leader.error, leader.stampError(7, MONTHS)]).toEqual([7, 7]);
