@@ -62,6 +62,8 @@ export class Clocks {
   #believed: number | null = null;
   /** Leaps are measured from here. One clock that falls far behind does not move it. */
   #beforeLeap: number | null = null;
+  /** Log time, if it has moved while this node followed. It is kept until a majority has answered. */
+  #inherited: number | null = null;
   /** Since when a leap is ignored, ms of monotonic time; null while none is. */
   #suspectSince: number | null = null;
   #isCompared = false;
@@ -91,6 +93,9 @@ export class Clocks {
 
   /** Forgets the answers of an earlier leadership: any clock may have been set since. */
   leadershipChanged(now: Instant, isLeader: boolean): void {
+    const { state, logTimeSince } = this.#log;
+    const hasMoved = isLeader && logTimeSince > this.leadershipChangedAt;
+    this.#inherited = hasMoved ? state.end.timestamp - millisOf(logTimeSince) : null;
     this.#others.clear();
     this.leadershipChangedAt = now;
     this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerTimeout) : NEVER;
@@ -248,12 +253,12 @@ export class Clocks {
     // The first majority corrects this node's own clock at once, however far behind that is.
     if (this.#isCompared && !this.#wasEverCompared && voters > 1) this.#beforeLeap = null;
     this.#wasEverCompared ||= this.#isCompared;
+    if (this.#isCompared) this.#acceptInheritedLeap(reached);
     this.#settle(now);
   }
 
   #settle(now: Instant): void {
     const reached = this.#reached as number;
-    this.#acceptLoggedLeap(reached);
     const isLeap = this.#beforeLeap !== null && reached - this.#beforeLeap > LEAP_MS;
     if (!isLeap) this.#suspectSince = null;
     else this.#suspectSince ??= millisOf(now);
@@ -267,11 +272,11 @@ export class Clocks {
   }
 
   /** Accepts a leap that log time has made under another leader. Ignoring it would only stop log time. */
-  #acceptLoggedLeap(reached: number): void {
-    const { state, logTimeSince } = this.#log;
-    const logged = state.end.timestamp - millisOf(logTimeSince);
-    const hasLeapt = this.#beforeLeap !== null && logged - this.#beforeLeap > LEAP_MS;
-    if (hasLeapt && logged - reached < CLOCK_TOLERANCE_MS) this.#beforeLeap = logged;
+  #acceptInheritedLeap(reached: number): void {
+    const inherited = this.#inherited;
+    this.#inherited = null;
+    if (inherited === null || inherited - reached >= CLOCK_TOLERANCE_MS) return;
+    if (inherited - (this.#beforeLeap ?? inherited) > LEAP_MS) this.#beforeLeap = inherited;
   }
 
   checkBounds(live: Live): void {

@@ -153,11 +153,14 @@ describe("a leader's time", () => {
       expect(leader.later(HOUR).error).toBe(2 * MONTHS);
     });
 
-    test("follows corrected clocks, and ignores a jump that falls short of log time", () => {
+    test("ignores a jump that falls short of log time", () => {
+      expect(formerLeader(MONTHS / 2).error).toBe(0);
+    });
+
+    test("follows corrected clocks, and ignores it if they jump again", () => {
       const leader = formerLeader(0);
       expect(leader.error).toBe(0);
-      const half = MONTHS / 2;
-      expect(leader.own(half).hears(1, half).hears(2, half).error).toBe(0);
+      expect(leader.own(MONTHS).hears(1, MONTHS).hears(2, MONTHS).error).toBe(0);
     });
   });
 
