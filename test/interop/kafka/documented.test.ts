@@ -44,10 +44,14 @@ test.skipIf(kafkajs === null)("the example runs against cairn dev --kafka", asyn
 test("a kafkajs consumer with few retries survives a leader that dies just after its join", async () => {
   await using cluster = await startCluster({ nodes: 3, topics: { orders: 1 } });
   await cluster.client.topic("orders").append([{ value: "2 apples" }]);
-  const retry = { retries: 100_000, maxRetryTime: 1000 };
+  const retry = { retries: 100_000 };
   const kafka = new Kafka({ brokers: cluster.kafkaBrokers, logLevel: logLevel.NOTHING, retry });
-  const session = { sessionTimeout: 6000, heartbeatInterval: 1000 };
-  const consumer = kafka.consumer({ groupId: "shop", retry: { retries: 5 }, ...session });
+  const consumer = kafka.consumer({
+    groupId: "shop",
+    sessionTimeout: 10_000,
+    maxWaitTimeInMs: 500,
+    retry: { retries: 5, maxRetryTime: 1000 },
+  });
   await consumer.subscribe({ topic: "orders", fromBeginning: true });
   const leader = await cluster.leader();
   const removeListener = consumer.on(consumer.events.GROUP_JOIN, () => {
