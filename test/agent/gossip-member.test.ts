@@ -6,14 +6,16 @@ import { createMembership } from "../../src/agent/gossip-member.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
-const open = (options) => createMembership({ nodeName: "a", bindAddr: "127.0.0.1:0", ...options });
+const open = (options: object) =>
+  createMembership({ nodeName: "a", bindAddr: "127.0.0.1:0", ...options });
 
 test.each([
   ["bindAddr", "ENOTFOUND"],
   ["advertiseAddr", "ENOTFOUND"],
   ["advertiseAddr", "EAI_AGAIN"],
 ])("a host name in %s that fails with %s is not called malformed", async (option, code) => {
-  const fail = (_host, _options, done) => done(Object.assign(new Error(code), { code }));
+  const fail = (_host: string, _options: object, done: (error: Error) => void) =>
+    done(Object.assign(new Error(code), { code }));
   vi.spyOn(dns, "lookup").mockImplementation(fail as never);
   await expect(open({ [option]: "cairn-0.invalid:7946" })).rejects.toMatchObject({
     code: "bad-options",

@@ -17,7 +17,7 @@ function judge({
   lastIndex = 9,
   notices = [] as [string, number][],
 }) {
-  const member = (name, startIndex, lastIndex) => ({
+  const member = (name: string, startIndex: number, lastIndex: number) => ({
     name,
     raft: { lastIndex },
     host: { log: () => ({ startIndex }) },
@@ -33,14 +33,14 @@ function judge({
     committed: { heads: [{ kind: "membership", index: 1 }] },
     topics: { topicsAt: () => [topic], topicAt: () => topic, settingAt: () => Infinity },
     contents: { of: () => records },
-    diskOf: (name) => ({ stores: name === "n1" ? [kept] : [], archive: [] }),
+    diskOf: (name: string) => ({ stores: name === "n1" ? [kept] : [], archive: [] }),
   } as never);
   const found: string[] = [];
   const stage = {
     plan: { options: { logSizes: { keysBytesMax } }, network: { linkFramesMax }, mishaps: [] },
     now: 0,
     nodes: members,
-    report: ({ property }) => found.push(property),
+    report: ({ property }: { property: string }) => found.push(property),
   };
   const n1 = members[0] as never;
   checker.attach(stage as never);
