@@ -17,7 +17,7 @@ const { parentPort, workerData: { cells, threadId } } = require("node:worker_thr
 const TICK_MS = 100;
 /** A loop that is not stopped ends the process after this many times the limit. */
 const PATIENCE = 3;
-const ANSWER_MS = 3000;
+const ANSWER_MS = 10_000;
 const STACK = "(Error.stackTraceLimit = 40, new Error().stack)";
 const cpuMs = ({ user, system } = process.cpuUsage()) => (user + system) / 1000;
 
@@ -42,7 +42,7 @@ async function end({ seed, replay }, stuckMs) {
   const evaluate = await inTime(connect());
   let frames = [];
   // An interrupt that comes between two promise callbacks finds no frame of the program.
-  for (let tries = 0; frames.length === 0 && tries < 50; tries++) {
+  for (let tries = 0; frames.length === 0 && tries < 1000; tries++) {
     const stack = (await inTime(evaluate?.(STACK)))?.result?.value;
     if (stack === undefined) break;
     frames = stack.split("\n").slice(2).filter((line) => !/[( ]node:/.test(line));
