@@ -78,6 +78,9 @@ export class Clocks {
   #settlesAt = 0 as Instant;
   /** When this node last began or ceased to lead. */
   leadershipChangedAt = 0 as Instant;
+  #logTimeAtChange = 0 as WallMs;
+  /** When another leader last moved log time, as of this node's last election. */
+  followedUntil = 0 as Instant;
   /** A clock was reported since `deviating` was last read. */
   #hasChanged = false;
 
@@ -94,10 +97,13 @@ export class Clocks {
   /** Forgets the answers of an earlier leadership: any clock may have been set since. */
   leadershipChanged(now: Instant, isLeader: boolean): void {
     const { state, logTimeSince } = this.#log;
-    const hasMoved = isLeader && logTimeSince > this.leadershipChangedAt;
-    this.#inherited = hasMoved ? state.end.timestamp - millisOf(logTimeSince) : null;
+    if (isLeader && state.end.timestamp !== this.#logTimeAtChange) {
+      this.followedUntil = logTimeSince;
+      this.#inherited = state.end.timestamp - millisOf(logTimeSince);
+    }
     this.#others.clear();
     this.leadershipChangedAt = now;
+    this.#logTimeAtChange = state.end.timestamp;
     this.#awaitsAnswersUntil = isLeader ? after(now, this.#answerTimeout) : NEVER;
     this.#compare(now);
   }

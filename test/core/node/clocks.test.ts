@@ -132,19 +132,36 @@ describe("a leader's time", () => {
   });
 
   describe("after another leader has moved log time months ahead", () => {
-    function formerLeader(aheadMs: number): Leader {
+    function follower(aheadMs: number): Leader {
       const leader = new Leader().own(0).hears(1, 0).hears(2, 0);
       leader.clocks.leadershipChanged(leader.now, false);
       leader.own(MONTHS).later(2 * HOUR);
       leader.state.end.timestamp = (TRUE + leader.at + MONTHS) as WallMs;
       leader.logTimeSince = leader.now;
-      leader.later(7 * LEAP_MS).own(aheadMs);
-      return leader.elected().hears(1, aheadMs).hears(2, aheadMs);
+      return leader.later(7 * LEAP_MS).own(aheadMs);
+    }
+
+    function formerLeader(aheadMs: number): Leader {
+      return follower(aheadMs).elected().hears(1, aheadMs).hears(2, aheadMs);
     }
 
     test("does not wait an hour for the same jump again", () => {
       const leader = formerLeader(MONTHS);
       expect([leader.error, leader.clocks.isSuspect]).toEqual([MONTHS, false]);
+    });
+
+    test("remembers that jump if it is deposed before a majority has answered", () => {
+      const leader = follower(MONTHS).elected().later(1);
+      leader.clocks.leadershipChanged(leader.now, false);
+      expect(leader.later(1).elected().hears(1, MONTHS).error).toBe(MONTHS);
+    });
+
+    test("accepts a jump in the message that has deposed it", () => {
+      const leader = new Leader().own(0).hears(1, 0).hears(2, 0).own(MONTHS);
+      leader.clocks.leadershipChanged(leader.now, false);
+      leader.state.end.timestamp = (TRUE + leader.at + MONTHS) as WallMs;
+      leader.logTimeSince = leader.now;
+      expect(leader.later(1000).elected().hears(1, MONTHS).error).toBe(MONTHS);
     });
 
     test("ignores only the further jump", () => {

@@ -111,7 +111,9 @@ export class AgeGuard {
   #longGaps(now: Instant, ageMsMax: number): readonly Gap[] {
     const { idleClock, end } = this.#replica.state;
     const { at, timeBefore, hasGaps } = this.#begun;
-    const begunMs = Math.floor(this.#clocks.time(now) - (now - at) / 1000) as WallMs;
+    // Another leader may have written its entries with the old time after this node saw a leap.
+    const since = hasGaps ? Math.max(at, this.#clocks.followedUntil) : at;
+    const begunMs = Math.floor(this.#clocks.time(now) - (now - since) / 1000) as WallMs;
     const gaps = hasGaps
       ? idleClock.silencesUntil(end.timestamp, begunMs)
       : [...this.#longSegments(ageMsMax), { from: timeBefore, to: begunMs }];

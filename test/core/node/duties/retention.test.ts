@@ -40,13 +40,19 @@ class Leader {
   membership = MEMBERS;
   hasTopics = false;
   refuses = false;
+  /** The time of the last record, and when it was stored. */
+  newest: number;
+  newestSince = 0;
   readonly retention: Retention;
 
   constructor(newestAgeMs: number, aheadMs = 0) {
-    const newest = TRUE + this.at - newestAgeMs;
+    this.newest = TRUE + this.at - newestAgeMs;
     const leader = this;
     const replica = {
       self: "a/1",
+      get logTimeSince() {
+        return leader.newestSince * 1000;
+      },
       get raft() {
         return { role: leader.role, term: 1 };
       },
@@ -65,7 +71,7 @@ class Leader {
           startOffset: leader.startOffset,
           membership: leader.membership,
           committed: { endOffset: leader.committedOffset ?? endOffset, term: 1 },
-          end: { timestamp: newest },
+          end: { timestamp: leader.newest },
           hasExpiryEntries: true,
           idleClock: State.empty(1).idleClock,
         };
@@ -74,6 +80,7 @@ class Leader {
         return this;
       },
       retained: ({ ageMsMax }: RetentionLimits, now: WallMs): Retained => {
+        const { newest } = this;
         const isDue = ageMsMax !== null && now >= newest + ageMsMax;
         if (isDue) return { offset: this.endOffset as Offset, dueAt: null };
         const isEmpty = this.endOffset === this.startOffset;
@@ -245,6 +252,22 @@ describe("clocks that are months ahead", () => {
     leader.role = "leader";
     leader.passes(3_500_000);
     expect([leader.trims, leader.said]).toEqual([[], ["retention-held"]]);
+  });
+
+  test("remove nothing early that another leader wrote before its own clock leapt", () => {
+    const leader = new Leader(60_000);
+    leader.role = "follower";
+    leader.passes(1000);
+    leader.sets(200 * LEAP_MS).passes(3_600_000);
+    leader.passes(5 * 3_600_000);
+    [leader.newest, leader.newestSince] = [TRUE + leader.at, leader.at];
+    leader.passes(1000);
+    leader.role = "leader";
+    leader.clocks.leadershipChanged(leader.now, true);
+    leader.passes(3_590_000);
+    expect(leader.trims).toEqual([]);
+    leader.passes(20_000);
+    expect(leader.trims).toEqual([10]);
   });
 
   test("do nothing once they are corrected", () => {
