@@ -1,6 +1,7 @@
 // Runs the clocks of a node alone, with retention by age and the part that sets log time back
 // (docs/reference/failure-model.md#clocks). In some runs a minority of the voters has any time. In the others all
-// clocks leap ahead together and are corrected. No record may be removed before its time.
+// clocks leap ahead together and are corrected. While the node follows, another leader appends.
+// No record may be removed before its time.
 
 import {
   type Instant,
@@ -79,6 +80,10 @@ export class ClocksRun {
   #leadsSince = 0;
   /** Until then new records must have the right time, once all voters have answered. */
   #rightUntil = 0;
+  /** From then on, other leaders use the time of the leap; null while the clocks are right. */
+  #othersAcceptAt: number | null = null;
+  /** Log time has made that leap. */
+  #isLeapInLog = false;
   /** Raft refuses no proposal any more. */
   #isEnding = false;
 
@@ -109,10 +114,10 @@ export class ClocksRun {
     if (what < 14) this.#pass(prng.pick([...SPANS, this.#limitMs / 3]));
     else if (what < 19) this.#changeClock();
     else if (what < 21) this.#start();
-    else if (what < (isLeader ? 22 : 40)) {
+    else if (what < (isLeader ? 23 : 27)) {
       this.#decide(false);
       this.#become(isLeader ? "follower" : "leader");
-    } else if (!isLeader) return;
+    } else if (!isLeader) this.#follow();
     else if (what < 34) this.#append();
     else if (what < 37) for (const id of NODES) this.#report(id);
     else if (what < 50) this.#report(prng.pick(NODES));
@@ -121,6 +126,8 @@ export class ClocksRun {
       this.#drawVoters();
       this.#clocks.votersChanged(this.#instant);
       this.#rightUntil = 0;
+      // The last answers of the new voters may be older than the leap, and look like its correction.
+      this.#isLeapInLog &&= this.#knownErrors.every((error) => error === LEAP);
     }
     if (what >= 14) this.#turn();
   }
@@ -237,6 +244,9 @@ export class ClocksRun {
     } else {
       const error = this.#errorOf(SELF) === 0 ? LEAP : 0;
       for (const id of NODES) this.#errors.set(id, error);
+      // They ignore it for an hour, and it may reach them much later than this node.
+      this.#othersAcceptAt = error > 0 ? this.#now + this.#prng.pick([HOUR, HOUR, DAY]) : null;
+      this.#isLeapInLog = false;
       const suspectUntil = this.#hasHeardAll ? this.#now + HOUR : 0;
       if (error > 0) this.#rightUntil = Math.min(this.#rightUntil, suspectUntil);
     }
@@ -260,6 +270,18 @@ export class ClocksRun {
     const made = (this.#time + this.#errorOf(SELF)) as WallMs;
     const time = this.#clocks.stamp(this.#instant, made);
     this.#checkStamp(time - this.#time);
+    this.#store(time);
+  }
+
+  /** Stores a record of another leader. */
+  #follow(): void {
+    const hasAccepted = this.#now >= (this.#othersAcceptAt ?? Infinity);
+    this.#store((this.#time + (hasAccepted ? LEAP : 0)) as WallMs);
+  }
+
+  #store(time: WallMs): void {
+    const isLeap = time - this.#state.end.timestamp > LEAP - DAY;
+    this.#isLeapInLog ||= isLeap && this.#othersAcceptAt !== null;
     this.#extend(recordsDraft(time, {}));
     this.#retention.rolled(this.#instant);
   }
@@ -273,6 +295,9 @@ export class ClocksRun {
     const isAhead = errorMs > Math.max(0, goingOn) + MINUTE;
     if ((this.#hasHeardAll || this.#isNewLeader) && this.#now < this.#rightUntil) {
       demand(!isAhead && errorMs >= -MINUTE, "a record has the right time", facts);
+    }
+    if (this.#isLeapInLog && known.every((error) => error === LEAP)) {
+      demand(errorMs >= LEAP - MINUTE, "a leap that log time has made is not ignored again", facts);
     }
     if (known.length === 0) return;
     demand(errorMs > UNSET / 2, "a clock that was never set does not count", facts);
