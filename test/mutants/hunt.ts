@@ -70,7 +70,7 @@ export async function hunt(
     for (const [nth, { seed, names, isPromising }] of attempts.entries()) {
       const alive = names.filter((name) => left.has(name));
       if (alive.length > 0 && (isPromising?.() ?? true)) await search(seed, alive);
-      progress.update(nth + 1, `seed ${seed}, ${left.size} bugs left`);
+      progress.update(nth + 1, `seed ${seed}, bugs left: ${left.size}`);
     }
   } finally {
     progress.stop();

@@ -111,7 +111,7 @@ function withoutPageBugs(attempt: Attempt): Attempt {
 const command = new Command("npm run mutants --")
   .description("Puts known bugs into the code, and checks that the simulator finds each.")
   .option("--only <names...>", "these canaries")
-  .option("--seeds <count>", "at most this many seeds", parseCount, SEEDS_MAX)
+  .option("--seeds <count>", "at most this many `swarm` seeds", parseCount, SEEDS_MAX)
   .option("--record", "save the seed that killed each canary, to be tried first next time")
   .option("--guarantees", "the canaries of the guarantees, with default seeds")
   .addHelpText("after", "\nExit: 0 all killed, 1 a canary survived or is stale, 64 usage");
