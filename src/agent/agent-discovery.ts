@@ -2,12 +2,12 @@
 // src/core/node/membership/discovery.ts makes the decisions.
 
 import path from "node:path";
-
 import { GossipKeyring } from "../adapters/gossip/gossip-keyring.ts";
 import { SharedInterval } from "../adapters/shared-interval.ts";
 import { DiscoveryLoop, firstTags } from "../api/gossip-host/discovery-loop.ts";
 import { GossipFeed } from "../api/gossip-host/gossip-feed.ts";
 import type { Membership } from "../api/gossip-host/membership-api.ts";
+import { quoted } from "../core/base/encoding/shell-word.ts";
 import type { Fault } from "../core/base/faults.ts";
 import { millis } from "../core/base/ids.ts";
 import { tagsMismatch } from "../core/node/membership/candidates.ts";
@@ -112,7 +112,7 @@ export class AgentDiscovery {
   async forceLeave(name: string, prune: boolean): Promise<void> {
     const member = this.membership.members().find((each) => each.name === name);
     if (member?.status === "alive") {
-      throw new Error(`${name} is alive according to gossip: use cairn leave ${name}`);
+      throw new Error(`${name} is alive according to gossip: use cairn leave ${quoted(name)}`);
     }
     await this.membership.forceLeave(name, { prune });
   }

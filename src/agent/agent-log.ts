@@ -5,6 +5,7 @@ import pino, { type DestinationStream, type Logger } from "pino";
 import { FILE_BULKHEADS } from "../adapters/bulkhead.ts";
 import { standardOutlet } from "../adapters/telemetry/line-outlet.ts";
 import { LineWriter } from "../adapters/telemetry/line-writer.ts";
+import { visibleLines } from "../core/base/encoding/visible-text.ts";
 import type { Recorder } from "../core/node/ports.ts";
 import type { NodeEvent, NodeOutput } from "../core/node/protocol.ts";
 import { isJournalOutput, JOURNAL_PREFIXES } from "./systemd.ts";
@@ -44,7 +45,8 @@ function destinationOf(writer: LineWriter): DestinationStream {
     [Symbol.for("pino.metadata")]: true,
     lastLevel: 0,
     write(line: string) {
-      writer.write((prefixes[this.lastLevel] ?? "") + line, this.lastLevel);
+      // JSON leaves some characters unescaped that a terminal would obey.
+      writer.write((prefixes[this.lastLevel] ?? "") + visibleLines(line), this.lastLevel);
     },
     /** pino calls this after a fatal line. */
     flushSync: () => writer.flushSync(),

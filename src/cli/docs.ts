@@ -6,7 +6,7 @@ import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { editDistance } from "../core/base/edit-distance.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Output } from "../terminal/terminal.ts";
+import { Output, printNote } from "../terminal/terminal.ts";
 import { programName } from "./hints.ts";
 
 /** The manual lies beside dist/, in a clone, the package and the image. */
@@ -33,7 +33,7 @@ export async function runDocs(link: string | undefined): Promise<void> {
   const output = new Output();
   await output.write(text);
   await output.flush();
-  if (warning !== undefined) process.stderr.write(`warning: ${warning}\n`);
+  if (warning !== undefined) printNote(`warning: ${warning}`);
 }
 
 /** Finds what a link such as `backups` or `docs/operate/backups.md#recover` names. */

@@ -6,6 +6,7 @@ import type { Command } from "commander";
 import { isBucketAddress } from "../adapters/object-store/object-store.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { watchRepeatedFlags } from "../terminal/repeated-flags.ts";
+import { printNote } from "../terminal/terminal.ts";
 
 interface Call {
   /** Such as "backup verify". */
@@ -115,9 +116,7 @@ export function refuseIgnoredFlags(root: Command): void {
     for (const flag of repeatedFlags()) {
       // Units and images override an agent's flags by appending others, and must still start.
       if (command.name() === "agent")
-        process.stderr.write(
-          `warning: ${flag} is given more than once; only its last value counts\n`,
-        );
+        printNote(`warning: ${flag} is given more than once; only its last value counts`);
       else problems.push(`${flag}: can be given only once`);
     }
     if (problems.length > 0) throw new CommandError(problems, EXIT.usage);

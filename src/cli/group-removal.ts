@@ -38,7 +38,7 @@ export async function runGroupRemoval(
       ...topics.map(titleOf),
       ...counters.map((counter) => `the group ${counter}`),
     ];
-    printNote(["this deletes:", ...all].join("\n  "));
+    printNote(["this deletes:", ...all.map((each) => `  ${each}`)]);
     await confirm("Delete all these?", "nothing was deleted", flags);
     await checkUnchanged(client, topics);
     // The client would warn of what each step leaves for the next one.

@@ -4,13 +4,21 @@ import type { GroupDescription, GroupPosition, TopicDescription } from "../clien
 import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { visible } from "../core/base/encoding/visible-text.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
-import { type OutputFlags, type PlaceFlags, placeFlagsOf, programName } from "./hints.ts";
+import {
+  type ClusterFlags,
+  hintWithName,
+  type OutputFlags,
+  type PlaceFlags,
+  placeFlagsOf,
+  quoted,
+} from "./hints.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
   const groups = await withClient(findTarget(flags), {}, (client) => client.listGroups());
@@ -20,7 +28,7 @@ export async function runGroupList(flags: OutputFlags): Promise<void> {
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
   const group = await withClient(findTarget(flags), {}, (client) => client.group(name).describe());
-  await printResult(flags, group, drawGroup(group));
+  await printResult(flags, group, drawGroup(group, flags));
 }
 
 export interface ResetFlags extends OutputFlags, ConfirmFlags, PlaceFlags {
@@ -56,7 +64,7 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
     if (place !== "begin") warnOfRetries(described, topic, place, await client.listTopics());
     return described;
   });
-  await printResult(flags, group, drawGroup(group));
+  await printResult(flags, group, drawGroup(group, flags));
 }
 
 /** A mirror copies finished retries too, and a group without offsets there would repeat them all. */
@@ -96,19 +104,22 @@ function placeText(place: Place): string {
 }
 
 export function drawGroups(groups: readonly GroupDescription[]): readonly string[] {
-  const width = Math.max(5, ...groups.map(({ name }) => name.length));
+  const width = groups.reduce((most, { name }) => Math.max(most, visible(name).length), 5);
   const head = `${"group".padEnd(width)}  members  partitions  behind`;
   const rows = groups.map(({ name, members, positions }) => {
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
     const counts = `${`${members.length}`.padEnd(7)}  ${`${positions.length}`.padEnd(10)}`;
     const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
     const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
-    return `${name.padEnd(width)}  ${counts}  ${grouped(behind)}${ending}`;
+    return `${visible(name).padEnd(width)}  ${counts}  ${grouped(behind)}${ending}`;
   });
   return [paint("bold", head, process.stdout), ...rows];
 }
 
-export function drawGroup({ name, members, positions }: GroupDescription): readonly string[] {
+export function drawGroup(
+  { name, members, positions }: GroupDescription,
+  flags: ClusterFlags = {},
+): readonly string[] {
   const count = members.length === 1 ? "1 member" : `${members.length} members`;
   const width = Math.max(5, ...positions.map(({ topic }) => topic.length));
   const head = `${"topic".padEnd(width)}  partition  next offset  behind  member`;
@@ -123,7 +134,8 @@ export function drawGroup({ name, members, positions }: GroupDescription): reado
   const warnings = positions.filter(expiredOf).map((position) => {
     const { topic, partition, offset, startOffset } = position;
     const what = `offsets ${offset} to ${startOffset - 1} of ${topic}/${partition} were deleted unread`;
-    return `${what}; to go on, run \`${programName()} groups reset ${name} --topic ${topic} --partition ${partition} --to begin\``;
+    const place = `--topic ${quoted(topic)} --partition ${partition} --to begin`;
+    return `${what}; to go on, run \`${hintWithName("groups reset", name, place, flags)}\``;
   });
   return [`${name}: ${count}`, paint("bold", head, process.stdout), ...rows, ...warnings];
 }

@@ -87,3 +87,14 @@ export function hintOf(command: string, flags: ClusterFlags): string {
   });
   return [programName(), command, ...given].join(" ");
 }
+
+/** `command` for a name that a client has chosen. One that looks like a flag goes last, after `--`. */
+export function hintWithName(
+  command: string,
+  name: string,
+  options: string,
+  flags: ClusterFlags,
+): string {
+  if (name.startsWith("-")) return `${hintOf(command, flags)} ${options} -- ${quoted(name)}`;
+  return `${hintOf(`${command} ${quoted(name)}`, flags)} ${options}`;
+}

@@ -1,7 +1,7 @@
 // Formats the output of `cairn members` as a table that fits the terminal, or 80 columns.
 
 import { OWN_TAGS } from "../core/node/membership/candidates.ts";
-import { columnsOf, paint } from "../terminal/terminal.ts";
+import { columnsOf, fitted, paint } from "../terminal/terminal.ts";
 
 export interface MemberRow {
   readonly id: string;
@@ -51,7 +51,7 @@ export function drawMembers(rows: readonly MemberRow[], stream: Stream): readonl
     ),
   );
   const place = (id: string, address: string) => {
-    return `${sized(id, nameWidth)}  ${sized(address, addressWidth)}`;
+    return `${fitted(id, nameWidth)}  ${fitted(address, addressWidth)}`;
   };
   const head = `${place("member", "address")}  role      standing  lag     gossip   answers`;
   const lines = [paint("bold", head, stream)];
@@ -63,20 +63,20 @@ export function drawMembers(rows: readonly MemberRow[], stream: Stream): readonl
     if (row.replication === "probe" || row.replication === "snapshot") {
       lines.push(paint("yellow", `  replication: ${row.replication}`, stream));
     }
-    if (tags !== "") lines.push(paint("dim", `  ${sized(tags, columns - 2).trimEnd()}`, stream));
+    if (tags !== "") lines.push(paint("dim", `  ${fitted(tags, columns - 2).trimEnd()}`, stream));
   }
   return lines;
 }
 
 function drawRest(row: MemberRow, stream: Stream): string {
   const { role, standing, lag, gossip, answers, ms } = row;
-  const shownRole = sized(role || "-", 8);
-  const shownGossip = sized(gossip || "-", 7);
+  const shownRole = fitted(role || "-", 8);
+  const shownGossip = fitted(gossip || "-", 7);
   const colour = gossip === "alive" || gossip === "" ? null : "yellow";
   const parts = [
     role === "leader" ? paint("green", shownRole, stream) : shownRole,
-    sized(standing || "-", 8),
-    sized(String(lag ?? "-"), 6),
+    fitted(standing || "-", 8),
+    fitted(String(lag ?? "-"), 6),
     colour === null ? shownGossip : paint(colour, shownGossip, stream),
     drawAnswer(role, answers, ms, stream),
   ];
@@ -87,9 +87,4 @@ function drawRest(row: MemberRow, stream: Stream): string {
 function drawAnswer(role: string, answers: boolean, ms: number | null, stream: Stream): string {
   if (answers) return `yes, ${ms} ms`;
   return role === "" ? "-" : paint("red", "no", stream);
-}
-
-/** Exactly `width` characters. A longer text ends in two dots. */
-function sized(text: string, width: number): string {
-  return text.length <= width ? text.padEnd(width) : `${text.slice(0, width - 2)}..`;
 }

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { stopperOf } from "../client/abort-signals.ts";
 import { CairnError, type ServerInfo, type ServerStatus } from "../client/client.ts";
-import { Output, printResult } from "../terminal/terminal.ts";
+import { Output, printResult, renderLine } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { drawMembers, type MemberRow } from "./members-table.ts";
@@ -149,7 +149,7 @@ class Screen {
     // Moves the cursor to the start of the last table and clears everything below.
     const back = this.#height === 0 ? "" : `\u001b[${this.#height}A\u001b[J`;
     this.#height = lines.length;
-    await this.#output.write(`${back}${lines.join("\n")}\n`);
+    await this.#output.write(`${back}${lines.map(renderLine).join("\n")}\n`);
   }
 }
 

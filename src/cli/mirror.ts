@@ -121,7 +121,10 @@ function clusterOf(flags: MirrorFlags, side: "from" | "to"): Target {
       .replace(/--tls-ca-file.*--tls-key-file/, "--profile")
       .replace(/--(certs-dir|profile)/g, `--${side}-$1`)
       .replaceAll("--addr", `--${side}`);
-    throw new CommandError(`${side === "from" ? "source" : "target"}: ${text}`, error.exitCode);
+    throw new CommandError(
+      `${side === "from" ? "source" : "target"}: ${text}`.split("\n"),
+      error.exitCode,
+    );
   }
 }
 

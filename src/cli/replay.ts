@@ -49,7 +49,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
         "target" in error.facts
           ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter"
           : "--to NAME chooses the target, and --skip-refused passes over such letters";
-      throw new CommandError(`${error.message} [${error.code}]\n${how}`);
+      throw new CommandError([`${error.message} [${error.code}]`, how]);
     });
   }).finally(() => stop.abort());
   await printResult(flags, result, draw(name, result, flags));

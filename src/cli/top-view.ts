@@ -1,7 +1,7 @@
 // Formats the screen of `cairn top`: the current state of the cluster and its recent throughput.
 
 import type { GroupRow, TopicRow } from "../console/view/model.ts";
-import { columnsOf, grouped, paint } from "../terminal/terminal.ts";
+import { columnsOf, fitted, grouped, paint } from "../terminal/terminal.ts";
 
 export interface TopMember {
   readonly name: string;
@@ -103,12 +103,6 @@ function tableOf(
     ),
   );
   return ["", paint("bold", lineOf(subject + share, titles), stream), ...body];
-}
-
-/** Kafka's clients may put control characters into a group's name. */
-function fitted(name: string, width: number): string {
-  const short = name.length > width ? `${name.slice(0, width - 2)}..` : name.padEnd(width);
-  return short.replaceAll(/\p{Cc}/gu, "?");
 }
 
 function counted(members: readonly TopMember[], answering: readonly TopMember[]): string {

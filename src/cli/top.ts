@@ -8,7 +8,7 @@ import { CairnError, type ServerStatus } from "../client/client.ts";
 import { Channel } from "../client/connection/channel.ts";
 import { Monitor } from "../console/monitor.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { Output } from "../terminal/terminal.ts";
+import { Output, renderLine } from "../terminal/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 import { totalsOf } from "./status.ts";
@@ -60,7 +60,7 @@ export async function runTop(flags: OutputFlags): Promise<void> {
 }
 
 function pageOf(top: Top): string {
-  const lines = drawTop(top, process.stdout).map((line) => `${line}${CLEAR_LINE}`);
+  const lines = drawTop(top, process.stdout).map((line) => `${renderLine(line)}${CLEAR_LINE}`);
   return `${HOME}${lines.join("\n")}\n${CLEAR_BELOW}`;
 }
 

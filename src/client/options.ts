@@ -3,6 +3,7 @@
 // cannot use as it is causes a warning, too.
 
 import { CairnError } from "./errors.ts";
+import { emitProcessWarning } from "./process-warning.ts";
 
 const warned = new Set<string>();
 const WARNINGS_MAX = 100;
@@ -31,7 +32,7 @@ export function limited(place: string, given: number, least: number, most: numbe
 function warnOnce(code: string, what: string): void {
   if (warned.has(what) || warned.size >= WARNINGS_MAX) return;
   warned.add(what);
-  process.emitWarning(`cairnlog: ${what}`, { code });
+  emitProcessWarning(code, what);
 }
 
 /** Returns the options, or throws "malformed". */

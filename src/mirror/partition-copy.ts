@@ -21,6 +21,7 @@ import {
   type TopicDescription,
 } from "../client/client.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { quoted } from "../core/base/encoding/shell-word.ts";
 import { DEFAULT_TOPIC } from "../core/entries/topics.ts";
 import { CommandError } from "../terminal/exit.ts";
 import { batchesOf } from "./batches.ts";
@@ -149,7 +150,10 @@ export class PartitionCopy {
       return this.#checkSharedHistory();
     const name = twin.name.slice("mirror/".length, -first.length).split("/topic/")[0];
     const why = `the target has its records from the mirror ${name}`;
-    throw restoredError(this.#topic, `${why} (if only the name has changed, use --name ${name})`);
+    throw restoredError(
+      this.#topic,
+      `${why} (if only the name has changed, use --name ${quoted(name ?? "")})`,
+    );
   }
 
   /** Rejects if one cluster was restored from the other's backup: both have the same records. */

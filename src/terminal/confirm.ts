@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline/promises";
 
 import { CommandError, EXIT } from "./exit.ts";
-import { printNote } from "./terminal.ts";
+import { printNote, renderLine } from "./terminal.ts";
 
 export interface ConfirmFlags {
   readonly yes?: boolean;
@@ -22,7 +22,7 @@ export async function confirm(
   if (process.stdin.isTTY !== true)
     throw new CommandError(`${unasked}: confirm with --yes`, EXIT.usage);
   const asking = createInterface({ input: process.stdin, output: process.stderr });
-  const answer = await asking.question(`${question} [y/N] `);
+  const answer = await asking.question(`${renderLine(question)} [y/N] `);
   asking.close();
   if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError("nothing was changed");
 }

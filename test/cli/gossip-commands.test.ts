@@ -1,10 +1,12 @@
 // The output of `cairn event`, `cairn query` and `cairn reachability`: text from members cannot
 // control the terminal, and missing members are named with a hint.
+
 import { expect, test } from "vitest";
 import { RPC } from "../../src/api/proto/rpcs.ts";
 import { jsonOf as eventJson, lineOf as eventLine } from "../../src/cli/gossip/event.ts";
 import { jsonOf as queryJson, lineOf as queryLine } from "../../src/cli/gossip/query.ts";
 import { compare, describeReachability } from "../../src/cli/gossip/reachability.ts";
+import { renderLine } from "../../src/terminal/terminal.ts";
 import { naming } from "../naming.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -14,8 +16,8 @@ const EVIL = "\u001b[2J\u009b1m\u007f\n";
 
 test("each message is one line, without characters that a terminal would interpret", () => {
   const event = { ...EMPTY_WATCH_MESSAGE, kind: "event", name: `a${EVIL}`, time: 3 };
-  expect(eventLine({ ...event, payload: bytes(`ä${EVIL}`) })).toBe(
-    "event t3: a\\x1b[2J\\x9b1m\\x7f\\x0a: ä\\x1b[2J\\x9b1m\\x7f\\x0a",
+  expect(renderLine(eventLine({ ...event, payload: bytes(`ä${EVIL}`) }) ?? "")).toBe(
+    "event t3: a\\u001b[2J\\u009b1m\\u007f\\n: ä\\u001b[2J\\u009b1m\\u007f\\n",
   );
   const binary = { ...event, name: "b", payload: Uint8Array.of(0xff, 0xfe), coalesced: true };
   expect(eventLine(binary)).toBe("event t3, coalesced: b: base64 //4=");
@@ -38,9 +40,9 @@ test("each reply to a query is one line, followed by the totals", () => {
   expect(queryLine({ ...EMPTY_QUERY_MESSAGE, kind: "begun", timeoutMs: 3200 })).toBe(
     "query sent; waiting 3.2 s for responses",
   );
-  expect(queryLine({ ...EMPTY_QUERY_MESSAGE, kind: "ack", from: `n1${EVIL}` })).toBe(
-    "ack from n1\\x1b[2J\\x9b1m\\x7f\\x0a",
-  );
+  expect(
+    renderLine(queryLine({ ...EMPTY_QUERY_MESSAGE, kind: "ack", from: `n1${EVIL}` }) ?? ""),
+  ).toBe("ack from n1\\u001b[2J\\u009b1m\\u007f\\n");
   const answer = { ...EMPTY_QUERY_MESSAGE, kind: "answer", from: "n1", payload: bytes("3 days") };
   expect(queryLine(answer)).toBe("response from n1: 3 days");
   expect(queryJson(answer)).toBe('{"kind":"answer","from":"n1","payload":"3 days"}');

@@ -84,5 +84,5 @@ test("topics and groups share the rest of the screen", () => {
     { columns: 80, rows: 24 },
   );
   expect(lines).toHaveLength(23);
-  expect(lines.join("\n")).toMatch(/11 of 10,000.*t0 +3 +5,000 +7\n.*billing\? +2 +1,234/s);
+  expect(lines.join("\n")).toMatch(/11 of 10,000.*t0 +3 +5,000 +7\n.*billing\\u001b +2 +1,234/s);
 });

@@ -59,7 +59,7 @@ test.concurrent("a failure has its story, the program's output, and a flag that 
     /crashes, at the mark "charged" \(#2\).*starts again.*the check fails\s+\| 4 charges/s,
   );
   expect(stdout).toContain("| charged b");
-  const [, fault = ""] = /To repeat it, add: --fault '(.*)'/.exec(stdout) ?? [];
+  const [, fault = ""] = /To repeat it, add: --fault '?([^'\n]*)/.exec(stdout) ?? [];
   const again = await reportOf({ service }, "--fault", fault);
   const failures = [{ number: 1, faults: ["crash@mark:charged#2"], check: ["4 charges"] }];
   expect(again).toMatchObject({ code: 1, verdict: "failed", planned: 5, failures });

@@ -1,8 +1,8 @@
 // Decides which certificates have expired or expire soon, and says how to renew them.
 
 import type { X509Certificate } from "node:crypto";
-
 import { commonNameIn } from "../../adapters/tls/pem-certificates.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import { RENEW_NODE } from "../../core/base/problems.ts";
 
@@ -44,7 +44,7 @@ export function howToRenew({ ca, keyUsage, subject }: X509Certificate): string {
     return "replace the authority, beginning with `cairn certs init --dir new` (docs/operate/security.md#rotation)";
   if (keyUsage?.includes(SERVER_AUTH) ?? true) return RENEW_NODE;
   const name = commonNameIn(subject) ?? "NAME";
-  const command = `\`cairn certs client ${name} --renew\``;
+  const command = `\`cairn certs client ${quoted(name)} --renew\``;
   return name === "root"
     ? `run \`cairn init --renew\` in the cluster's folder and unpack the new bundles, or without init ${command}`
     : `run ${command} where the authority's key is`;

@@ -9,7 +9,7 @@ import { readTlsFiles } from "../../agent/security/tls-files.ts";
 import { type CairnClient, CairnError } from "../../client/client.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { onStopSignal, onTerminalClosed } from "../../terminal/signals.ts";
-import { grouped, Output, Progress, paint } from "../../terminal/terminal.ts";
+import { grouped, Output, Progress, paint, printNote } from "../../terminal/terminal.ts";
 import { connectTo, describeCairnError, type Target } from "../connect.ts";
 import { findContradictions, type NodeLog } from "./demo-proof.ts";
 import { type DemoText, findDemoText, readText } from "./demo-text.ts";
@@ -69,7 +69,7 @@ export async function runDemo(flags: DemoFlags, mainFile: string): Promise<void>
     await demo.printResult(problems);
     if (problems.length > 0) process.exitCode = EXIT.failed;
   } finally {
-    if (flags.keep === true) process.stderr.write(`kept: ${folder}\n`);
+    if (flags.keep === true) printNote(`kept: ${folder}`);
     await cluster.stopAll();
   }
 }

@@ -7,7 +7,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output, printNote, printResult } from "../../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
-import { payloadFields, shownPayload, shownText } from "./gossip-text.ts";
+import { payloadFields, shownPayload } from "./gossip-text.ts";
 
 export interface EventFlags extends OutputFlags {
   readonly watch?: boolean;
@@ -59,9 +59,9 @@ async function watch(flags: EventFlags): Promise<void> {
 /** Null for a kind that this version does not know. */
 export function lineOf(message: WatchMessage): string | null {
   const { kind, name, payload, from, time, coalesced, missed } = message;
-  const text = `${shownText(name)}${payload.length === 0 ? "" : `: ${shownPayload(payload)}`}`;
+  const text = `${name}${payload.length === 0 ? "" : `: ${shownPayload(payload)}`}`;
   if (kind === "event") return `event t${time}${coalesced ? ", coalesced" : ""}: ${text}`;
-  if (kind === "query") return `query from ${from === "" ? "unknown" : shownText(from)}: ${text}`;
+  if (kind === "query") return `query from ${from === "" ? "unknown" : from}: ${text}`;
   if (kind === "missed") return `${missed} more were dropped because they arrived too fast`;
   return null;
 }

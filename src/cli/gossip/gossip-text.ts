@@ -1,27 +1,11 @@
-// Formats the names and payloads of gossip messages for terminals and JSON. Anyone may have sent
-// them, so control characters are escaped and cannot change the terminal.
+// Formats the payloads of gossip messages for terminals and JSON.
 
-const CONTROL_END = 0x20;
-const DELETE = 0x7f;
-const CONTROLS_END = 0xa0;
-
-/** UTF-8 as text, everything else as base64. Control characters become \xNN. */
+/** UTF-8 as text, everything else as base64. */
 export function shownPayload(payload: Uint8Array): string {
-  const text = textOf(payload);
-  return text === null ? `base64 ${Buffer.from(payload).toString("base64")}` : shownText(text);
+  return textOf(payload) ?? `base64 ${Buffer.from(payload).toString("base64")}`;
 }
 
-export function shownText(text: string): string {
-  let shown = "";
-  for (const character of text) {
-    const code = character.codePointAt(0) ?? 0;
-    const isControl = code < CONTROL_END || (code >= DELETE && code < CONTROLS_END);
-    shown += isControl ? `\\x${code.toString(16).padStart(2, "0")}` : character;
-  }
-  return shown;
-}
-
-/** For JSON, which escapes control characters itself. */
+/** The payload as a field of a JSON object. */
 export function payloadFields(
   payload: Uint8Array,
 ): { payload: string } | { payloadBase64: string } {

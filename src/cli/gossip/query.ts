@@ -6,7 +6,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { ClusterFlags } from "../hints.ts";
-import { payloadFields, plural, shownPayload, shownText } from "./gossip-text.ts";
+import { payloadFields, plural, shownPayload } from "./gossip-text.ts";
 
 export interface QueryFlags extends ClusterFlags {
   readonly json?: boolean;
@@ -50,7 +50,7 @@ export async function runQuery(
 
 /** Null for a kind that this version does not know. */
 export function lineOf(message: QueryMessage): string | null {
-  const from = shownText(message.from);
+  const { from } = message;
   if (message.kind === "begun")
     return `query sent; waiting ${message.timeoutMs / 1000} s for responses`;
   if (message.kind === "ack") return `ack from ${from}`;

@@ -5,7 +5,7 @@ import { EXIT } from "../../terminal/exit.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
-import { plural, shownText } from "./gossip-text.ts";
+import { plural } from "./gossip-text.ts";
 
 export interface Reachability {
   /** The members that gossip lists as alive. */
@@ -60,13 +60,13 @@ export function describeReachability(found: Reachability): readonly string[] {
   if (isComplete(found)) return [...lines, "all members can be reached"];
   for (const name of missing) {
     lines.push(
-      `${shownText(name)} did not ack. Try again: gossip misses a member now and then. If it happens again,` +
+      `${name} did not ack. Try again: gossip misses a member now and then. If it happens again,` +
         " the node has failed, or UDP is blocked in one direction",
     );
   }
   for (const name of unexpected) {
     lines.push(
-      `${shownText(name)} acked, but is not listed as alive. It has just joined, or it was declared failed` +
+      `${name} acked, but is not listed as alive. It has just joined, or it was declared failed` +
         " by mistake, perhaps because it is overloaded",
     );
   }

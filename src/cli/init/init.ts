@@ -15,6 +15,7 @@ import {
 } from "../../agent/security/certificate-files.ts";
 import { advertisedHosts, hostsMissingIn } from "../../agent/security/certificate-hosts.ts";
 import { PROFILE_PATH, type Profile } from "../../client/profile.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { isInImage, readBytes } from "../../terminal/text-file.ts";
@@ -222,7 +223,7 @@ function describeNextSteps(
     title,
     copy,
     setUp,
-    ...added.map(({ name, address }) => `- Run \`${cairn} admin add ${name} ${address}\`.`),
+    ...added.map(({ name, address }) => `- Run \`${cairn} admin add ${name} ${quoted(address)}\`.`),
     "- Unpack the new bundles on the other machines, too.",
   ];
 }

@@ -7,6 +7,7 @@ import { ApiVersions, Metadata } from "../../api/kafka/protocol/cluster-apis.ts"
 import { decodeResponse, encodeRequest } from "../../api/kafka/protocol/messages.ts";
 import type { Api, DecodedOf, GivenOf } from "../../api/kafka/protocol/schema.ts";
 import { splitHostPort } from "../../core/base/address.ts";
+import { visible } from "../../core/base/encoding/visible-text.ts";
 import { describeError } from "../../core/base/failure.ts";
 import { UsageError } from "./flags.ts";
 
@@ -106,7 +107,8 @@ export async function reachCluster(list: string | undefined, timeoutMs: number):
     } catch (error) {
       const [waitedMs, why] = [performance.now() - beganMs, describeError(error)];
       if (waitedMs >= timeoutMs) throw new Error(`Timed out waiting for ${list}: ${why}`);
-      if (waitedMs >= QUIET_MS && !hasTold) process.stderr.write(`waiting for ${list}: ${why}\n`);
+      if (waitedMs >= QUIET_MS && !hasTold)
+        process.stderr.write(`${visible(`waiting for ${list}: ${why}`)}\n`);
       hasTold = waitedMs >= QUIET_MS;
     }
     await sleep(RETRY_MS);

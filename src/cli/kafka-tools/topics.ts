@@ -9,6 +9,7 @@ import {
   DeleteTopics,
   DescribeConfigs,
 } from "../../api/kafka/protocol/topic-apis.ts";
+import { visible } from "../../core/base/encoding/visible-text.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { type Connection, type Reached, reachCluster } from "./connection.ts";
 import { type Flags, parseFlags, UsageError } from "./flags.ts";
@@ -143,7 +144,7 @@ async function describe({ connection, topics, print }: Call): Promise<void> {
   for (const { name, topicId, partitions } of topics) {
     const configs = (configsOf.get(name) ?? [])
       .filter(({ configSource }) => configSource !== SOURCE.default)
-      .map((config) => `${config.name}=${config.value}`);
+      .map((config) => visible(`${config.name}=${config.value}`));
     const id = Buffer.from(topicId, "hex").toString("base64url");
     const copies = partitions[0]?.replicaNodes.length;
     print(

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { revokeCommand } from "../../api/service/rights/commands.ts";
 import { inFile } from "../../api/service/rights/validation.ts";
 import type { AccessChanges, AccessList } from "../../client/access.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import {
   type AccessRule,
   compareRules,
@@ -60,7 +61,7 @@ export async function runAddUser(
     printNote(`lines and roles that a policy file has for ${like} are not copied`);
   if (fileUsers.includes(name))
     printNote(
-      `warning: the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${name}\` on every member`,
+      `warning: the password in kafka-users-file still counts, and this one does not, until you run \`cairn users remove ${quoted(name)}\` on every member`,
     );
   const isNew = !users.includes(name);
   const facts = { user: name, isNew, ...(like !== undefined && { rules: addRules }) };
@@ -69,7 +70,7 @@ export async function runAddUser(
     ...addRules.map(describeRule),
   ];
   if (generated === null) return printResult(flags, facts, lines);
-  printNote(lines.join("\n"));
+  printNote(lines);
   await printResult(flags, { ...facts, password: generated }, generated);
 }
 

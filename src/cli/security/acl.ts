@@ -3,7 +3,6 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
-
 import {
   type CasbinAuthorizer,
   DEFAULT_MODEL,
@@ -13,6 +12,7 @@ import {
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { openRules } from "../../agent/security/agent-security.ts";
 import { ACTIONS, sufficientFor, WHOLE_LOG } from "../../api/service/access.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 
@@ -46,7 +46,7 @@ export async function runAclInit(flags: AclFlags): Promise<void> {
   }
   await printResult(flags, files, [files.model, files.policy]);
   if (flags.json === true) return;
-  const use = `--acl-model-file ${files.model} --acl-policy-file ${files.policy}`;
+  const use = `--acl-model-file ${quoted(files.model)} --acl-policy-file ${quoted(files.policy)}`;
   printNote(`cairn agent ${use} uses these rules`);
 }
 

@@ -22,7 +22,7 @@ const NOT_PRODUCTION = [
 
 export function describeNextSteps(node: NewNode): string[] {
   const { name, address, directory, configFile, storeFlags } = node;
-  const place = address === "" ? "--rpc-port PORT" : `--peers ${name}=${address}`;
+  const place = address === "" ? "--rpc-port PORT" : `--peers ${quoted(`${name}=${address}`)}`;
   const settings =
     configFile === undefined ? `${place} --certs-dir certs` : `--config-file ${quoted(configFile)}`;
   return [

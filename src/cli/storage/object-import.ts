@@ -15,7 +15,13 @@ import { bodyOf, type Entry } from "../../core/entries/entry.ts";
 import { recordsOfBody } from "../../core/entries/entry-records.ts";
 import { timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import {
+  grouped,
+  Progress,
+  printNote,
+  printResult,
+  printWarning,
+} from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 import { countOf } from "./entry-lines.ts";
@@ -48,8 +54,7 @@ export async function runImport(folder: string, flags: ImportFlags & OutputFlags
     importObjects(client, folder, flags),
   );
   const { topic, appended, skipped, missing } = result;
-  if (missing.length > 0)
-    printNote(["warning: these records are missing:", ...missing.map(describeGap)].join("\n"));
+  if (missing.length > 0) printWarning(["these records are missing:", ...missing.map(describeGap)]);
   const earlier = skipped > 0 ? `; an earlier run has appended ${grouped(skipped)}` : "";
   await printResult(flags, result, [
     `appended ${grouped(appended)} records to ${topic}${earlier}`,
@@ -112,7 +117,7 @@ async function findObjects(
   ];
   if (objects.length === 0) throw new CommandError(lines);
   if (!allowMissing) throw new CommandError([...lines, ALLOW_MISSING]);
-  printNote(`warning: ${lines.join("\n")}`);
+  printWarning(lines);
   return objects;
 }
 

@@ -47,7 +47,13 @@ import { Failure } from "../../core/base/failure.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Identity } from "../../core/log/protocol.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
-import { grouped, Progress, printNote, printResult } from "../../terminal/terminal.ts";
+import {
+  grouped,
+  Progress,
+  printNote,
+  printResult,
+  printWarning,
+} from "../../terminal/terminal.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 import { backupOf, flagsOfAgent, withConfigFile } from "./config-flags.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
@@ -150,7 +156,7 @@ export function withSources<Result>(
     if (others.length > 0) {
       const what =
         "warning: other clusters have backed up to this path at the same time as production:";
-      printNote([what, ...others.map((each) => describeNewest(each))].join("\n"));
+      printNote([what, ...others.map((each) => describeNewest(each))]);
     }
     const backup: ChosenBackup =
       key === null ? await chosenBackup(bucket, untilMs) : await namedBackup(bucket, key);
@@ -258,7 +264,7 @@ export function warnOf(losses: Omit<Losses, "trims">): void {
   const warnings = describeLosses(losses);
   const compacted = losses.compacted.map(describeGap);
   if (compacted.length > 0) warnings.push([COMPACTED, ...compacted]);
-  for (const lines of warnings) printNote(`warning: ${lines.join("\n")}`);
+  for (const lines of warnings) printWarning(lines);
   for (const line of adviseTime(losses)) printNote(line);
 }
 
@@ -299,9 +305,9 @@ async function printRestored(restored: Restored, flags: RestoreFlags): Promise<v
   if (losses.damaged.length > 0) {
     const what =
       "readers get an error at these objects, until you put them back; a trim past them also deletes all earlier records";
-    printNote([`warning: ${what}:`, ...describeDamaged(losses.damaged)].join("\n"));
+    printWarning([`${what}:`, ...describeDamaged(losses.damaged)]);
   }
-  if (losses.newer !== null) printNote(describeNewer(losses.newer, flags).join("\n"));
+  if (losses.newer !== null) printNote(describeNewer(losses.newer, flags));
   if (losses.suspended !== undefined) printNote(describeSuspended(losses.suspended));
   const borrowed = describeBorrowed(objects, flags);
   if (losses.missing.length > 0 && losses.older !== undefined) printNote(olderHint(losses.older));

@@ -6,6 +6,7 @@ import type { RecordInput } from "../arguments.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import type { LentBatch } from "../groups/group-member.ts";
 import type { GroupClient } from "../groups/remote-group.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { CreateTopicOptions, Topics } from "../topics.ts";
@@ -140,7 +141,7 @@ export async function moveRecord(
       if (stop.aborted || isFinal) {
         throw new CairnError(failure.code, what, { ...failure, cause: error });
       }
-      process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_STALLED" });
+      emitProcessWarning("CAIRN_GROUP_STALLED", what);
       await time.pause(RETRY_PAUSE_MS);
     }
   } while (!recalled.aborted);

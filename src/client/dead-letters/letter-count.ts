@@ -12,6 +12,7 @@ import {
   offsetsOf,
   setOffsetsCall,
 } from "../groups/remote-group.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import { LetterProgress } from "./letter-progress.ts";
 
 type Until = { readonly signal?: AbortSignal };
@@ -130,5 +131,5 @@ export class LetterCounter {
 
 function warnOfCount(name: string, { message }: CairnError): void {
   const what = `the console and the alert may miscount the dead letters of ${name}: ${message}`;
-  process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_LETTERS_UNCOUNTED" });
+  emitProcessWarning("CAIRN_LETTERS_UNCOUNTED", what);
 }

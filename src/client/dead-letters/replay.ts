@@ -7,6 +7,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { parseRetryTopic, type RetryTopic } from "../../core/base/dead-letters.ts";
+import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { DEFAULT_TOPIC } from "../../core/entries/topics.ts";
 import { explainAccessCall, listAccessCall } from "../access.ts";
 import {
@@ -22,6 +23,7 @@ import {
 import { CairnError, remedyOf } from "../errors.ts";
 import { type GroupClient, listGroupsCall } from "../groups/remote-group.ts";
 import { strictOptions } from "../options.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import { recordFrom } from "../reads/reader.ts";
 import { outsideSpans } from "../record-traces.ts";
 import type { TopicRecord, Topics } from "../topics.ts";
@@ -301,7 +303,7 @@ export class Replay {
     const missed = this.#progress.countWaiting(partition, 0, startOffset);
     if (missed === 0) return;
     const what = `retention or a trim has deleted up to ${missed} of the letters that waited in ${this.#name}/${partition}`;
-    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_RECORDS_MISSED" });
+    emitProcessWarning("CAIRN_RECORDS_MISSED", what);
   }
 
   /**
@@ -429,7 +431,7 @@ export class Replay {
     this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
     if (!this.#hasAccessControl) return;
     const why = `it names the topic ${target}, and any writer of ${this.#name} can forge that`;
-    const remedy = `if you expect letters from there, pass allowTopics: ["${target}"] or --allow-topic ${target}`;
+    const remedy = `if you expect letters from there, pass allowTopics: ["${target}"] or --allow-topic ${quoted(target)}`;
     throw this.#refusal(
       record,
       new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target } }),

@@ -17,6 +17,7 @@ import { type DeadLetters, openDeadLetters } from "../dead-letters/dead-letters.
 import { LetterCounter } from "../dead-letters/letter-count.ts";
 import { beyondEnd, CairnError, type LogBounds, remedyOf } from "../errors.ts";
 import { leavable } from "../leavable.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import type { LogRecord } from "../reads/reader.ts";
 import { type TopicRecord, unknownPartition } from "../topics.ts";
 import { type TypedRecord, TypedTopic } from "../typed-topic.ts";
@@ -217,7 +218,7 @@ export class ConsumerGroup {
     }
     if (missing.length === 0) return;
     const what = `the group ${this.name} waits for topics that do not exist yet: ${missing.join(", ")}`;
-    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_TOPIC_MISSING" });
+    emitProcessWarning("CAIRN_TOPIC_MISSING", what);
   }
 
   /**
@@ -294,7 +295,7 @@ export class ConsumerGroup {
     await this.#helpers.reset(this.name, name, offsets, signal);
     if (!isNew) return;
     const what = `reset has created the group ${this.name}; pass { create: true } if that is intended`;
-    process.emitWarning(`cairnlog: ${what}`, { code: "CAIRN_GROUP_CREATED" });
+    emitProcessWarning("CAIRN_GROUP_CREATED", what);
   }
 
   /**

@@ -12,6 +12,7 @@ import { updateCount } from "../dead-letters/letter-count.ts";
 import { originOf } from "../dead-letters/letter-headers.ts";
 import { LetterProgress, type Place } from "../dead-letters/letter-progress.ts";
 import { CairnError, remedyOf } from "../errors.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import type { Removal, TopicRecord } from "../topics.ts";
 import { isRetry, ownerOf, trimFinished } from "../workers/retry-topics.ts";
 import {
@@ -54,8 +55,7 @@ export class GroupHelpers {
   /** The topics whose count this client may not see. Trims do not ask again, because denials raise an alert. */
   readonly #denied = new Set<string>();
   /** Reports an effect of a change that was made. */
-  warn = (effect: string): void =>
-    process.emitWarning(`cairnlog: ${effect}`, { code: "CAIRN_WAITING_WORK" });
+  warn = (effect: string): void => emitProcessWarning("CAIRN_WAITING_WORK", effect);
 
   constructor(client: GroupClient, owner?: object) {
     this.client = client;

@@ -4,6 +4,7 @@
 import type { TopicDescription } from "../../api/proto/rpc-messages.ts";
 import { parseRetryTopic } from "../../core/base/dead-letters.ts";
 import type { MemberTerms } from "../groups/group-session.ts";
+import { emitProcessWarning } from "../process-warning.ts";
 import type { WorkPolicy } from "./worker-options.ts";
 
 /** `topics` are those of the cluster that the worker may see. */
@@ -33,8 +34,8 @@ export function* conflictsOf(
 }
 
 export function warnOfConflict(group: string, what: string): void {
-  const message = `cairnlog: a worker of the group ${group}: ${what}`;
-  process.emitWarning(message, { code: "CAIRN_OPTION_CONFLICT" });
+  const message = `a worker of the group ${group}: ${what}`;
+  emitProcessWarning("CAIRN_OPTION_CONFLICT", message);
 }
 
 function isCompacted({ settings }: TopicDescription): boolean {

@@ -70,7 +70,7 @@ export class ShellCommand {
       .split(/[\r\n]+/)
       .filter((line) => line.trim() !== "")
       .slice(-count)
-      .map((line) => line.slice(0, LINE_CHARACTERS));
+      .map((line) => line.replaceAll("\t", "  ").slice(0, LINE_CHARACTERS));
   }
 
   /** Sends SIGKILL before it returns, and resolves when the processes have ended. */

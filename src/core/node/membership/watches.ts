@@ -2,6 +2,7 @@
 // the table finds one situation, which is logged once it has lasted for the row's grace period.
 
 import { assertOnlyLive } from "../../base/assert.ts";
+import { quoted } from "../../base/encoding/shell-word.ts";
 import {
   after,
   earlier,
@@ -183,10 +184,10 @@ function notAdmitted({ options, replica }: NodeContext, links: Links): Facts | n
   );
   if (lists.length === 0) return null;
   const isListed = lists.some((names) => names.includes(name) || names.length >= HELLO_NAMES_MAX);
-  const add = `\`cairn admin add ${name} ${address}\``;
+  const add = `\`cairn admin add ${name} ${quoted(address)}\``;
   if (!hasLog) {
     if (!isListed) return { why: `the cluster has not added this node: run ${add}` };
-    const replace = `\`cairn admin replace ${name} ${name} ${address}\``;
+    const replace = `\`cairn admin replace ${name} ${name} ${quoted(address)}\``;
     const why = `the cluster lists ${name}, but this node is empty: once there is a leader, run ${replace}`;
     return { why };
   }
