@@ -42,7 +42,10 @@ export const TRANSACTION_FAULTS = [
 export const WORKERS_PREFIX = "jobs-";
 /** The program "fenced-writer" checks its records itself too, so its topic has that prefix. */
 export const FENCED_TOPIC = "jobs-fenced";
-/** What a worker's handler does with a record. "flaky": it throws at the first attempt. */
+/**
+ * What a worker's handler does with a record. "flaky": it throws at the first attempt.
+ * "catches-transaction": its first transaction fails, and it returns whenever one does.
+ */
 export const HANDLER_WAYS = [
   "returns",
   "flaky",
@@ -50,6 +53,7 @@ export const HANDLER_WAYS = [
   "slow",
   "hangs",
   "hangs-in-transaction",
+  "catches-transaction",
   "commits",
   "commits-and-throws",
   "commits-and-hangs",

@@ -262,6 +262,40 @@ test("a worker retries an aborted record", async () => {
   expect([await read(b), await client.group(a).committed(a)]).toEqual([["1", "2"], [2]]);
 });
 
+test.each([
+  ["catches the error", ["1", "2"], [BOOM]],
+  ["does not await it", ["1", "2"], [BOOM]],
+  ["then skips the record", ["2"], []],
+])("a handler's transaction fails, and the handler %s", async (how, outputs, reported) => {
+  await commit(a, "1", "2");
+  const [stop, errors] = [new AbortController(), [] as unknown[]];
+  await client.group(a).work(
+    [a],
+    async (record, consumes) => {
+      if (record.offset === 0 && consumes.attempt === 1) {
+        const aborted = abort(b, { consumes });
+        if (how !== "does not await it") await aborted;
+        if (how === "then skips the record") await client.transaction(() => null, { consumes });
+        return;
+      }
+      await client.transaction((tx) => put(tx, b, record.text()), { consumes });
+      if (record.offset === 1) stop.abort();
+    },
+    { signal: stop.signal, backoffMs: 1, onError: (error) => void errors.push(error) },
+  );
+  expect([await read(b), errors]).toEqual([outputs, reported]);
+});
+
+test("a consumer gets a record again whose own transaction has failed", async () => {
+  await commit(a, "1", "2");
+  const seen: string[] = [];
+  for await (const { lost, records } of client.group(a).consume([a], { batchRecordsMax: 1 })) {
+    if (seen.push(records[0]?.text() as string) === 2) break;
+    await abort(b, { consumes: { lost, offset: 0 } });
+  }
+  expect(seen).toEqual(["1", "1"]);
+});
+
 test("a mirror that dies right after an append repeats nothing", async () => {
   const target = await startCluster();
   onTestFinished(() => target.stop());

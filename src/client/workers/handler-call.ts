@@ -29,7 +29,9 @@ export class HandlerCall {
   #abortion: { readonly reason: unknown } | null = null;
   #mayClaim = true;
   #isOver = false;
-  #transaction: { readonly abort: AbortController; readonly ended: Promise<Outcome> } | null = null;
+  #transaction: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
+  /** Set if the last transaction did not commit. That fails the call, whatever the handler has caught. */
+  #uncommitted: Failure | null = null;
   #abandon: ((limit: string) => void) | null = null;
 
   constructor(clock: MemberClock, timeoutMs: number, claim: () => OffsetCommit) {
@@ -56,14 +58,15 @@ export class HandlerCall {
     if (this.#abortion !== null) this.lost.throwIfAborted();
   }
 
-  /** Null if `handle` has succeeded. */
+  /** Returns null if `handle` has succeeded, and so has its last transaction, awaited or not. */
   async run(handle: () => unknown): Promise<Failure | null> {
     try {
       const result = handle();
       if (isThenable(result)) await this.inTime("the handler", result);
       this.#mayClaim = false;
-      if (this.#transaction !== null) await this.#awaitForgotten(this.#transaction.ended);
-      return null;
+      if (this.#transaction !== null)
+        await this.inTime("the handler's transaction", this.#transaction.ended);
+      return this.#uncommitted;
     } catch (error) {
       handlerErrors.publish(error);
       this.#mayClaim = false;
@@ -122,13 +125,6 @@ export class HandlerCall {
     this.#lost?.abort(reason);
   }
 
-  /** The handler has returned without awaiting its transaction. */
-  async #awaitForgotten(ended: Promise<Outcome>): Promise<void> {
-    if ((await this.inTime("the handler's transaction", ended)) === "committed") return;
-    const what = "the handler has not awaited its transaction, which then failed";
-    throw new CairnError("transaction-state", what);
-  }
-
   #watchedClaim(): OffsetCommit {
     if (!this.#mayClaim) {
       const what = "transaction: consumes: this call of the handler has ended or timed out";
@@ -136,15 +132,16 @@ export class HandlerCall {
     }
     const claim = this.#claim();
     const abort = new AbortController();
-    let end: (outcome: Outcome) => void;
-    const ended = new Promise<Outcome>((resolve) => {
+    let end: () => void;
+    const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
     this.#transaction = { abort, ended };
-    const settle = (outcome: Outcome) => {
+    const settle = (outcome: Outcome, error?: unknown) => {
       claim.settle(outcome);
       this.#transaction = null;
-      end(outcome);
+      this.#uncommitted = outcome === "committed" ? null : { error };
+      end();
     };
     return { ...claim, abort, settle };
   }
