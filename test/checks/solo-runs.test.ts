@@ -5,8 +5,10 @@ import { demandSame } from "../../sim/fuzzers/expectations.ts";
 import { demandEven } from "../../sim/fuzzers/groups/shares.ts";
 import { LogFaults } from "../../sim/fuzzers/log/log-faults.ts";
 import type { Entries } from "../../sim/fuzzers/log/log-model.ts";
+import { LogPeer } from "../../sim/fuzzers/log/log-peer.ts";
 import { dueStart } from "../../sim/fuzzers/log/log-searches.ts";
 import { FUZZERS, runSolo } from "../../sim/fuzzers/solo-runs.ts";
+import { crc32c } from "../../src/core/base/encoding/crc32c.ts";
 import type { PartitionId } from "../../src/core/base/ids.ts";
 import { Follower } from "../../src/core/raft/follower.ts";
 import { Server } from "../../src/core/raft/server.ts";
@@ -27,6 +29,33 @@ test.each([
   const host = { hasPeers, disk: { errors: { met }, hasMisread: false } };
   const faults = new LogFaults(host as never, null as never);
   expect(faults.explains({ code: "not-serving", state: "mending" })).toBe(may);
+});
+
+test("a base may have any state that its file held during the request, but no earlier one", () => {
+  const [before, during, after] = [Uint8Array.of(1), Uint8Array.of(2), Uint8Array.of(3)];
+  const answerWith = (state: Uint8Array) => {
+    let written = before;
+    const start = { index: 5 };
+    const disk = { has: () => true, contentOf: () => ({ written }) };
+    const peer = new LogPeer(
+      { log: { start }, disk, step() {} } as never,
+      null as never,
+      null as never,
+    );
+    const answer = (stateCrc: number) => {
+      const bases = [{ kind: "base", base: { at: start, stateBytes: 1, stateCrc } }];
+      peer.check({ bases, refilled: null } as never, null as never);
+    };
+    peer.askForBase(false);
+    answer(crc32c(before));
+    written = during;
+    peer.askForBase(false);
+    written = after;
+    answer(crc32c(state));
+  };
+  answerWith(during);
+  answerWith(after);
+  expect(() => answerWith(before)).toThrow("the checksum of its state");
 });
 
 test("a stale candidate may delay the timeout of a server whose disk is a copy", () => {

@@ -24,6 +24,8 @@ export class LogPeer {
   readonly #prng: Prng;
   /** Where the log began when its base was requested; null if no request is open. */
   #askedAt: LogIndex | null = null;
+  /** What the base's file has held since then. A checkpoint can replace one at its index. */
+  #baseFiles: Uint8Array[] = [];
 
   constructor(host: SlowLog, model: LogModel, prng: Prng) {
     this.#host = host;
@@ -100,10 +102,20 @@ export class LogPeer {
   askForBase(isInstalling: boolean): void {
     if (isInstalling || this.#askedAt !== null) return;
     this.#askedAt = this.#host.log.start.index;
+    this.#baseFiles = [];
+    this.#noteBaseFile();
     this.#host.step({ kind: "read-base", readId: 0 });
   }
 
+  #noteBaseFile(): void {
+    if (this.#askedAt === null) return;
+    const { disk } = this.#host;
+    const file = checkpointFile(this.#askedAt);
+    if (disk.has(file)) this.#baseFiles.push(disk.contentOf(file).written.slice());
+  }
+
   check({ bases, refilled }: LogOutput, faults: LogFaults): void {
+    this.#noteBaseFile();
     for (const base of bases) this.#checkBase(base, faults);
     if (refilled === null) return;
     const { log } = this.#host;
@@ -116,7 +128,7 @@ export class LogPeer {
   }
 
   #checkBase(answer: LogBase, faults: LogFaults): void {
-    const { log, disk } = this.#host;
+    const { log } = this.#host;
     const askedAt = this.#askedAt;
     demand(askedAt !== null, "a request for the base is answered once");
     this.#askedAt = null;
@@ -130,8 +142,10 @@ export class LogPeer {
     } else if (answer.kind === "base") {
       const { at, stateBytes, stateCrc } = answer.base;
       demandSame("the base", at, log.start);
-      const state = disk.contentOf(checkpointFile(at.index)).written.subarray(-stateBytes);
-      demand(crc32c(state) === stateCrc, "the base has the checksum of its state", { at });
+      const wasStored = this.#baseFiles.some(
+        (file) => crc32c(file.subarray(-stateBytes)) === stateCrc,
+      );
+      demand(wasStored, "the base has the checksum of its state", { at });
     }
   }
 

@@ -9,6 +9,7 @@ import type { Prng } from "../../../src/core/base/prng.ts";
 import { FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
 import { decodeCheckpoint } from "../../../src/core/log/format/checkpoint.ts";
 import { storeFile } from "../../../src/core/log/format/file-names.ts";
+import { paddedLength } from "../../../src/core/log/format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { DiskImage } from "../../world/disk-view.ts";
@@ -63,8 +64,8 @@ export class SalvageRun {
     const frames = framesIn(before);
     this.#findUnanswered(frames);
     const { image: after, story } = new Damage(prng, before, frames, this.#reached);
+    checkUndamaged(before);
     try {
-      checkUndamaged(before);
       this.#recover({ before, after, frames, isCleanStop: how === "clean" });
     } catch (error) {
       const given = `stop: ${how}${this.#backup === null ? "" : ", with a backup"}`;
@@ -145,7 +146,7 @@ export class SalvageRun {
   }
 }
 
-/** A crash can end the newest store inside a frame. Nothing tells that from a shortened file. */
+/** A crash can end the newest store in a torn write. Nothing tells that from a shortened file. */
 export function checkUndamaged(image: DiskImage): void {
   const plan = planFor(image, null);
   if (typeof plan === "string") return;
@@ -159,12 +160,18 @@ export function checkUndamaged(image: DiskImage): void {
   demand(files.length === 0, "a log without damage is not replaced", { files });
 }
 
-/** Whether a store has written bytes after its last frame that fits into it. */
+/**
+ * Whether the last write to a store is incomplete: the frames that follow the last marker without a
+ * gap end before the written bytes do. A power loss can drop any sector of that write, also the one
+ * with its own marker.
+ */
 function isTorn(image: DiskImage, file: string): boolean {
   const bytes = image.get(file) ?? new Uint8Array();
-  const ends = framesIn(new Map([[file, bytes]])).map(
-    ({ position, head }) => position + FRAME_HEADER_BYTES + head.bodyLength,
-  );
-  const end = ends.findLast((each) => each <= bytes.length) ?? SEGMENT_HEADER_BYTES;
+  let end = SEGMENT_HEADER_BYTES;
+  for (const { position, head } of framesIn(new Map([[file, bytes]]))) {
+    const frameEnd = position + FRAME_HEADER_BYTES + head.bodyLength;
+    const follows = head.kind === "marker" || position === paddedLength(end);
+    if (follows && frameEnd <= bytes.length) end = frameEnd;
+  }
   return bytes.subarray(end).some((byte) => byte !== 0);
 }

@@ -15,7 +15,7 @@ import type { DiskImage } from "../../../sim/world/disk-view.ts";
 import { millis, type Offset } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
-import { type Draft, spanOf } from "../../../src/core/entries/entry.ts";
+import { type Draft, FRAME_HEADER_BYTES, spanOf } from "../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../src/core/entries/record-batch.ts";
 import { ARCHIVE_MANIFESTS } from "../../../src/core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../src/core/log/format/segment-header.ts";
@@ -119,6 +119,30 @@ describe("the checker", () => {
     const store = Uint8Array.from(image.get(newest.file) ?? []).fill(0xee, from, from + 8);
     const damaged = new Map(image).set(newest.file, store);
     expect(() => checkUndamaged(damaged)).toThrow("is not replaced");
+  });
+
+  test("excuses a lost marker only in the last write", () => {
+    const prng = new Prng("checker");
+    const options = { ...drawOptions(prng), segmentBytesMax: 1 << 20, cleanAfter: millis(60_000) };
+    const node = new SoleNode(prng, options);
+    const workload = new Workload(prng, node, new Model(), 0);
+    for (let left = 5; left > 0; left--) workload.produce();
+    const image = node.stop("process");
+    const frames = framesIn(image);
+    const last = frames.findLast(({ head }) => spanOf(head)) as PlacedFrame;
+    const end = last.position + FRAME_HEADER_BYTES + last.head.bodyLength;
+    const markers = frames.filter(
+      ({ head, position }) => head.kind === "marker" && position < last.position,
+    );
+    const without = ({ file, position }: PlacedFrame) => {
+      const store = Uint8Array.from(image.get(file) ?? []).slice(0, end);
+      const kept = [...image].filter(([name]) => !name.endsWith(".index"));
+      return new Map(kept).set(file, store.fill(0, position, position + 24));
+    };
+    const torn = without(markers.at(-1) as PlacedFrame);
+    expect(planFor(torn, null)).toMatchObject({ damagedFiles: [last.file] });
+    checkUndamaged(torn);
+    expect(() => checkUndamaged(without(markers.at(-2) as PlacedFrame))).toThrow("is not replaced");
   });
 
   test("excuses a corrupt checkpoint, but no other file that a recovery replaces", () => {

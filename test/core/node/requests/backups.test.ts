@@ -164,3 +164,13 @@ test("a read error of the log ends it with the log's own message", () => {
   log.giveRead({ kind: "failed", fault });
   expect(faults()).toEqual([fault]);
 });
+
+test("a backup fails if its checkpoint was replaced by another at the same index", () => {
+  begun();
+  answers();
+  ask(T0, 1000);
+  log.giveBase({ kind: "part", position: 0, bytes: freeze(STATE.toReversed()) });
+  const what = "the checkpoint has changed since it was verified";
+  expect(faults()).toMatchObject([{ code: "damaged", what }]);
+  expect(log.pins).toEqual([5, null]);
+});
