@@ -34,7 +34,7 @@ const LIMITS = {
 const LOGIN = { user: "ann", isFromLog: false, isRevoked: () => false };
 
 const frameOf = (api: Api, correlationId: number, request = {}, version = api.versions[1]) =>
-  concat(encodeRequest(api, { version, correlationId, clientId: "" }, request));
+  concat(encodeRequest(api, { version, correlationId, clientId: "probe" }, request));
 const produce = (id: number, bytes = 0) =>
   frameOf(Produce, id, { topicData: [{ partitionData: [{ records: new Uint8Array(bytes) }] }] });
 
@@ -45,6 +45,7 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
     new Promise<object | null>((resolve) =>
       calls.set(Number(call.caller.origin.requestId), { ...call, resolve }),
     );
+  const reasons: string[] = [];
   let now = 0;
   const inFlight = { isCrowded: false };
   const users = { areCurrent: true };
@@ -63,13 +64,14 @@ function setUp(handlerMs = 0, limits: Partial<typeof LIMITS> = {}) {
         begin: () => async (token) => ({ kind: "accepted", token, login: LOGIN }),
       },
       watcher: null,
-      disconnected: () => undefined,
+      disconnected: (_, why) => void reasons.push(why),
       failed: (error) => expect.unreachable(`${error}`),
     },
     [serve(Produce, forAnyone(), handle, { isPipelined: true }), serve(Fetch, forAnyone(), handle)],
   );
   return {
     calls,
+    reasons,
     timers,
     users,
     inFlight,
@@ -305,6 +307,19 @@ test.each([
     expect([socket.isClosed, begun()]).toEqual([true, []]);
   },
 );
+
+test.each([
+  [
+    3,
+    /^the client "probe" sent Fetch 3, but only versions 4 to \d+ .*2\.4 or later, or upgrade it$/,
+  ],
+  [99, /^the client "probe" sent Fetch 99, .*set its Kafka version to 4\.0/],
+])("the refusal of Fetch %i names the client and the remedy", async (version, expected) => {
+  const { open, reasons } = setUp();
+  open([frameOf(Fetch, 1, {}, version)]);
+  await setImmediate();
+  expect(reasons).toEqual([expect.stringMatching(expected)]);
+});
 
 test("unauthenticated and idle connections time out, and waiting ones do not", () => {
   const { open, expireAt } = setUp();

@@ -8,7 +8,13 @@ import { statusOf } from "../../service/fault-status.ts";
 import { Responses } from "../../service/memory/responses.ts";
 import { ApiVersions } from "../protocol/cluster-apis.ts";
 import { ERROR } from "../protocol/error-codes.ts";
-import { encodeResponse, readRequest, readRequestHeader } from "../protocol/messages.ts";
+import {
+  encodeResponse,
+  type RequestHeader,
+  readRequest,
+  readRequestHeader,
+} from "../protocol/messages.ts";
+import type { Api } from "../protocol/schema.ts";
 import { MalformedMessage, Reader, Writer } from "../protocol/wire.ts";
 import { Frames } from "./frames.ts";
 import type { Call } from "./handler.ts";
@@ -86,6 +92,8 @@ export interface Shared extends BrokerPorts {
   readonly readRoom: ReadRoom;
   readonly connections: Set<Connection>;
 }
+
+const CLIENT_ID_LOGGED_MAX = 100;
 
 type Outcome = readonly Uint8Array[] | Disconnect;
 
@@ -320,12 +328,12 @@ export class Connection {
         return this.#refuse(
           subject === null
             ? "the client has shown neither a certificate nor a password that its listener takes"
-            : `API ${key} is not served`,
+            : `API ${key} of the client ${quoteClientId(clientId)} is not served`,
         );
       }
       const { api } = handler;
       if (version < api.versions[0] || version > api.versions[1]) {
-        if (api !== ApiVersions) return this.#refuse(`${api.name} ${version} is not served`);
+        if (api !== ApiVersions) return this.#refuse(describeRefusedVersion(api, header));
         const response = { errorCode: ERROR.unsupportedVersion, apiKeys: versionsOf([api]) };
         return encodeResponse(ApiVersions, { version: 0, correlationId }, response);
       }
@@ -425,4 +433,19 @@ export class Connection {
     else if (this.#finishesAfterLogin) this.finish();
     this.#advance();
   }
+}
+
+/** The client sees only a closed connection, so the node's log must say who it is and what to do. */
+function describeRefusedVersion(api: Api, { version, clientId }: RequestHeader): string {
+  const [oldest, newest] = api.versions;
+  const remedy =
+    version < oldest
+      ? "set its Kafka version to 2.4 or later, or upgrade it"
+      : "set its Kafka version to 4.0, or let it ask the broker for its versions";
+  const sent = `the client ${quoteClientId(clientId)} sent ${api.name} ${version}`;
+  return `${sent}, but only versions ${oldest} to ${newest} are served: ${remedy}`;
+}
+
+function quoteClientId(clientId: string): string {
+  return JSON.stringify(clientId.slice(0, CLIENT_ID_LOGGED_MAX));
 }
