@@ -7,8 +7,6 @@ import { expect, test } from "vitest";
 import { restore } from "../../src/cli/storage/restore.ts";
 import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
-import type { Entry } from "../../src/core/entries/entry.ts";
-import { withAborts } from "../../src/core/node/replica/partition-scan.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { BUCKET, serveS3 } from "./s3-server.ts";
@@ -123,20 +121,3 @@ test("--exact refuses an inexact time, creates nothing, and names a time that it
   expect(await restoredTo(time, true)).toMatchObject({ names: ["old"], hidden: [], rewound: [] });
   await expect(restore(BUCKET, into, { exact: true })).rejects.toThrow("it needs --until");
 });
-
-test.each([
-  ["commit", 2],
-  ["abort", 3],
-])(
-  "after a hidden batch and its %s marker, Kafka's consumers get %i entries at once",
-  (marker, count) => {
-    const entries = ["records", marker, "records"].map(
-      (transaction) => ({ producerId: 7, transaction }) as Entry,
-    );
-    const range = { producerId: 7, firstOffset: 0 as Offset, endOffset: 1 as Offset };
-    expect(withAborts(entries, (entry) => (entry === entries[0] ? range : null))).toEqual({
-      entries: entries.slice(0, count),
-      aborted: [range],
-    });
-  },
-);

@@ -67,7 +67,7 @@ export async function readCommitted(
     noteRead(environment, "a Cairn reader", positions[record.partition ?? 0] as Position, [record]);
 }
 
-/** One Fetch with read_committed. It drops aborted batches the way Kafka's consumers do. */
+/** One Fetch with read_committed. It drops only markers, because no aborted batch may arrive. */
 export async function fetchCommitted(
   environment: Environment,
   client: KafkaClient,
@@ -90,17 +90,11 @@ export async function fetchCommitted(
   else if (result?.errorCode !== ERROR.none) client.disconnect();
   position.stable = result?.lastStableOffset ?? -1;
 
-  const ranges = new Set(result?.abortedTransactions);
-  const aborted = new Set<number>();
   const read: ReadRecord[] = [];
   let end = fetchOffset;
   for (const { head, records, endOffset } of batchesIn(result?.records ?? EMPTY_BYTES)) {
     end = endOffset;
-    for (const range of ranges)
-      if (range.firstOffset < end && ranges.delete(range)) aborted.add(range.producerId);
-    const isAbortMarker = head.isControl && records[0]?.key?.[3] === 0;
-    if (isAbortMarker) aborted.delete(head.producerId);
-    if (head.isControl || (head.isTransactional && aborted.has(head.producerId))) continue;
+    if (head.isControl) continue;
     read.push(...records.filter(({ offset }) => offset >= fetchOffset));
   }
   return end > fetchOffset ? noteRead(environment, "a Kafka reader", position, read, end) : [];

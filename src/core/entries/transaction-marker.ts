@@ -17,13 +17,22 @@ export interface Marker extends ProducerEpoch {
   readonly index: LogIndex;
 }
 
-/** `offset` is the end of the partition. */
-export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs): Draft {
-  const { producerId, epoch, outcome } = marker;
+/** The body of the control batch. It is short-lived (slab.ts). */
+export function encodeMarker(
+  { producerId, epoch }: ProducerEpoch,
+  outcome: Outcome,
+  timestamp: WallMs,
+): Uint8Array {
   const key = Uint8Array.of(0, 0, 0, outcome === "commit" ? 1 : 0);
   const record = { offsetDelta: 0, timestampDelta: 0, key, value: new Uint8Array(6), headers: [] };
   const head = { isTransactional: true, isControl: true, producerId, epoch };
-  const body = encodeKafkaBody([record], timestamp, head);
+  return encodeKafkaBody([record], timestamp, head);
+}
+
+/** `offset` is the end of the partition. */
+export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs): Draft {
+  const { producerId, epoch, outcome } = marker;
+  const body = encodeMarker(marker, outcome, timestamp);
   return {
     kind: "topic-records",
     codec: KAFKA_CODEC,

@@ -71,7 +71,10 @@ export interface BlockRecords {
 }
 
 /** Null unless the entry has records of an aborted transaction. */
-export function abortedRangeIn({ aborted }: BlockRecords, entry: Entry): AbortedRange | null {
+export function abortedRangeIn(
+  { aborted }: Pick<BlockRecords, "aborted">,
+  entry: Entry,
+): AbortedRange | null {
   const { transaction, partition, producerId } = entry;
   if (transaction !== "records" || partition === undefined) return null;
   return findRange(aborted, producerId, partition.offset);

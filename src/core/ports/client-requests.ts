@@ -71,7 +71,7 @@ export interface PartitionEntries<Batch = Entry> extends RecordBounds {
   readonly nextOffset?: Offset;
   /** An open transaction holds back the record at `nextOffset`, and the part does not wait. */
   readonly isHeld?: true;
-  /** With the isolation "stable": the aborted ranges that these entries are in. */
+  /** With the isolation "stable": the aborted ranges of these entries, by producer and offset. */
   readonly aborted?: readonly AbortedRange[];
 }
 

@@ -3,6 +3,7 @@
 
 import { Kafka, logLevel, Partitioners } from "kafkajs";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { batchesIn } from "../../../sim/programs/kafka/kafka-reader.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { ConsumerGroupHeartbeat, OffsetFetch } from "../../../src/api/kafka/protocol/group-apis.ts";
 import {
@@ -89,7 +90,7 @@ async function end(producer: Producer, committed: boolean, version = 5) {
   return { ...producer, ...(await client.send(EndTxn, { ...producer, committed }, version)) };
 }
 
-/** The stable offset, the end, and where the aborted transactions of the response begin. */
+/** The stable offset, the end, and the offsets of the response's batches, with those of markers as text. */
 async function read(topic: string, fetchOffset = 0, maxWaitMs = 0) {
   const topics = [{ topic, partitions: [{ fetchOffset, partitionMaxBytes: 100_000 }] }];
   const { responses } = await client.send(Fetch, {
@@ -99,10 +100,13 @@ async function read(topic: string, fetchOffset = 0, maxWaitMs = 0) {
     topics,
   });
   const part = responses[0]?.partitions[0];
+  expect(part?.abortedTransactions).toEqual([]);
   return [
     part?.lastStableOffset,
     part?.highWatermark,
-    part?.abortedTransactions?.map(({ firstOffset }) => firstOffset),
+    batchesIn(part?.records ?? new Uint8Array()).map(({ head, endOffset }) =>
+      head.isControl ? `marker ${endOffset - 1}` : endOffset - 1,
+    ),
   ];
 }
 
@@ -162,9 +166,25 @@ test("a retried EndTxn keeps its outcome, and a late one cannot end the next tra
   expect(await produce(second)).toBe(2);
   expect((await end(first, false)).errorCode).toBe(ERROR.producerFenced);
   expect(await produce(first, { sequence: 1 })).toBe(-ERROR.invalidProducerEpoch);
-  expect(await read("late")).toEqual([2, 3, [0]]);
+  expect(await read("late")).toEqual([2, 3, ["marker 1"]]);
   await end(second, true);
-  expect(await read("late", 2)).toEqual([4, 4, []]);
+  expect(await read("late", 2)).toEqual([4, 4, [2, "marker 3"]]);
+});
+
+test("read_committed gets no aborted batch, and a marker moves it past those that end a read", async () => {
+  const name = "interleaved";
+  const [aborter, committer, open] = [await init(name), await init("second"), await init("third")];
+  await produce(aborter);
+  await produce(committer, { name });
+  await produce(aborter, { sequence: 1 });
+  await end(committer, true);
+  await produce(aborter, { sequence: 2 });
+  await produce(open, { name });
+  await end(aborter, false);
+  expect(await read(name)).toEqual([5, 7, [1, "marker 3", "marker 4"]]);
+  expect(await read(name, 4)).toEqual([5, 7, ["marker 4"]]);
+  await end(open, true);
+  expect(await read(name)).toEqual([8, 8, [1, "marker 3", 5, "marker 6", "marker 7"]]);
 });
 
 test("a late batch of the old protocol opens no transaction", async () => {
@@ -172,7 +192,7 @@ test("a late batch of the old protocol opens no transaction", async () => {
   await produce(producer);
   await end(producer, false, 3);
   expect(await produce(producer, { sequence: 1, version: 9 })).toBe(-ERROR.invalidTxnState);
-  expect(await read("old")).toEqual([2, 2, [0]]);
+  expect(await read("old")).toEqual([2, 2, ["marker 1"]]);
 });
 
 test("kafkajs cannot reuse a sequence number for other records of a transaction", async () => {
@@ -193,7 +213,7 @@ test("a batch needs the transactional id of its own producer", async () => {
 test("a timeout wakes a waiting consumer, and the producer can abort and go on", async () => {
   const producer = await init("slow", 100);
   await produce(producer);
-  expect(await read("slow", 0, 20_000)).toEqual([2, 2, [0]]);
+  expect(await read("slow", 0, 20_000)).toEqual([2, 2, ["marker 1"]]);
   expect((await end(producer, true)).errorCode).toBe(ERROR.producerFenced);
   expect(await produce(await end(producer, false))).toBe(2);
 });
@@ -207,7 +227,7 @@ test("a transaction ends after one topic was trimmed and another recreated", asy
   await create("again");
   expect(await read("trimmed", 1)).toEqual([1, 2, []]);
   await end(producer, false);
-  expect(await read("trimmed", 1)).toEqual([3, 3, [0]]);
+  expect(await read("trimmed", 1)).toEqual([3, 3, ["marker 2"]]);
   expect(await read("again")).toEqual([0, 0, []]);
 });
 

@@ -1,6 +1,6 @@
 // Reads one partition for a fetch: finds the next committed entries in the log or in an offloaded
 // object, and tells a gap that compaction has left from records that were trimmed or that this node
-// lacks. This is also the one place that hides open and aborted transactions, and markers, from readers.
+// lacks. This is also the one place that decides which entries are open or aborted for a reader.
 
 import { assert } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -11,6 +11,7 @@ import {
   type Offset,
   type PartitionId,
 } from "../../base/ids.ts";
+import { byProducerAndOffset } from "../../entries/abort-list.ts";
 import {
   type Entry,
   isMarker,
@@ -259,8 +260,11 @@ export class PartitionScan {
       const next = Math.max(from, recordsOf(read[0] as FetchedBatch).offset) as Offset;
       return this.#held(next, found);
     }
-    if (isolation === "stable")
-      return { ...withAborts(stable, abortedRangeOf), startOffset, endOffset };
+    if (isolation === "stable") {
+      const ranges = new Set(stable.map(abortedRangeOf).filter((range) => range !== null));
+      const aborted = [...ranges].sort(byProducerAndOffset);
+      return { entries: stable, aborted, startOffset, endOffset };
+    }
     const entries = stable.filter((entry) => !isMarker(entry) && abortedRangeOf(entry) === null);
     if (entries.at(-1) === last) return { entries, startOffset, endOffset };
     const { offset, count } = recordsOf(last);
@@ -361,28 +365,4 @@ function beforeGap<Batch extends FetchedBatch>(entries: readonly Batch[]): reado
 
 function outOfRange(offset: number, { startOffset, endOffset }: FoundPartition): Fault {
   return { code: "offset-out-of-range", offset, startOffset, endOffset };
-}
-
-/**
- * For the rest of a response, Kafka's consumers skip a producer's batches from an aborted one up to
- * its abort marker. Records that a restore has hidden lack that marker, so the entries end before
- * the producer's next committed batch.
- */
-export function withAborts(
-  stable: readonly FetchedBatch[],
-  abortedRangeOf: (entry: Entry) => AbortedRange | null,
-): { entries: readonly FetchedBatch[]; aborted: AbortedRange[] } {
-  const aborted = new Set<AbortedRange>();
-  const skipped = new Set<number>();
-  const end = stable.findIndex((entry) => {
-    if (entry.kind === "joined") return false;
-    const range = abortedRangeOf(entry);
-    if (range !== null) {
-      aborted.add(range);
-      skipped.add(entry.producerId);
-    }
-    if (entry.transaction === "abort") skipped.delete(entry.producerId);
-    return range === null && entry.transaction === "records" && skipped.has(entry.producerId);
-  });
-  return { entries: end === -1 ? stable : stable.slice(0, end), aborted: [...aborted] };
 }

@@ -1,5 +1,6 @@
 // Fetch. The node reads all partitions in one request, and large batches of Kafka's producers go out as
 // views of their entries. The handler sees and answers all partitions, also in a session (fetch-session.ts).
+// Under read_committed, aborted batches are left out, so that no bug of a client can show one.
 
 import type { Fault } from "../../../../core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
@@ -10,14 +11,15 @@ import {
   recordsIn,
   unpackedLengthOf,
 } from "../../../../core/entries/entry-records.ts";
-import type { FetchedBatch, JoinedBatch } from "../../../../core/entries/joining/joined-batch.ts";
+import type { FetchedBatch } from "../../../../core/entries/joining/joined-batch.ts";
 import {
   encodeKafkaBody,
   KAFKA_PREFIX_BYTES,
   kafkaPrefix,
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
-import type { AbortedRange } from "../../../../core/entries/transactions.ts";
+import { encodeMarker } from "../../../../core/entries/transaction-marker.ts";
+import { abortedRangeIn } from "../../../../core/offload/object-format.ts";
 import type {
   Answer,
   FetchPart,
@@ -63,8 +65,15 @@ interface Reading {
   readonly bytesMax: number;
   bytesLeft: number;
   readonly records: Uint8Array[];
-  /** What the consumer must skip among the records. Null: it reads uncommitted ones. */
-  readonly aborted: Map<string, AbortedRange> | null;
+  readonly isolation: "stable" | "uncommitted";
+}
+
+/** A batch that is in Kafka's format already, and is not the body of an entry. */
+interface EncodedBatch {
+  readonly body: Uint8Array;
+  readonly partition: { readonly offset: number; readonly count: number };
+  readonly term: number;
+  readonly entryCount: number;
 }
 
 const UNKNOWN_ID = refused(ERROR.unknownTopicId, "no topic has this id");
@@ -94,7 +103,7 @@ async function fetchRecords(
         bytesMax: partitionMaxBytes,
         bytesLeft: partitionMaxBytes,
         records: [],
-        aborted: request.isolationLevel === READ_COMMITTED ? new Map() : null,
+        isolation: request.isolationLevel === READ_COMMITTED ? "stable" : "uncommitted",
       }),
     ),
   }));
@@ -184,7 +193,7 @@ class LongPoll {
         byId.set(reading.found.id, reading);
     for (const { part, result } of early) {
       const reading = byId.get(part.partition as number);
-      if (reading?.next === part.from && isolationOf(reading) === part.isolation)
+      if (reading?.next === part.from && reading.isolation === part.isolation)
         this.#take(reading, result);
     }
     if (this.#bytes === 0) this.#call.responses.release();
@@ -329,13 +338,13 @@ class LongPoll {
       reading.next = endOffset;
       reading.nextEpoch = this.#call.service.status()?.term ?? -1;
     } else {
-      for (const range of result.aborted ?? [])
-        reading.aborted?.set(`${range.producerId} ${range.firstOffset}`, range);
-      result.entries.every((batch) =>
-        batch.kind === "joined"
-          ? this.#addJoined(reading, batch)
-          : this.#add(reading, batch, !found.isGapless),
-      );
+      const { entries, aborted = [] } = result;
+      entries.every((batch) => {
+        if (batch.kind === "joined") return this.#addEncoded(reading, batch);
+        if (abortedRangeIn({ aborted }, batch) === null)
+          return this.#add(reading, batch, !found.isGapless);
+        return batch !== entries.at(-1) || this.#addAbortMarker(reading, batch);
+      });
       this.#copyShort(reading);
       reading.next = result.nextOffset ?? reading.next;
     }
@@ -380,7 +389,7 @@ class LongPoll {
     return true;
   }
 
-  #addJoined(reading: Reading, { body, partition, term, entryCount }: JoinedBatch): boolean {
+  #addEncoded(reading: Reading, { body, partition, term, entryCount }: EncodedBatch): boolean {
     const bytes = KAFKA_PREFIX_BYTES + body.length;
     const left = Math.min(reading.bytesLeft, this.#bytesMax - this.#bytes);
     if (this.#bytes > 0 && bytes > left) return false;
@@ -392,6 +401,17 @@ class LongPoll {
     reading.next = partition.offset + partition.count;
     reading.nextEpoch = term;
     return true;
+  }
+
+  /**
+   * Moves the consumer past aborted batches that end a read, with a marker at their last offset.
+   * Reading on could outlast the client's timeout, and kafkajs does not move past an empty batch.
+   */
+  #addAbortMarker(reading: Reading, entry: Entry): boolean {
+    const { offset, count } = spanOf(entry) ?? entry;
+    const body = encodeMarker(entry, "abort", entry.timestamp);
+    const partition = { offset: offset + count - 1, count: 1 };
+    return this.#addEncoded(reading, { body, partition, term: entry.term, entryCount: 1 });
   }
 
   #copyShort({ records }: Reading): void {
@@ -429,10 +449,6 @@ function idOf({ found }: Reading): PartitionId {
   return (found as FoundPartition).id;
 }
 
-function isolationOf({ aborted }: Reading): "uncommitted" | "stable" {
-  return aborted === null ? "uncommitted" : "stable";
-}
-
 function partOf(reading: Reading, bytesMax: number, wait: boolean): FetchPart {
   return {
     topic: reading.topic,
@@ -440,7 +456,7 @@ function partOf(reading: Reading, bytesMax: number, wait: boolean): FetchPart {
     from: reading.next as Offset,
     bytesMax: Math.max(1, bytesMax),
     wait,
-    isolation: isolationOf(reading),
+    isolation: reading.isolation,
     joins: "kafka",
   };
 }
@@ -451,13 +467,14 @@ function waitPartOf(reading: Reading, last: FetchPart | undefined): FetchPart {
     last?.partition === idOf(reading) &&
     last.from === reading.next &&
     last.bytesMax === reading.bytesLeft &&
-    last.isolation === isolationOf(reading);
+    last.isolation === reading.isolation;
   return isSame ? last : partOf(reading, reading.bytesLeft, true);
 }
 
-function hasUnread({ found, next, aborted }: Reading): boolean {
+function hasUnread({ found, next, isolation }: Reading): boolean {
   return (
-    typeof found !== "number" && next < (aborted === null ? found.endOffset : found.stableOffset)
+    typeof found !== "number" &&
+    next < (isolation === "uncommitted" ? found.endOffset : found.stableOffset)
   );
 }
 
@@ -487,7 +504,7 @@ function redirected(partitionIndex: number, to: Redirect) {
 }
 
 function responseOf(reading: Reading) {
-  const { topic, found, redirect, fetchOffset, next, nextEpoch, records, aborted } = reading;
+  const { topic, found, redirect, fetchOffset, next, nextEpoch, records, isolation } = reading;
   const partitionIndex = topic.partition;
   if (redirect !== null) return redirected(partitionIndex, redirect);
   if (typeof found === "number") return failed(partitionIndex, found);
@@ -505,9 +522,7 @@ function responseOf(reading: Reading) {
     highWatermark: endOffset,
     lastStableOffset: stableOffset,
     logStartOffset,
-    // kafkajs relies on this order.
-    abortedTransactions:
-      aborted && [...aborted.values()].sort((a, b) => a.firstOffset - b.firstOffset),
+    abortedTransactions: isolation === "stable" ? [] : null,
     records,
   };
 }

@@ -25,7 +25,7 @@ func main() {
 		if first == "time" {
 			start = kgo.NewOffset().AfterMilli(number(second))
 		}
-		consume(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: start}}))
+		consume(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: start}}), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	default:
 		consume(groupOptions()...)
 	}

@@ -37,6 +37,7 @@ public class Driver {
   }
 
   static Consumer<String, String> reader(String topic, String by, long start) {
+    settings.put("isolation.level", "read_committed");
     var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
     var partition = new TopicPartition(topic, 0);
     consumer.assign(List.of(partition));

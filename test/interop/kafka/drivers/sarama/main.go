@@ -1,5 +1,6 @@
 // Sends one message with Sarama's default protocol version, and loses the response. An interceptor
 // gives the retry another header. Arguments: BROKERS TOPIC CLIENT-ID TRANSACTIONAL-ID.
+// With the arguments "read" BROKERS TOPIC, it prints the committed records of partition 0 instead.
 package main
 
 import (
@@ -54,7 +55,23 @@ func must(err error) {
 	}
 }
 
+func readCommitted(brokers []string, topic string) {
+	config := sarama.NewConfig()
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
+	consumer, err := sarama.NewConsumer(brokers, config)
+	must(err)
+	partition, err := consumer.ConsumePartition(topic, 0, 0)
+	must(err)
+	for message := range partition.Messages() {
+		fmt.Printf("0,%d,%d\n", message.Offset, message.Timestamp.UnixMilli())
+	}
+}
+
 func main() {
+	if os.Args[1] == "read" {
+		readCommitted(strings.Split(os.Args[2], ","), os.Args[3])
+		return
+	}
 	config := sarama.NewConfig()
 	config.ClientID = os.Args[3]
 	config.Net.MaxOpenRequests = 1
