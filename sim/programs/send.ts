@@ -6,7 +6,7 @@ import {
   type KafkaHead,
   kafkaPrefix,
 } from "../../src/core/entries/kafka-batch.ts";
-import type { NewRecord } from "../../src/core/entries/record-batch.ts";
+import { isUnmarkedEmpty, type NewRecord } from "../../src/core/entries/record-batch.ts";
 import { DEFAULT_TOPIC } from "../../src/core/entries/topics.ts";
 import { isCompacted } from "../clients/client-topics.ts";
 import type { Call, Facts, Outcome, RecordId } from "../clients/history.ts";
@@ -49,7 +49,9 @@ export class Send {
     this.topic = topic;
     this.partition = partition ?? 0;
     this.ids = Array.from({ length: count }, () => context.nextRecord++);
-    this.records = this.ids.map((id) => recordOf(context.values, id, bytes));
+    this.records = this.ids
+      .map((id) => recordOf(context.values, id, bytes))
+      .map((record) => (isUnmarkedEmpty(record) ? { ...record, isNull: true } : record));
     const place =
       topic === DEFAULT_TOPIC
         ? ({ kind: "append" } as const)

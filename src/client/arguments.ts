@@ -10,6 +10,7 @@ import {
   type NewRecord,
   type RecordExtras,
   type RecordHeader,
+  withEmptyAsData,
 } from "../core/entries/record-batch.ts";
 import type { KnownBackup } from "./backup.ts";
 import type { ProducerPosition, ReadCursorOptions } from "./calls.ts";
@@ -21,9 +22,9 @@ import { warnOfIgnored, warnOfUnknown } from "./options.ts";
 import type { ProfileOptions } from "./profile.ts";
 import { withTraceHeaders } from "./record-traces.ts";
 
-/** A record to append; text is sent as UTF-8. */
+/** A record to append; text is sent as UTF-8. The call copies it, so you may reuse its buffers. */
 export interface RecordInput extends RecordExtras {
-  /** The content. Null is short for an empty value with `isNull: true`. */
+  /** The content, which may be empty. Only null deletes the key in a compacted topic. */
   readonly value: Uint8Array | string | null;
   /**
    * Selects the partition, so records with the same key stay in order. A compacted topic requires
@@ -64,8 +65,8 @@ export function recordsOf(call: string, records: readonly RecordInput[]): NewRec
     const { value, key, headers, isNull, createdMs } = record ?? {};
     const isPlain = isTextOrBytes(value) && (headers ?? isNull ?? createdMs) === undefined;
     if (isPlain && key === undefined) all[at] = { value: encoded(value) };
-    else if (isPlain && isTextOrBytes(key)) all[at] = { value: encoded(value), key: encoded(key) };
-    else all[at] = recordOf(`${call}: record ${at}`, record);
+    else if (isPlain && isPlainKey(key)) all[at] = { value: encoded(value), key: encoded(key) };
+    else all[at] = withEmptyAsData(recordOf(`${call}: record ${at}`, record));
     warnOfUnknownFields(record);
   }
   return withTraceHeaders(all);
@@ -83,9 +84,20 @@ function warnOfUnknownFields(record: object): void {
   }
 }
 
-/** Empty bytes need a closer look: their memory may have been transferred. */
+/** Empty ones need a closer look: a value must be marked, and memory may have been transferred. */
 function isTextOrBytes(value: unknown): value is string | Uint8Array {
-  return typeof value === "string" || (value instanceof Uint8Array && value.length > 0);
+  return (typeof value === "string" || value instanceof Uint8Array) && value.length > 0;
+}
+
+function isPlainKey(key: unknown): key is string | Uint8Array {
+  return isTextOrBytes(key) && (typeof key !== "string" || key.isWellFormed());
+}
+
+/** Refuses half of a surrogate pair. UTF-8 would replace it, and different keys would become one. */
+export function keyBytes(place: string, key: unknown): Uint8Array {
+  if (typeof key === "string" && !key.isWellFormed())
+    throw wrong(place, "text without half of a surrogate pair", key);
+  return bytesOf(place, key);
 }
 
 function encoded(value: string | Uint8Array): Uint8Array {
@@ -106,12 +118,12 @@ function recordOf(place: string, record: RecordInput): NewRecord {
     value,
     ...(isNull === undefined ? {} : { isNull }),
     ...(createdMs === undefined ? {} : { createdMs }),
-    ...(key === undefined ? {} : { key: bytesOf(`${place}: key`, key) }),
+    ...(key === undefined ? {} : { key: keyBytes(`${place}: key`, key) }),
     ...(headers === undefined ? {} : { headers: headersOf(`${place}: headers`, headers) }),
   };
 }
 
-function headersOf(place: string, headers: object): RecordHeader[] {
+export function headersOf(place: string, headers: object): RecordHeader[] {
   if (Array.isArray(headers)) return Array.from(headers, (header) => headerOf(place, header));
   // A Map or the Headers of `fetch` would look like an empty object.
   if (typeof headers !== "object" || Symbol.iterator in headers) {
@@ -154,6 +166,12 @@ export function bytesOf(place: string, value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (!ArrayBuffer.isView(value)) return new Uint8Array(buffer);
   return new Uint8Array(buffer, value.byteOffset, value.byteLength);
+}
+
+/** A copy of bytes, as a Buffer. Anything else is returned as it is, for its own check. */
+export function copyIfBytes<Value>(place: string, value: Value): Value | Buffer {
+  const isBytes = ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
+  return isBytes ? Buffer.from(bytesOf(place, value)) : value;
 }
 
 /** Node 20 has no `detached`. */

@@ -1,10 +1,21 @@
 // A topic whose values are objects of the program: a codec turns them into bytes and back, and a
-// schema may check them. Keys and headers are text.
+// schema may check them. Headers are text, and so are keys unless they have a codec, too.
 
+import { isUtf8 } from "node:buffer";
+import type { RecordHeader } from "../core/entries/record-batch.ts";
 import { unlessAborted } from "./abort-signals.ts";
 import type { OpenAppends } from "./appends/open-appends.ts";
 import { NEVER, type TopicAppendOptions, type TopicAppendResult } from "./appends/topic-appends.ts";
-import { bytesOf, isThenable, oneOf, type RecordInput, wrong } from "./arguments.ts";
+import {
+  bytesOf,
+  copyIfBytes,
+  headersOf,
+  isThenable,
+  keyBytes,
+  oneOf,
+  type RecordInput,
+  wrong,
+} from "./arguments.ts";
 import { brand } from "./brands.ts";
 import { CairnError } from "./errors.ts";
 import { leavable } from "./leavable.ts";
@@ -53,7 +64,7 @@ interface Issue {
 }
 
 /** The second argument of `client.topic`. */
-export interface TypedTopicOptions<Value, Input = Value> {
+export interface TypedTopicOptions<Value, Input = Value, Key = string> {
   /** How values become bytes. Default "json". */
   readonly codec?: "json" | "text" | AsyncCodec<Input>;
   /**
@@ -61,25 +72,32 @@ export interface TypedTopicOptions<Value, Input = Value> {
    * none.
    */
   readonly schema?: Schema<Input, Value>;
+  /**
+   * How keys become bytes. Equal keys must give equal bytes. Default: keys are text, and reading one
+   * that is not UTF-8 fails with "malformed".
+   */
+  readonly keyCodec?: AsyncCodec<Key>;
 }
 
 /** A record to append to a typed topic. */
-export interface TypedRecordInput<Value> extends Omit<RecordInput, "value"> {
+export interface TypedRecordInput<Value, Key = string> extends Omit<RecordInput, "value" | "key"> {
+  /** The key to encode. Without a `keyCodec` it is text or bytes. Default: none. */
+  readonly key?: (string extends Key ? Key | Uint8Array : Key) | undefined;
   /** The value to encode. Null is stored as a tombstone. */
   readonly value: Value;
 }
 
 /** A record of a typed topic, with its value decoded. */
-export interface TypedRecord<Value> {
+export interface TypedRecord<Value, Key = string> {
   /** The partition, counted from 0. */
   readonly partition: number;
   /** The record's number in its partition. */
   readonly offset: number;
   /** The record's `createdMs`, or else the time of its append, in milliseconds since 1970. */
   readonly timestampMs: number;
-  /** The key as text, if the record has one. */
-  readonly key: string | undefined;
-  /** The decoded value, or the schema's output. A tombstone can be null. */
+  /** The decoded key, if the record has one. */
+  readonly key: Key | undefined;
+  /** The decoded value, or the schema's output. A tombstone is null. */
   readonly value: Value;
   /** The headers as text. If a name occurs twice, the last value counts. */
   readonly headers: Readonly<Record<string, string>>;
@@ -90,10 +108,19 @@ export interface TypedRecord<Value> {
 const CODECS: Readonly<Record<"json" | "text", Codec<unknown>>> = {
   json: {
     encode: (value) => JSON.stringify(value),
-    // An empty value is the other form of a tombstone.
+    // No bytes are no JSON. Kafka's deserializers give null for them, too.
     decode: (bytes) => (bytes.length === 0 ? null : JSON.parse(textOf(bytes))),
   },
   text: { encode: (value) => value as string, decode: textOf },
+};
+
+/** Replacement characters would make one key of different ones. */
+const TEXT_KEYS: Codec<unknown> = {
+  encode: (key) => key as string,
+  decode: (bytes) => {
+    if (isUtf8(bytes)) return textOf(bytes);
+    throw new Error("its key is not UTF-8: give the topic a keyCodec, or read it without a codec");
+  },
 };
 
 /** A transform that reads the clock gives two outputs now and then, which is no reason to refuse. */
@@ -103,31 +130,34 @@ const ROUNDS_MAX = 3;
  * A topic whose values are encoded and checked. Get it with `client.topic(name, { codec, schema
  * })`.
  */
-export class TypedTopic<Value, Input = Value> {
+export class TypedTopic<Value, Input = Value, Key = string> {
   /** The topic's name. */
   readonly name: string;
   /** The same topic with records as bytes, and with its other methods. */
   readonly raw: Topic;
-  /** The codec and schema, as they were given to `client.topic`. */
+  /** The codecs and schema, as they were given to `client.topic`. */
   readonly options: object;
   readonly #codec: AsyncCodec<unknown>;
+  readonly #keyCodec: AsyncCodec<unknown>;
   readonly #schema: Schema<Input, Value>["~standard"] | undefined;
   /** Settles when all earlier appends are queued. A codec or schema may be asynchronous. */
   #queued: Promise<unknown> = Promise.resolve();
 
   readonly #appends: OpenAppends;
 
-  constructor(raw: Topic, options: TypedTopicOptions<Value, Input>, appends: OpenAppends) {
-    const { codec = "json", schema } = strictOptions("topic", options, ["codec", "schema"]);
+  constructor(raw: Topic, options: TypedTopicOptions<Value, Input, Key>, appends: OpenAppends) {
+    const given = strictOptions("topic", options, ["codec", "schema", "keyCodec"]);
+    const { codec = "json", schema, keyCodec = TEXT_KEYS } = given;
     this.name = raw.name;
     this.raw = raw;
     this.#appends = appends;
     this.options = options;
     this.#codec =
       typeof codec === "string" ? CODECS[oneOf("topic: codec", ["json", "text"], codec)] : codec;
-    if (typeof this.#codec?.encode !== "function" || typeof this.#codec.decode !== "function") {
+    if (!isCodec(this.#codec))
       throw wrong("topic: codec", '"json", "text" or { encode, decode }', codec);
-    }
+    if (!isCodec(keyCodec)) throw wrong("topic: keyCodec", "{ encode, decode }", keyCodec);
+    this.#keyCodec = keyCodec;
     this.#schema = schema?.["~standard"];
     if (schema !== undefined && typeof this.#schema?.validate !== "function") {
       throw wrong("topic: schema", "a Standard Schema", schema);
@@ -136,25 +166,26 @@ export class TypedTopic<Value, Input = Value> {
 
   /** As `Topic.append`. If a value is invalid, it appends nothing and rejects with "malformed". */
   async append(
-    records: readonly TypedRecordInput<Input>[],
+    records: readonly TypedRecordInput<Input, Key>[],
     options: TopicAppendOptions = {},
   ): Promise<TopicAppendResult> {
     // Every append gets a signal: one without a signal would overtake those with one.
     const signal = isSignal(options?.signal) ? options.signal : NEVER;
+    const given = typeof options === "object" ? { ...options } : options;
     const encoded = unlessAborted(this.encode(records), signal);
     const turn = Promise.allSettled([this.#queued, encoded]).then(() => undefined);
     this.#queued = turn;
     const open = this.#appends.begin();
     try {
       await unlessAborted(turn, signal);
-      return await this.raw.append(await encoded, options);
+      return await this.raw.append(await encoded, given);
     } finally {
       open.end();
     }
   }
 
   /** As `Topic.read`. Throws "malformed" at an invalid record, with its partition and offset. */
-  read(options: TopicReadOptions = {}): AsyncGenerator<TypedRecord<Value>, void, undefined> {
+  read(options: TopicReadOptions = {}): AsyncGenerator<TypedRecord<Value, Key>, void, undefined> {
     return leavable(
       options,
       "read",
@@ -163,7 +194,9 @@ export class TypedTopic<Value, Input = Value> {
     );
   }
 
-  async *#read(options: TopicReadOptions): AsyncGenerator<TypedRecord<Value>, void, undefined> {
+  async *#read(
+    options: TopicReadOptions,
+  ): AsyncGenerator<TypedRecord<Value, Key>, void, undefined> {
     for await (const record of this.raw.read(options))
       yield unlessAborted(this.decode(record), options.signal);
   }
@@ -172,21 +205,28 @@ export class TypedTopic<Value, Input = Value> {
    * Checks and encodes records, for calls that take bytes. Rejects with "malformed" if one is
    * invalid.
    */
-  async encode(records: readonly TypedRecordInput<Input>[]): Promise<RecordInput[]> {
+  async encode(records: readonly TypedRecordInput<Input, Key>[]): Promise<RecordInput[]> {
     if (!Array.isArray(records)) throw wrong("append", "a list of records", records);
     let at = 0;
     try {
-      const encoded: (Omit<RecordInput, "value"> & { value: Uint8Array | null })[] = [];
+      // All codecs are called before the first wait, after which the program may change its records.
+      const values: unknown[] = [];
+      const begun: Later<EncodedRecord>[] = [];
       for (; at < records.length; at++) {
-        const bytes = this.#bytesOf(records[at]?.value);
-        encoded.push({ ...records[at], value: isThenable(bytes) ? await bytes : bytes });
+        values.push(records[at]?.value);
+        begun.push(handled(this.#encodeOne(records[at])));
+      }
+      const encoded: EncodedRecord[] = [];
+      for (at = 0; at < begun.length; at++) {
+        const record = begun[at] as Later<EncodedRecord>;
+        encoded.push(isThenable(record) ? await record : record);
       }
       for (at = 0; this.#schema !== undefined && at < encoded.length; at++) {
-        const record = encoded[at] as (typeof encoded)[number];
+        const record = encoded[at] as EncodedRecord;
         // The schema checks what readers will get: JSON turns a Date into text, and NaN into null.
         let output = this.#validate(this.#decode(record.value));
         if (isThenable(output)) output = await output;
-        if (record.value !== null && !isSame(records[at]?.value, output))
+        if (record.value !== null && !isSame(values[at], output))
           record.value = await this.#storedFor(record.value, output);
       }
       return encoded;
@@ -200,7 +240,7 @@ export class TypedTopic<Value, Input = Value> {
   /**
    * Decodes and checks a record that was read as bytes. Rejects with "malformed" if it is invalid.
    */
-  async decode(raw: LogRecord): Promise<TypedRecord<Value>> {
+  async decode(raw: LogRecord): Promise<TypedRecord<Value, Key>> {
     const { partition = 0, offset, timestampMs } = raw;
     let isWaiting = false;
     try {
@@ -208,9 +248,13 @@ export class TypedTopic<Value, Input = Value> {
       isWaiting = isThenable(input);
       if (isWaiting) input = await input;
       isWaiting = false;
+      let key = raw.key && this.#keyCodec.decode(asBuffer(raw.key));
+      isWaiting = isThenable(key);
+      if (isWaiting) key = await key;
+      isWaiting = false;
       const value = (await this.#validate(input)) as Value;
-      const key = raw.key && textOf(raw.key);
-      return { partition, offset, timestampMs, key, value, headers: headerTexts(raw), raw };
+      const headers = headerTexts(raw);
+      return { partition, offset, timestampMs, key: key as Key | undefined, value, headers, raw };
     } catch (cause) {
       const message = `record ${offset} of ${this.name}/${partition}: ${(cause as Error)?.message}`;
       const place = { topic: this.name, partition: `${partition}`, offset: `${offset}` };
@@ -229,7 +273,7 @@ export class TypedTopic<Value, Input = Value> {
         try {
           const bytes = await this.#bytesOf(value);
           // A value must not turn into a tombstone.
-          if (bytes === null || (bytes.length === 0 && given.length > 0)) continue;
+          if (bytes === null) continue;
           if (isSame(await this.#validate(this.#decode(bytes)), output)) return bytes;
         } catch (error) {
           cause = error;
@@ -240,15 +284,30 @@ export class TypedTopic<Value, Input = Value> {
     throw new Error(`${what}: generate the value before the append`, { cause });
   }
 
+  /** Encodes the value and the key, and copies the headers. */
+  #encodeOne(given: TypedRecordInput<Input, Key> | undefined): Later<EncodedRecord> {
+    const record = { ...given } as EncodedRecord;
+    const value = handled(this.#bytesOf(given?.value));
+    const { key = null, headers = null } = given ?? {};
+    if (headers !== null) record.headers = copyHeaders(headers);
+    const encodedKey = key === null ? null : handled(encodeWith(this.#keyCodec, "key", key));
+    return andThen(value, (bytes) =>
+      andThen(encodedKey, (keyBytes) => {
+        record.value = bytes;
+        if (keyBytes !== null) record.key = keyBytes;
+        return record;
+      }),
+    );
+  }
+
   #bytesOf(value: unknown): Later<Uint8Array | null> {
     if (value === undefined) throw new Error("expected { value }");
     if (value === null) return null;
-    return andThen(this.#codec.encode(value), (encoded) => bytesOf("the encoded value", encoded));
+    return encodeWith(this.#codec, "value", value);
   }
 
-  /** The clients of schema registries insist on a Buffer. */
   #decode(bytes: Uint8Array | null): unknown {
-    return bytes && this.#codec.decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    return bytes && this.#codec.decode(asBuffer(bytes));
   }
 
   #validate(input: unknown): unknown {
@@ -259,6 +318,44 @@ export class TypedTopic<Value, Input = Value> {
 }
 
 brand(TypedTopic, "TypedTopic");
+
+type EncodedRecord = { -readonly [Name in keyof RecordInput]: RecordInput[Name] } & {
+  value: Uint8Array | null;
+};
+
+function isCodec(codec: AsyncCodec<unknown> | null): boolean {
+  return typeof codec?.encode === "function" && typeof codec.decode === "function";
+}
+
+/** Returns bytes that neither the program nor the codec can change: either may reuse a buffer. */
+function encodeWith(
+  codec: AsyncCodec<unknown>,
+  part: "key" | "value",
+  given: unknown,
+): Later<Uint8Array> {
+  // A codec that waits may read its bytes later. This copy keeps their class.
+  const own = given instanceof Uint8Array ? Uint8Array.prototype.slice.call(given) : given;
+  const place = part === "key" ? "the encoded key" : "the encoded value";
+  const check = part === "key" ? keyBytes : bytesOf;
+  return andThen(codec.encode(own), (encoded) =>
+    check(place, encoded === own && own !== given ? encoded : copyIfBytes(place, encoded)),
+  );
+}
+
+function copyHeaders(headers: object): RecordHeader[] {
+  return headersOf("headers", headers).map((each) => ({ ...each, value: Buffer.from(each.value) }));
+}
+
+/** The clients of schema registries insist on a Buffer. */
+function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}
+
+/** Keeps a promise that is awaited late, or never, from being an unhandled rejection. */
+function handled<Value>(later: Later<Value>): Later<Value> {
+  if (isThenable(later)) later.then(undefined, () => undefined);
+  return later;
+}
 
 /** PERF: makes no promise for a value that is there. */
 function andThen<Given, Result>(

@@ -245,7 +245,7 @@ export class PartitionCopy {
   /** An append with an impossible sequence number is refused with the expected one. */
   async #askSequence(): Promise<number> {
     try {
-      await this.#append(NO_SEQUENCE, [{ key: "?", value: "" }]);
+      await this.#append(NO_SEQUENCE, [{ key: "?", value: "?" }]);
     } catch (error) {
       if (!(error instanceof MirrorError) || error.code !== "sequence-gap") throw error;
       return Number(error.failure?.facts["expected"]);

@@ -65,28 +65,13 @@ test("undefined options, digits and all views of bytes are accepted", async () =
   expect(await client.fetchCursor("c")).toMatchObject({ offset: 1 });
 });
 
-test("memory that is transferred before it was sent fails its own append only", async () => {
-  const { node } = await servers.start("n1");
-  const client = servers.client();
-  await client.append([{ value: "a" }]);
-  const moved = new Uint8Array(8);
-  const appends = [
-    client.append([{ value: "b" }]),
-    errorOf(client.append([{ value: moved }])),
-    client.append([{ value: "c" }]),
-  ];
+test("memory may be transferred right after the call", async () => {
+  await servers.start("n1");
+  const moved = new Uint8Array([97]);
+  const appended = servers.client().append([{ value: moved }]);
   transferred(moved);
-  expect(await Promise.all(appends)).toMatchObject([{ offset: 1 }, { code: "malformed" }, {}]);
-  // Once it was sent it does no harm.
-  const sent = new Uint8Array([100]);
-  const offer = node.offer.bind(node);
-  node.offer = (request) => {
-    if (sent.length > 0) transferred(sent);
-    return offer(request);
-  };
-  await client.append([{ value: sent }]);
-  await client.append([{ value: "e" }]);
-  expect(servers.cluster.texts).toEqual(["a", "b", "c", "d", "e"]);
+  await appended;
+  expect(servers.cluster.texts).toEqual(["a"]);
 });
 
 test("bytes, dates and signals of another realm are accepted, as Jest has them", async () => {

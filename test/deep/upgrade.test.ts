@@ -30,6 +30,14 @@ const pem = (name: string) => readFileSync(path.join(certs, `${name}.pem`));
 const credentials = { ca: pem("ca"), cert: pem("root-client"), key: pem("root-client-key") };
 const client = connect({ addresses, credentials, timeoutMs: 2 * MINUTE });
 afterAll(() => client.close());
+// Null values need feature level 1, so keys are deleted as that release did: with an empty value.
+const released = RELEASED ? await import(path.join(RELEASED, "../client/client.js")) : null;
+const oldClient: typeof client = released?.connect({
+  addresses,
+  credentials,
+  timeoutMs: 2 * MINUTE,
+});
+afterAll(() => oldClient?.close());
 
 class Member {
   readonly name: string;
@@ -118,7 +126,7 @@ async function write(): Promise<void> {
     await Promise.all([
       client.append([{ value: `${n}` }]),
       client.topic(TOPICS[n % TOPICS.length] as string).append([{ value: `${n}` }]),
-      client.topic("prices").append([...replaced, { key, value }]),
+      oldClient.topic("prices").append([...replaced, { key, value }]),
       client.topic("busy").append([{ value: PADDING.repeat(4) }]),
     ]);
     written.push(`${n}`);

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { cairn, start, useFolder, useProgram } from "./program.ts";
 
 useProgram();
-const [source, target] = [useFolder(true), useFolder(true)];
+const [source, target, third] = [useFolder(true), useFolder(true), useFolder(true)];
 const profileOf = (folder: string) => path.join(folder, ".cairn", "profile.yaml");
 
 test("a mirror keeps null values, empty values and the producer's times", async () => {
@@ -34,4 +34,21 @@ test("a mirror keeps null values, empty values and the producer's times", async 
       .split("\n")
       .map((line) => JSON.parse(line)),
   ).toMatchObject(timed);
+}, 120_000);
+
+test("`produce` writes a tombstone only for null, or with --empty-as-null", async () => {
+  const cwd = third;
+  await start(["dev"], { cwd }).says(/empty log/);
+  for (const [flags, input] of [
+    ["--key-separator :", "a:\n"],
+    ["--from-json", '{"key":"b","value":""}\n{"key":"c","value":null}\n'],
+    ["--key-separator : --empty-as-null", "d:\ne:full\n"],
+    ["--from-json -Z", '{"key":"f","value":""}\n{"key":"g","value":"","isNull":false}\n'],
+  ] as const)
+    expect(await cairn(["produce", ...flags.split(" ")], { cwd, input })).toMatchObject({
+      code: 0,
+    });
+  const lines = (await cairn(["consume", "--json"], { cwd })).stdout.trim().split("\n");
+  const marks = lines.map((line) => JSON.parse(line).isNull);
+  expect(marks).toEqual([false, false, true, true, undefined, true, false]);
 }, 120_000);

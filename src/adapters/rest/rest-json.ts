@@ -28,7 +28,8 @@ export function produceBodyOf(body: Buffer): NewRecord | Fault {
   if (key !== null && isFault(key)) return key;
   const headers = headersOf(record["headers"] ?? []);
   if (isFault(headers)) return headers;
-  const [isNull, createdMs] = [record["isNull"] ?? undefined, record["createdMs"] ?? undefined];
+  const isNull = record["isNull"] ?? (record["value"] === null || undefined);
+  const createdMs = record["createdMs"] ?? undefined;
   if (isNull !== undefined && typeof isNull !== "boolean")
     return malformed("record.isNull: expected true or false");
   if (createdMs !== undefined && !isCount(createdMs))
@@ -47,7 +48,7 @@ function headersOf(list: unknown): readonly RecordHeader[] | Fault {
     headers.push({
       name: header["name"],
       value,
-      ...(header["isNull"] === true && { isNull: true }),
+      ...((header["isNull"] ?? header["value"] === null) === true && { isNull: true }),
     });
   }
   return headers;

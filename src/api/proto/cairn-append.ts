@@ -86,7 +86,7 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
   const { expectedEndOffset: expected, gzip } = request;
   let total = uintLength(request.producerId) + uintLength(request.epoch);
   total += uintLength(request.sequence) + (expected === null ? 0 : 1 + varintLength(expected));
-  for (const record of request.records) total += bytesLength(recordLength(record));
+  total += recordsLength(request.records);
   if (gzip !== null) total += bytesLength(gzip.length);
   const fence = request.fencingToken === null ? null : encodeUtf8(request.fencingToken);
   if (fence !== null) total += bytesLength(fence.length);
@@ -98,11 +98,7 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
   const transaction = request.transactionId ? encodeUtf8(request.transactionId) : null;
   if (transaction !== null) total += bytesLength(transaction.length);
   const bytes = Buffer.allocUnsafe(total);
-  let at = 0;
-  for (const record of request.records) {
-    at = putLength(bytes, at, APPEND_RECORDS, recordLength(record));
-    at = putRecord(bytes, at, record);
-  }
+  let at = putRecords(bytes, request.records);
   at = putUint(bytes, at, APPEND_PRODUCER, request.producerId);
   at = putUint(bytes, at, APPEND_EPOCH, request.epoch);
   at = putUint(bytes, at, APPEND_SEQUENCE, request.sequence);
@@ -120,6 +116,32 @@ export function encodeAppendRequest(request: AppendRequest): Buffer {
   at = putUint(bytes, at, APPEND_TOPIC_ID, id);
   if (transaction !== null) putBytes(bytes, at, APPEND_TRANSACTION, transaction);
   return bytes;
+}
+
+/** The bytes that the records take at the start of a request. */
+export function recordsLength(records: readonly NewRecord[]): number {
+  let length = 0;
+  for (const record of records) length += bytesLength(recordLength(record));
+  return length;
+}
+
+/** Writes the records at the start of a request. Returns the position after them. */
+export function putRecords(bytes: Uint8Array, records: readonly NewRecord[]): number {
+  let at = 0;
+  for (const record of records) {
+    at = putLength(bytes, at, APPEND_RECORDS, recordLength(record));
+    at = putRecord(bytes, at, record);
+  }
+  return at;
+}
+
+/** Reads the first `count` records that `putRecords` has written, as views. */
+export function decodeRecords(bytes: Uint8Array, count: number): NewRecord[] {
+  const reader = MessageReader.over("AppendRequest", bytes, APPEND_FIELDS);
+  const records: NewRecord[] = [];
+  while (records.length < count && reader.next() === APPEND_RECORDS)
+    records.push(readRecord(reader, Number.POSITIVE_INFINITY));
+  return records;
 }
 
 function recordLength(record: NewRecord): number {
@@ -158,7 +180,7 @@ export function decodeAppendRequest(bytes: Uint8Array): AppendRequest | Malforme
   let transactionId = "";
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === APPEND_RECORDS) {
-      const record = readRecord(reader);
+      const record = readRecord(reader, APPEND_RECORDS_MAX);
       records.push(record);
       headers += record.headers?.length ?? 0;
       if (records.length > APPEND_RECORDS_MAX) reader.refuse(tooMany("records"));
@@ -193,7 +215,7 @@ function tooMany(what: string): string {
   return `more than ${APPEND_RECORDS_MAX} ${what}`;
 }
 
-function readRecord(reader: MessageReader): NewRecord {
+function readRecord(reader: MessageReader, headersMax: number): NewRecord {
   const fields = reader.message("Record", RECORD_FIELDS);
   let value = NO_BYTES;
   let key: Uint8Array | null = null;
@@ -208,7 +230,7 @@ function readRecord(reader: MessageReader): NewRecord {
     else {
       headers ??= [];
       headers.push(readHeader(fields));
-      if (headers.length > APPEND_RECORDS_MAX) fields.refuse(tooMany("headers"));
+      if (headers.length > headersMax) fields.refuse(tooMany("headers"));
     }
   }
   reader.close(fields);

@@ -19,6 +19,7 @@ export function addProduce(root: Command): void {
         ]),
       )
       .option("--key-separator <TEXT>", "lines are KEY, this text and VALUE: `:`, `\\t`")
+      .option("-Z, --empty-as-null", "an empty value is null, which deletes its key if compacted")
       .option(
         "-H, --header <K=V>",
         "a header of all records; may be repeated",

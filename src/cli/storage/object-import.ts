@@ -13,7 +13,7 @@ import { type CairnClient, CairnError } from "../../client/client.ts";
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
 import { bodyOf, type Entry } from "../../core/entries/entry.ts";
 import { recordsOfBody } from "../../core/entries/entry-records.ts";
-import { timeOf } from "../../core/entries/record-batch.ts";
+import { markTombstones, timeOf } from "../../core/entries/record-batch.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import {
   grouped,
@@ -159,7 +159,8 @@ async function copyObjects(
       client.commitCursor(prefix + partition, start, { anyOffset: true, ttlMs: CURSOR_MS }),
     );
     const batches = batchesOf(replay(store, blocks, { after, missing, passed }));
-    yield* awaited(copyPartition(client, batches, { partition, start, end }, result));
+    const isCompacted = target.settings.cleanup !== "delete";
+    yield* awaited(copyPartition(client, batches, { partition, start, end, isCompacted }, result));
   });
   await finish(copying).finally(() => progress.stop());
   return result;
@@ -190,7 +191,7 @@ function recordsIn(entry: Entry) {
   return views.map((view) => {
     const { key, value, headers, isNull } = view;
     return {
-      key: key ?? undefined,
+      ...(key !== null && { key }),
       value,
       headers,
       ...(isNull !== undefined && { isNull }),
@@ -215,11 +216,18 @@ async function* batchesOf(blocks: AsyncIterable<readonly Entry[]>): AsyncGenerat
   if (batch.length > 0) yield batch;
 }
 
+interface PartitionImport {
+  readonly partition: number;
+  readonly start: number;
+  readonly end: number;
+  readonly isCompacted: boolean;
+}
+
 /** The offsets from `start` to `end` must be the work of an earlier run. Its last record is compared. */
 async function copyPartition(
   client: CairnClient,
   batches: AsyncIterable<Batch>,
-  { partition, start, end }: { partition: number; start: number; end: number },
+  { partition, start, end, isCompacted }: PartitionImport,
   result: Imported,
 ): Promise<void> {
   const topic = client.topic(result.topic);
@@ -249,6 +257,7 @@ async function copyPartition(
     result.skipped += known.length;
     if (batch.length === 0) continue;
     await compare();
+    if (isCompacted) markTombstones(batch);
     await topic.append(batch, { partition, expectedEndOffset: next }).catch((error: unknown) => {
       throw error instanceof CairnError && error.code === "end-offset-mismatch" ? mixed : error;
     });

@@ -1,9 +1,11 @@
 // The appends of a client that wait to be sent, in the order of the calls. Adding, removing and
 // taking one costs the same however many wait.
 
+import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 import type { AppendResult } from "../calls.ts";
-import { CairnError } from "../errors.ts";
+import type { CairnError } from "../errors.ts";
+import type { EncodedRecords } from "./encoded-records.ts";
 import type { Fingerprint } from "./lost-records.ts";
 
 /** The conditions of an append. Appends with a condition are not joined with others. */
@@ -19,12 +21,13 @@ function ignore(): void {}
 /** Gets the outcome of an append, once. */
 export interface AppendWaiter {
   resolve(result: AppendResult): void;
-  reject(error: CairnError): void;
+  /** Also gets the copy of the records, since the program may have changed its own. */
+  reject(error: CairnError, records: EncodedRecords): void;
 }
 
 /** One call of `append`. */
 export class PendingAppend {
-  readonly records: readonly NewRecord[];
+  readonly records: EncodedRecords;
   readonly bytes: number;
   readonly conditions: Conditions;
   readonly madeAt: number;
@@ -38,7 +41,7 @@ export class PendingAppend {
   readonly #waiter: AppendWaiter;
 
   constructor(
-    records: readonly NewRecord[],
+    records: EncodedRecords,
     conditions: Conditions,
     madeAt: number,
     timeoutMs: number,
@@ -48,7 +51,7 @@ export class PendingAppend {
     this.conditions = conditions;
     this.madeAt = madeAt;
     this.deadline = madeAt + timeoutMs;
-    this.bytes = bytesOf(records);
+    this.bytes = records.bytes;
     this.#waiter = waiter;
   }
 
@@ -71,7 +74,7 @@ export class PendingAppend {
     if (this.isSettled) return;
     this.isSettled = true;
     this.settled();
-    this.#waiter.reject(error);
+    this.#waiter.reject(error, this.records);
   }
 }
 
@@ -101,13 +104,8 @@ export class Batch {
     return this.appends[0]?.conditions ?? NO_CONDITIONS;
   }
 
-  get records(): readonly NewRecord[] {
-    const [first] = this.appends;
-    if (first !== undefined && this.appends.length === 1) return first.records;
-    // PERF: this loop is several times as fast as `flatMap`.
-    const all: NewRecord[] = [];
-    for (const { records } of this.appends) for (const record of records) all.push(record);
-    return all;
+  get records(): EncodedRecords[] {
+    return this.appends.map(({ records }) => records);
   }
 
   /** The deadline of the last append. The others fail at their own deadlines. */
@@ -129,14 +127,6 @@ export class Batch {
     this.appends = this.appends.filter(({ isSettled }) => !isSettled);
     this.request = null;
   }
-
-  /** The program may have transferred a buffer to a worker, which leaves an empty one. */
-  removeChanged(): void {
-    for (const append of this.appends) {
-      if (bytesOf(append.records) !== append.bytes) append.reject(CHANGED);
-    }
-    this.removeSettled();
-  }
 }
 
 /** The approximate size of records in a request. */
@@ -149,11 +139,6 @@ export function bytesOf(records: readonly NewRecord[]): number {
   }
   return bytes;
 }
-
-const CHANGED = new CairnError(
-  "malformed",
-  "append: the memory of its records was transferred or resized before they were sent",
-);
 
 /** The bytes of appends that wait in all queues of a client. */
 export interface WaitingBytes {
@@ -218,10 +203,12 @@ export class AppendQueue {
     const batch: PendingAppend[] = [];
     let bytes = 0;
     let records = 0;
+    let headers = 0;
     for (let next = this.#first; next !== null; next = this.#first) {
       bytes += next.bytes;
-      records += next.records.length;
-      const fits = bytes <= bytesMax && records <= recordsMax;
+      records += next.records.count;
+      headers += next.records.headers;
+      const fits = bytes <= bytesMax && records <= recordsMax && headers <= APPEND_RECORDS_MAX;
       if (batch.length > 0 && (!fits || next.isConditional)) break;
       this.delete(next);
       batch.push(next);
@@ -233,7 +220,7 @@ export class AppendQueue {
   #count({ bytes, records, isConditional }: PendingAppend, sign: 1 | -1): void {
     this.#bytes += sign * bytes;
     this.#waiting.bytes += sign * bytes;
-    this.#records += sign * records.length;
+    this.#records += sign * records.count;
     this.#length += sign;
     if (isConditional) this.#conditional += sign;
   }

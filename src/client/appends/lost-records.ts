@@ -11,6 +11,7 @@ import { appendAsCall, type Call, checkTailCall, readBatchCall } from "../calls.
 import type { Routes } from "../connection/routes.ts";
 import { CairnError, remedyOf } from "../errors.ts";
 import { decompress } from "../reads/reader.ts";
+import { EncodedRecords } from "./encoded-records.ts";
 
 /** The last acknowledged records, which the log does not have any more. */
 export interface Loss {
@@ -155,8 +156,8 @@ export async function expectedSequence(
 ): Promise<number> {
   const position = { id, epoch, sequence: NO_SEQUENCE };
   // With a key, because some topics refuse records without one.
-  const probe = { key: new Uint8Array(0), value: new Uint8Array(0) };
-  const call = appendAsCall(position, [probe], undefined, topic);
+  const probe = { key: new Uint8Array(0), value: new Uint8Array(1) };
+  const call = appendAsCall(position, new EncodedRecords([probe]), undefined, topic);
   try {
     await ask(routes, timeoutMs, call);
   } catch (error) {

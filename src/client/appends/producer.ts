@@ -29,6 +29,7 @@ import {
   PendingAppend,
   type WaitingBytes,
 } from "./append-queue.ts";
+import { EncodedRecords } from "./encoded-records.ts";
 import {
   Acknowledged,
   describeLoss,
@@ -177,7 +178,7 @@ export class Producer {
     return this.#acknowledged.end;
   }
 
-  /** The bytes of the records must not change until the promise settles. */
+  /** Copies the records before it returns. */
   append(records: readonly NewRecord[], options: AppendOptions): Promise<AppendResult> {
     return new Promise((resolve, reject) => {
       this.enqueue(records, options, this.#time.now(), { resolve, reject });
@@ -195,7 +196,13 @@ export class Producer {
     const isPlain = expectedEndOffset === null && fencingToken === null;
     const conditions = isPlain ? NO_CONDITIONS : { expectedEndOffset, fencingToken };
     const { timeoutMs } = this.#options;
-    const append = new PendingAppend(records, conditions, now, timeoutMs, waiter);
+    const append = new PendingAppend(
+      new EncodedRecords(records),
+      conditions,
+      now,
+      timeoutMs,
+      waiter,
+    );
     const refusal = this.#refusal(append, signal);
     if (refusal !== null) {
       append.reject(refusal);
@@ -224,7 +231,7 @@ export class Producer {
 
   #refusal({ records, bytes }: PendingAppend, signal: AbortSignal | undefined): CairnError | null {
     if (this.#closed !== null) return this.#closed;
-    if (records.length === 0) return new CairnError("malformed", "append: at least one record");
+    if (records.count === 0) return new CairnError("malformed", "append: at least one record");
     if (signal?.aborted === true) return ABORTED;
     const waiting = this.#totals.bytes;
     if (waiting > 0 && waiting + bytes > this.#options.queueBytesMax) {
@@ -364,7 +371,7 @@ export class Producer {
     const { term } = response;
     let { offset } = response;
     for (const append of appends) {
-      const count = append.records.length;
+      const count = append.records.count;
       append.resolve({ offset, count, term });
       offset += count;
     }
@@ -509,9 +516,8 @@ export class Producer {
   #requestOf(batch: Batch): Buffer {
     batch.removeSettled();
     if (batch.request === null) {
-      batch.removeChanged();
       const { records } = batch;
-      const [first] = records;
+      const first = records[0]?.decode(1)[0];
       if (first === undefined) throw NOBODY_WAITS;
       batch.first = fingerprintOf(first);
       batch.request = this.#encode(records, batch.conditions);
@@ -520,14 +526,14 @@ export class Producer {
     return batch.request;
   }
 
-  #encode(records: readonly NewRecord[], conditions: Batch["conditions"]): Buffer {
+  #encode(records: readonly EncodedRecords[], conditions: Batch["conditions"]): Buffer {
     const stamp = this.#transactions?.stamp;
     if (stamp !== this.#stamp) [this.#stamp, this.#sequence] = [stamp, 0];
     const position = this.#isPlain ? [0, 0, 0] : [this.#id, this.#epoch, this.#sequence];
     const [producerId = 0, epoch = 0, sequence = 0] = position;
     const gzip = this.#options.compression === "gzip" ? compress(records) : null;
     const request = { producerId, epoch, sequence, ...this.#topic, ...conditions, ...stamp };
-    if (gzip === null) return encodeAppendRequest({ records, gzip, ...request });
+    if (gzip === null) return EncodedRecords.request(records, request);
     return encodeAppendRequest({ records: [], gzip, ...request });
   }
 
@@ -558,7 +564,10 @@ function isAboutRecords(error: CairnError): boolean {
 const COMPRESSED_BYTES_MIN = 256;
 
 /** Null when compression does not make the batch smaller. */
-function compress(records: readonly NewRecord[]): Uint8Array | null {
+function compress(appends: readonly EncodedRecords[]): Uint8Array | null {
+  // PERF: this loop is several times as fast as `flatMap`.
+  const records: NewRecord[] = [];
+  for (const append of appends) for (const record of append.decode()) records.push(record);
   const plain = encodeBatch(records);
   if (plain.length < COMPRESSED_BYTES_MIN) return null;
   const gzip = gzipSync(plain, { level: 1 });

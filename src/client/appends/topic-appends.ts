@@ -10,6 +10,7 @@ import type { AppendResult } from "../calls.ts";
 import type { ClientTime } from "../client-time.ts";
 import { CairnError } from "../errors.ts";
 import { bytesOf, type WaitingBytes } from "./append-queue.ts";
+import { copyRecords, type EncodedRecords } from "./encoded-records.ts";
 import type { AppendOptions, Producer } from "./producer.ts";
 
 /** Records of one append that went to the same partition: all or none, at consecutive offsets. */
@@ -70,12 +71,16 @@ export class TopicAppends {
     this.#ports = ports;
   }
 
+  /** Copies the records before it returns. */
   async append(
-    records: readonly NewRecord[],
+    given: readonly NewRecord[],
     options: TopicAppendOptions,
   ): Promise<TopicAppendResult> {
-    if (records.length === 0) throw new CairnError("malformed", "append: at least one record");
-    const layout = this.#known() ?? (await this.#lookedUp(records, options.signal));
+    if (given.length === 0) throw new CairnError("malformed", "append: at least one record");
+    const known = this.#known();
+    // The producers copy them, unless they must wait here first.
+    const records = known === null ? copyRecords(given) : given;
+    const layout = known ?? (await this.#lookedUp(records, options.signal));
     const appended = await this.#appendTo(layout, records, options);
     appended.sort((a, b) => a.partition - b.partition);
     return appended as [PartitionAppend, ...PartitionAppend[]];
@@ -131,6 +136,7 @@ export class TopicAppends {
     records: readonly NewRecord[],
     options: TopicAppendOptions,
   ): Promise<PartitionAppend[]> {
+    const count = records.length;
     const parts = this.#partsOf(layout, records, options.partition);
     if (parts.size > 1 && options.expectedEndOffset !== undefined) {
       const what = "append: expectedEndOffset: the records belong to several partitions";
@@ -142,12 +148,12 @@ export class TopicAppends {
       for (const [partition, part] of parts) {
         this.#producer(layout, partition).enqueue(part, options, now, {
           resolve: ({ offset, count, term }) => outcomes.add({ partition, offset, count, term }),
-          reject: (error) => outcomes.follow(this.#appendAnew(layout, part, options, error)),
+          reject: (error, copy) => outcomes.follow(this.#appendAnew(layout, copy, options, error)),
         });
       }
     });
     if (errors.length === 0) return appended;
-    throw parts.size === 1 ? errors[0] : partly(errors, appended, records.length);
+    throw parts.size === 1 ? errors[0] : partly(errors, appended, count);
   }
 
   #partsOf(
@@ -173,7 +179,7 @@ export class TopicAppends {
   /** Throws `error`, unless the records can go to a new topic of the same name. */
   async #appendAnew(
     layout: Layout,
-    records: readonly NewRecord[],
+    copy: EncodedRecords,
     options: TopicAppendOptions,
     error: CairnError,
   ): Promise<PartitionAppend[]> {
@@ -186,6 +192,7 @@ export class TopicAppends {
       this.#lookup = null;
     }
     if (isConditional) throw error;
+    const records = copy.decode();
     const fresh = this.#known() ?? (await this.#lookedUp(records, options.signal));
     if (fresh.id === layout.id) throw error;
     return this.#appendTo(fresh, records, options);

@@ -77,7 +77,7 @@ export class LetterProgress {
 
   apply(changes: readonly RecordInput[]): void {
     for (const { key, value } of changes) {
-      if (value === "") this.#values.delete(`${key}`);
+      if (value === null || value === "") this.#values.delete(`${key}`);
       else this.#values.set(`${key}`, Number(value));
     }
   }
@@ -111,7 +111,7 @@ export class LetterProgress {
       })),
       ...obsolete
         .slice(0, TOMBSTONES_MAX)
-        .map((each) => ({ key: this.keyOf(partition, each), value: "" })),
+        .map((each) => ({ key: this.keyOf(partition, each), value: null })),
     ];
   }
 

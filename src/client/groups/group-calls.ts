@@ -125,9 +125,9 @@ export class ConsumerGroup {
     options?: WorkOptions,
   ): RunningWorker;
   /** The same, for typed topics: the handler gets decoded values. */
-  work<Value, Input>(
-    topics: TypedTopic<Value, Input> | readonly TypedTopic<Value, Input>[],
-    handler: Handler<TypedRecord<Value>>,
+  work<Value, Input, Key = string>(
+    topics: TypedTopic<Value, Input, Key> | readonly TypedTopic<Value, Input, Key>[],
+    handler: Handler<TypedRecord<Value, Key>>,
     options?: WorkOptions,
   ): RunningWorker;
   work(topics: unknown, handler: Handler<never>, options: WorkOptions = {}): RunningWorker {

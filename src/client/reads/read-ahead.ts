@@ -61,6 +61,13 @@ export class ReadAhead {
     origin.items++;
   }
 
+  /** Returns records, or an error in their place, that were just taken. */
+  putBack(origin: Origin, taken: readonly LogRecord[] | CairnError): void {
+    const [content, records] = taken instanceof Error ? [taken, []] : [[], [...taken]];
+    this.#items.unshift({ origin, content, from: 0, records, response: { bytes: 0, items: 1 } });
+    origin.items++;
+  }
+
   /** Counts a response until everything that was pushed from it is taken. */
   hold(bytes: number): void {
     if (this.#arriving.items === 0) return;

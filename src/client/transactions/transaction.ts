@@ -3,6 +3,7 @@
 
 import type { NewRecord } from "../../core/entries/record-batch.ts";
 import { aborted, unlessAborted } from "../abort-signals.ts";
+import { copyRecords } from "../appends/encoded-records.ts";
 import { APPEND_OPTIONS, appendOptions } from "../appends/producer.ts";
 import type { TopicAppendOptions, TopicAppendResult } from "../appends/topic-appends.ts";
 import { maybeCount, type RecordInput, recordsOf, topicName } from "../arguments.ts";
@@ -20,7 +21,9 @@ export interface Transaction {
    */
   topic(name: string | Topic): TransactionTopic<RecordInput>;
   /** The same, for a typed topic. */
-  topic<Value, Input>(topic: TypedTopic<Value, Input>): TransactionTopic<TypedRecordInput<Input>>;
+  topic<Value, Input, Key = string>(
+    topic: TypedTopic<Value, Input, Key>,
+  ): TransactionTopic<TypedRecordInput<Input, Key>>;
 }
 
 /** A topic within a transaction. Get it with `tx.topic(name)`. */
@@ -43,6 +46,8 @@ export class TransactionRun {
   readonly #failed = new AbortController();
   /** Settles when all earlier appends are queued. A schema may be asynchronous. */
   #queued: Promise<unknown> = Promise.resolve();
+  /** How many appends wait for their turn. */
+  #waiting = 0;
   #hasAppended = false;
   #isClosed = false;
 
@@ -108,15 +113,35 @@ export class TransactionRun {
       warnOfIgnored('append has no option "signal" in a transaction (the transaction has)');
     const partition = maybeCount("append: partition", options?.partition);
     const check = (given: readonly RecordInput[]): NewRecord[] => recordsOf("append", given);
-    const checked = isTyped ? to.encode(records).then(check) : check(records);
-    this.#queued = Promise.allSettled([this.#queued, checked]).then(() => undefined);
     const { signal } = this.#failed;
-    // A codec may hang, and the abort of the transaction waits for this append.
-    await unlessAborted(this.#queued, signal).catch(() => undefined);
-    signal.throwIfAborted();
-    this.#hasAppended = true;
     const place = partition === undefined ? {} : { partition };
-    return appends.append(await checked, { ...conditions, ...place, signal });
+    const given = { ...conditions, ...place, signal };
+    const send = (checked: readonly NewRecord[]): Promise<TopicAppendResult> => {
+      signal.throwIfAborted();
+      this.#hasAppended = true;
+      return appends.append(checked, given);
+    };
+    if (isTyped) return this.#inTurn(to.encode(records).then(check), send);
+    if (this.#waiting === 0) return send(check(records));
+    return this.#inTurn(Promise.resolve(copyRecords(check(records))), send);
+  }
+
+  /** Sends the records after those of all earlier appends. */
+  async #inTurn(
+    checked: Promise<readonly NewRecord[]>,
+    send: (records: readonly NewRecord[]) => Promise<TopicAppendResult>,
+  ): Promise<TopicAppendResult> {
+    const { signal } = this.#failed;
+    this.#queued = Promise.allSettled([this.#queued, checked]).then(() => undefined);
+    this.#waiting++;
+    try {
+      // A codec may hang, and the abort of the transaction waits for this append.
+      await unlessAborted(this.#queued, signal).catch(() => undefined);
+      signal.throwIfAborted();
+      return send(await checked);
+    } finally {
+      this.#waiting--;
+    }
   }
 
   async #commit(): Promise<void> {

@@ -641,9 +641,21 @@ describe("HTTP", () => {
     expect([got.status, got.headers.connection]).toEqual([413, "close"]);
   });
 
-  test("null is as good as an absent field", async () => {
+  test.each([
+    [{ value: null }, true],
+    [{ value: "", isNull: true }, true],
+    [{ value: "" }, false],
+    [{}, false],
+  ])("the value of %j is null: %s", async (given, isNull) => {
     const desk = await start();
-    const record = { value: null, key: null, headers: null, offset: null };
+    const body = JSON.stringify({ record: { key: base64("k"), ...given } });
+    expect((await ask(desk, "POST", "/", { body })).status).toBe(200);
+    expect((await ask(desk, "GET", "/records/0")).json).toMatchObject({ record: { isNull } });
+  });
+
+  test("in other fields, null is as good as an absent field", async () => {
+    const desk = await start();
+    const record = { value: "", key: null, headers: null, offset: null };
     expect((await ask(desk, "POST", "/", { body: JSON.stringify({ record }) })).status).toBe(200);
     expect((await ask(desk, "GET", "/", { body: '{"offset":null}' })).json).toEqual({
       record: { value: "", offset: 0, timestampMs },

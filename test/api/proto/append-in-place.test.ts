@@ -10,7 +10,11 @@ import {
 } from "../../../src/api/proto/cairn-append.ts";
 import { Malformed } from "../../../src/api/proto/fields.ts";
 import { FRAME_HEADER_BYTES } from "../../../src/core/entries/entry.ts";
-import { encodeBatch, type NewRecord } from "../../../src/core/entries/record-batch.ts";
+import {
+  encodeBatch,
+  isUnmarkedEmpty,
+  type NewRecord,
+} from "../../../src/core/entries/record-batch.ts";
 import { cases } from "../../effort.ts";
 
 const PLAIN = {
@@ -90,7 +94,8 @@ test("usual records are rearranged, and give the same body", () => {
       recordsWith(fc.constantFrom("", "a", "trace")),
       fc.boolean(),
       (records, hasRoom) => {
-        expect(expectSameAsDecoded(requestOf(records), hasRoom)).toBe(true);
+        const isUsual = !records.some(isUnmarkedEmpty);
+        expect(expectSameAsDecoded(requestOf(records), hasRoom)).toBe(isUsual);
       },
     ),
     { numRuns: cases(300) },

@@ -21,7 +21,7 @@ const JOBS = {
   append: (nth) =>
     withClient(async (client) => {
       await client.topic("orders").append(Array.from({ length: 20 }, () => ({ value: order() })));
-      const price = { key: `item ${nth % 40}`, value: nth % 7 === 0 ? "" : order() };
+      const price = { key: `item ${nth % 40}`, value: nth % 7 === 0 ? null : order() };
       await client.transaction((tx) => tx.topic("prices").append([price]));
     }),
 

@@ -2,7 +2,7 @@
 // keeps what each pass has found. archiving.ts runs the passes. Each node does it for itself, so a reader
 // may get a replaced record from one node and not from another.
 //
-// A record without a value is a tombstone, which deletes its key. tombstone-waits.ts says when it may go.
+// A record with a null value is a tombstone, which deletes its key. tombstone-waits.ts says when it may go.
 
 import { assert, assertAtMost } from "../../base/assert.ts";
 import {
