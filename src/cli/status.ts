@@ -3,7 +3,7 @@
 
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { EXIT } from "../terminal/exit.ts";
-import { grouped, Output, paint, printNote } from "../terminal/terminal.ts";
+import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import { type Answer, findingsOf, foldFindings, statusesIn } from "./findings.ts";
 import type { OutputFlags } from "./hints.ts";
@@ -156,15 +156,11 @@ async function print(
   asJson: boolean,
   hasAllLimits: boolean,
 ): Promise<void> {
-  const output = new Output();
-  if (asJson) {
-    for (const { address, status } of seen) {
-      const answer = status instanceof CairnError ? { error: status.code } : status;
-      await output.line(JSON.stringify({ address, ...answer }));
-    }
-    await output.flush();
-    return;
-  }
+  const answers = seen.map(({ address, status }) => ({
+    address,
+    ...(status instanceof CairnError ? { error: status.code } : status),
+  }));
+  if (asJson) return printResult({ json: true }, answers, []);
   const rows = seen.map((one) => ({ cells: cellsOf(one), isServing: isServing(one.status) }));
   rows.sort((a, b) => ((a.cells[0] ?? "") < (b.cells[0] ?? "") ? -1 : 1));
   const widths = COLUMNS.map((title, at) =>
@@ -175,19 +171,17 @@ async function print(
       .map((cell, at) => cell.padEnd(widths[at] ?? 0))
       .join("  ")
       .trimEnd();
-  await output.line(paint("bold", lineOf(COLUMNS), process.stdout));
-  for (const row of rows) {
-    const line = lineOf(row.cells);
-    await output.line(row.isServing ? line : paint("red", line, process.stdout));
-  }
   const statuses = statusesIn(seen);
-  for (const line of [...offloadOf(statuses), ...limitsOf(statuses, hasAllLimits)])
-    await output.line(line);
   const findings = foldFindings(findingsOf(seen, target.addresses));
   const faults = findings.filter(({ level }) => level === "fault");
-  for (const { code, what, remedy } of faults)
-    await output.line(paint("red", `${what}; ${remedy} [${code}]`, process.stdout));
-  await output.flush();
+  const red = (line: string): string => paint("red", line, process.stdout);
+  await printResult({}, answers, [
+    paint("bold", lineOf(COLUMNS), process.stdout),
+    ...rows.map(({ cells, isServing }) => (isServing ? lineOf(cells) : red(lineOf(cells)))),
+    ...offloadOf(statuses),
+    ...limitsOf(statuses, hasAllLimits),
+    ...faults.map(({ code, what, remedy }) => red(`${what}; ${remedy} [${code}]`)),
+  ]);
   const warnings = [...new Set(findings.slice(faults.length).map(({ code }) => code))].join(", ");
   if (warnings !== "") printNote(`warnings: ${warnings} (cairn doctor explains them)`);
 }

@@ -20,7 +20,7 @@ export interface QueryFlags extends ClusterFlags {
 
 const TIMEOUT_SECONDS_MAX = 3600;
 
-/** The exit code is 1 if no member acked or answered. */
+/** The exit code is 1 if no member acked or answered, or not every one that --node names. */
 export async function runQuery(
   name: string,
   payload: string | undefined,
@@ -36,16 +36,18 @@ export async function runQuery(
     relayFactor: relayFactorOf(flags.relayFactor),
   };
   const output = new Output();
-  let replies = 0;
+  const replied = new Set<string>();
   await withClient(findTarget(flags), {}, async (client) => {
     for await (const message of client.query(query)) {
-      if (message.kind === "ack" || message.kind === "answer") replies += 1;
+      if (message.kind === "ack" || message.kind === "answer") replied.add(message.from);
       const line = flags.json === true ? jsonOf(message) : lineOf(message);
       if (line !== null) await output.line(line);
     }
   });
   await output.flush();
-  if (replies === 0) process.exitCode = EXIT.failed;
+  const silent = query.nodes.filter((node) => !replied.has(node));
+  if (silent.length > 0) throw new CommandError(`no reply from ${silent.join(", ")}`);
+  if (replied.size === 0) process.exitCode = EXIT.failed;
 }
 
 /** Null for a kind that this version does not know. */

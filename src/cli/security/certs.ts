@@ -21,7 +21,7 @@ import {
 } from "../../agent/security/certificate-files.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
 import { PEER_SUFFIX } from "../../core/entries/cluster-members.ts";
-import { CommandError, describeError, EXIT, OutputClosed } from "../../terminal/exit.ts";
+import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { paint, printResult } from "../../terminal/terminal.ts";
 import { readBytes, whyUnreadable } from "../../terminal/text-file.ts";
 import {
@@ -159,13 +159,8 @@ function daysOf(flag: string, text: string | undefined, otherwise: number): numb
   return days;
 }
 
-/** `certs cluster` must write its other files even if nobody reads the output any more. */
 function print(flags: CertsFlags, files: { cert: string; key: string }): Promise<void> {
-  return printResult(flags, files, [files.cert, `${files.key}  (keep it secret)`]).catch(
-    (error) => {
-      if (!(error instanceof OutputClosed)) throw error;
-    },
-  );
+  return printResult(flags, files, [files.cert, `${files.key}  (keep it secret)`]);
 }
 
 interface Shown extends Expiry {
