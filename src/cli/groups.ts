@@ -48,18 +48,15 @@ export async function runGroupReset(name: string, flags: ResetFlags): Promise<vo
   await confirm(`Reset ${what}?`, `this sets ${what}`, flags);
   const group = await withClient(findTarget(flags), {}, async (client) => {
     await printEffects(client);
-    const reset = (create: boolean) => client.group(name).reset(topic, place, { create, ...only });
-    await reset(flags.create === true).catch(async (error) => {
-      if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
-      const { code, message, facts } = error;
-      // Scripts from before --create rely on a reset to create their groups.
-      if (flags.yes !== true)
+    const create = flags.create === true;
+    await client
+      .group(name)
+      .reset(topic, place, { create, ...only })
+      .catch((error: unknown) => {
+        if (!(error instanceof CairnError) || error.code !== "group-not-found") throw error;
+        const { code, message, facts } = error;
         throw new CairnError(code, `${message}; to create it, add --create`, { facts });
-      await reset(true);
-      printNote(
-        `warning: the group ${name} did not exist and was created; add --create if that is intended`,
-      );
-    });
+      });
     const described = await client.group(name).describe();
     if (place !== "begin") warnOfRetries(described, topic, place, await client.listTopics());
     return described;

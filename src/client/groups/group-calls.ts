@@ -240,9 +240,8 @@ export class ConsumerGroup {
    * Sets where the group continues in one `partition` of a topic, or in all: at an offset, at the
    * first record of a time or later, at the first record that was not trimmed ("earliest" or
    * "begin"), or at the end ("latest" or "end"). Rejects with "group-in-use" while the group has
-   * members. If the group does not exist, `create` says whether to create it or to reject with
-   * "group-not-found". By default it is created with a process warning. An offset outside a
-   * partition rejects with "offset-out-of-range".
+   * members, and with "group-not-found" if it does not exist, unless `create` is true. An offset
+   * outside a partition rejects with "offset-out-of-range".
    *
    * ```ts
    * const anHourAgo = new Date(Date.now() - 3_600_000);
@@ -289,13 +288,8 @@ export class ConsumerGroup {
         return offset;
       }),
     );
-    const find = () => this.#client.call(listGroupsCall(this.name, null, signal));
-    if (create === false) await find();
-    const isNew = create === undefined && (await codeOfFailure(find())) === "group-not-found";
+    if (create !== true) await this.#client.call(listGroupsCall(this.name, null, signal));
     await this.#helpers.reset(this.name, name, offsets, signal);
-    if (!isNew) return;
-    const what = `reset has created the group ${this.name}; pass { create: true } if that is intended`;
-    emitProcessWarning("CAIRN_GROUP_CREATED", what);
   }
 
   /**

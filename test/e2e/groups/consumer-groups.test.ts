@@ -112,13 +112,13 @@ test("clients share a topic, and go on where others have ended", async () => {
 
   // A name that matches nothing does not pass in silence.
   const typo = one.group("mialer");
-  await expect(typo.reset("orders", 0, { create: false })).rejects.toMatchObject({
+  await expect(typo.reset("orders", 0)).rejects.toMatchObject({
     code: "group-not-found",
   });
   const warningOf = async (call: Promise<unknown>) =>
     (await Promise.all([once(process, "warning"), call]))[0][0].code;
-  expect(await warningOf(typo.reset("orders", 0))).toBe("CAIRN_GROUP_CREATED");
   expect(await warningOf(mailer.committed("odrers"))).toBe("CAIRN_TOPIC_MISSING");
+  await typo.reset("orders", 0, { create: true });
   await typo.delete();
 
   // Records that are deleted before a group has read them are not skipped silently.
