@@ -70,7 +70,9 @@ export async function runTopicConfigure(
     throw new CommandError("nothing to change: name a setting, such as --retention 7d", EXIT.usage);
   }
   const topic = await withClient(findTarget(flags), {}, async (client) => {
-    await warnAndAsk(await predictConfiguring(client, name, options.settings), flags);
+    // Scripts that set up new topics need no --yes, because nothing can be lost.
+    if (offsetsIn(await client.describeTopic(name)) > 0)
+      await warnAndAsk(await predictConfiguring(client, name, options.settings), flags);
     await client.configureTopic(name, options);
     return client.describeTopic(name);
   });

@@ -195,7 +195,15 @@ test.skipIf(previous === "")(
       for (const nth of NAMES.keys()) await servers.stop(nth, "SIGKILL");
     });
     const finish = () =>
-      cairn(["upgrade", "finish", "--certs-dir", certs, "--addr", servers.addresses.join()]);
+      cairn([
+        "upgrade",
+        "finish",
+        "--yes",
+        "--certs-dir",
+        certs,
+        "--addr",
+        servers.addresses.join(),
+      ]);
     await client.createTopic("orders");
     const written: string[] = [];
     let isWriting = true;

@@ -299,7 +299,7 @@ describe("the cluster", () => {
   });
 
   test("is read from the start of a trimmed log, with a notice", async () => {
-    expect((await cairn(["admin", "trim", "2"], options)).code).toBe(0);
+    expect((await cairn(["admin", "trim", "2", "--yes"], options)).code).toBe(0);
     const read = await cairn(["consume", "--json"], options);
     expect(JSON.parse(read.stdout.split("\n")[0] ?? "")).toMatchObject({ offset: 2 });
     const removed = await cairn(["consume", "--from", "0"], options);

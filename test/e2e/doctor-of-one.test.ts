@@ -48,7 +48,7 @@ test(
 
     await startNode("outage", 0);
     expect(await doctor()).toMatch(/: clicks, for up to 24 hours more of uptime \[retention-held]/);
-    expect(await ask("admin trim 3 --topic clicks --partition 0")).toMatchObject({ code: 0 });
+    expect(await ask("admin trim 3 --topic clicks --partition 0 --yes")).toMatchObject({ code: 0 });
     const trimmed = await doctor();
     expect(trimmed).toMatch(/: billing \[offsets-expired]/);
     expect(trimmed).not.toContain("retention-held");

@@ -70,7 +70,7 @@ test("warnings leave the exit code at 0", SLOW, async () => {
   await ask("topics create prices --cleanup compact");
   await untilFound("no-retention");
   expect((await ask("doctor")).stdout).toContain("without a limit: orders [no-retention]");
-  expect(await ask("settings set topic-retention-ms=7d")).toMatchObject({ code: 0 });
+  expect(await ask("settings set topic-retention-ms=7d --yes")).toMatchObject({ code: 0 });
   await untilFound();
   expect(await ask("doctor")).toMatchObject({
     code: 0,

@@ -120,7 +120,8 @@ async function effectsOfSettings(client: CairnClient, changes: SettingChanges): 
     }
     const isByAge = name === "topic-retention-ms";
     const all = await client.listTopics({ sizes: true });
-    const topics = all.filter((topic) => follows(topic, isByAge, before));
+    const topics = all.filter((topic) => follows(topic, isByAge, before) && hasRecords(topic));
+    if (topics.length === 0) continue;
     const limits = isByAge ? { ms: value, bytes: UNLIMITED } : { ms: UNLIMITED, bytes: value };
     effects.push(await describeRetention(client, topics, limits));
   }
@@ -142,6 +143,10 @@ async function effectsOfTrim(
   const offsets = `offsets ${grouped(bounds.startOffset)} to ${grouped(before - 1)}`;
   const amount = amountText(share(topic, bounds, before));
   return [`this deletes ${offsets} of ${name}/${partition ?? 0}: ${amount}`];
+}
+
+function hasRecords({ partitions }: TopicDescription): boolean {
+  return partitions.some(({ startOffset, endOffset }) => startOffset < endOffset);
 }
 
 /** Whether a topic has the cluster's retention by age, or by size. */

@@ -159,7 +159,7 @@ test("nothing grows in a year, and the certificates are renewed", {
   clock.waitsFor(() => bucket.isBusy);
   await run("topics create orders --partitions 3");
   await run("topics create prices --cleanup compact --retention unlimited");
-  await run("settings set offsets-expiry-ms=7d");
+  await run("settings set offsets-expiry-ms=7d --yes");
   await run("access enable");
   const password = await run("access add-user shop --generate");
   await run("access allow shop --producer --topic orders");

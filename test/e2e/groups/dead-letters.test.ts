@@ -56,7 +56,7 @@ test("metrics count retries and letters apart from lag, until the letters are se
     "topics delete jobs",
     "groups delete g",
     "groups reset g --topic jobs --to latest --yes",
-    "admin trim 1 --topic jobs",
+    "admin trim 1 --topic jobs --yes",
   ])
     expect((await run(words)).stderr).toMatch(/^warning: g.retry-1h.jobs keeps 1 waiting retry/m);
   expect((await topics("discard dead 0")).stderr).toContain("--yes");

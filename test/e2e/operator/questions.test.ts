@@ -1,4 +1,4 @@
-// Commands that delete or repeat records say so, ask at a terminal, and go on in a script.
+// Commands that delete or repeat records say so, ask at a terminal, and need --yes in a script.
 
 import { spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,7 +10,7 @@ import {
   predictSettings,
   predictTrim,
 } from "../../../src/terminal/effects/deletions.ts";
-import { cairn, mainFile, Running, useProgram } from "../program.ts";
+import { cairn, mainFile, Running, start, useProgram } from "../program.ts";
 
 useProgram();
 let cluster: TestCluster;
@@ -89,14 +89,54 @@ test("a setting of the cluster counts only the topics that follow it", async () 
   expect(await predict({ "topic-partitions": 3, "topic-retention-ms": null })).toBe("");
 });
 
-test("without a terminal, a command says what goes and carries on", async () => {
+test("without a terminal, a command says what would go, and needs --yes", async () => {
   await fill("scripted", 10);
-  const trimmed = await run("admin trim 4 --topic scripted --json");
+  const before = await cluster.client.describeTopic("scripted");
+  const refused = [
+    "admin trim 4 --topic scripted",
+    "topics configure scripted --retention 3m",
+    "topics configure scripted --cleanup compact",
+    "settings set topic-retention-ms=3m",
+    "settings set offload-keep-ms=1m",
+    "upgrade finish",
+  ];
+  for (const line of refused)
+    expect(await run(line), line).toMatchObject({
+      code: 64,
+      stderr: expect.stringMatching(/^warning: .*nothing was changed: confirm with --yes/s),
+    });
+  expect(await cluster.client.describeTopic("scripted")).toEqual(before);
+
+  const trimmed = await run("admin trim 4 --topic scripted --json --yes");
   expect(trimmed).toMatchObject({ code: 0, stdout: '{"startOffset":4}\n' });
   expect(trimmed.stderr).toMatch(
     /deletes offsets 0 to 3 of scripted\/0: about .* \(up to 4 records\)/,
   );
+}, 120_000);
+
+test("a change that can delete nothing needs no --yes", async () => {
+  await cluster.client.createTopic("new");
+  for (const line of [
+    "topics configure new --retention 3m --cleanup compact,delete",
+    "topics configure orders --retention 30d",
+    "admin trim 0 --topic orders",
+  ])
+    expect((await run(line)).code, line).toBe(0);
+}, 120_000);
+
+test("--yes does not create a misspelt group", async () => {
+  expect(await run("groups reset biling --topic orders --yes")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("add --create"),
+  });
+  expect(await cluster.client.listGroups()).toEqual([]);
 });
+
+test("a reader that has gone does not turn a failure into success", async () => {
+  const check = start(wordsOf("admin can-stop n1"));
+  check.child.stdout?.destroy();
+  expect((await check.ended).code).toBe(1);
+}, 120_000);
 
 test.runIf(hasTerminal)("at a terminal, each of them asks first", async () => {
   await fill("asked", 10);
@@ -107,6 +147,7 @@ test.runIf(hasTerminal)("at a terminal, each of them asks first", async () => {
   ];
   for (const { code } of await Promise.all(lines.map((line) => atTerminal(line, "n"))))
     expect(code).toBe(1);
+  expect((await atTerminal(`${lines[0]}`, "\u0004")).code).toBe(1);
   expect((await settingsOf("asked")).retentionMs).toBeNull();
   expect((await cluster.client.describeTopic("asked")).partitions[0]?.startOffset).toBe(0);
   expect((await atTerminal(`${lines[0]}`, "y")).code).toBe(0);
