@@ -6,11 +6,12 @@ import { originOf } from "../client/dead-letters/letter-headers.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { grouped, printNote, printResult } from "../terminal/terminal.ts";
+import { grouped, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
 export interface ReplayFlags extends OutputFlags, ConfirmFlags {
+  readonly allGroups?: boolean;
   readonly group?: string;
   readonly to?: string;
   readonly allowTopic?: readonly string[];
@@ -25,6 +26,7 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
   // Ctrl-C aborts the open transaction, which would hold back the readers of its topic.
   const stop = stopperOf(undefined, ["SIGINT", "SIGTERM"]);
   const options = {
+    allGroups: flags.allGroups === true,
     allowTopics,
     skipRefused,
     limit,
@@ -45,6 +47,8 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
           EXIT.interrupted,
         );
       if (!(error instanceof CairnError) || error.facts["offset"] === undefined) throw error;
+      // The library's message names the way on.
+      if (error.code === "change-refused" && !("target" in error.facts)) throw error;
       const how =
         "target" in error.facts
           ? "--dry-run lists all topics that the letters name, and cairn topics discard gives up a forged letter"
@@ -53,22 +57,17 @@ export async function runReplay(name: string, flags: ReplayFlags): Promise<void>
     });
   }).finally(() => stop.abort());
   await printResult(flags, result, draw(name, result, flags));
-  if (flags.group !== undefined && !dryRun && Object.keys(result.replayed).length > 0)
-    printNote(WORKERS_FIND);
 }
 
-const WORKERS_FIND =
-  "the group's workers find them within a minute, if they may read its retry topics (--retries); before 0.6, only those with retryDelaysMs do";
-
-/** Names the groups that would read the letters, unless the replay is for one group. */
+/** Names the groups that would read the letters, if the replay goes beyond the group that failed. */
 async function warnOfReaders(
   client: CairnClient,
-  { group, dryRun, yes }: ReplayFlags,
+  { allGroups, to, dryRun, yes }: ReplayFlags,
   targets: () => Promise<readonly string[]>,
 ): Promise<void> {
-  if (group !== undefined) return;
+  if (!allGroups && to === undefined) return;
   const effects = await predictReplay(client, targets);
-  const remedy = "to reach only the group that failed, add --group NAME";
+  const remedy = "to reach only the group that failed, leave out --all-groups and --to";
   await warnAndAsk(
     effects.map((effect) => `${effect}; ${remedy}`),
     { yes: yes === true || dryRun === true },
@@ -96,6 +95,7 @@ export async function runLetter(
     });
     return client.retryDeadLetter(name, {
       ...place,
+      allGroups: flags.allGroups === true,
       allowTopics: flags.allowTopic ?? [],
       ...(flags.to !== undefined && { to: flags.to }),
       ...(flags.group !== undefined && { group: flags.group }),

@@ -150,8 +150,18 @@ function changesOf(client: CairnClient) {
       const place = partition === undefined ? {} : { partition };
       return (await client.topic(topic).append([record], place))[0];
     },
-    replay: ({ topic, to, group = "", allowTopics = [], skipRefused, limit, dryRun }) =>
+    replay: ({
+      topic,
+      to,
+      allGroups = false,
+      group = "",
+      allowTopics = [],
+      skipRefused,
+      limit,
+      dryRun,
+    }) =>
       client.replayDeadLetters(topic, {
+        allGroups,
         allowTopics,
         skipRefused,
         limit,

@@ -1,16 +1,19 @@
 // Dead letters on a real node: what they hold, and their replay.
 
 import { randomBytes } from "node:crypto";
-import { afterAll, afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { CairnError, type RecordInput } from "../../src/client/client.ts";
 import { Channel } from "../../src/client/connection/channel.ts";
 import { lagOf } from "../../src/console/monitor.ts";
 import { startCluster } from "../../src/exports/testing.ts";
+import { until } from "../until.ts";
 
 const cluster = await startCluster({ kafka: false, electionTimeoutMs: 1000 });
 const { client } = cluster;
 afterAll(() => cluster.stop());
 afterEach(() => void vi.restoreAllMocks());
+
+const ALL = { allGroups: true };
 
 let [tests, jobs, dead] = [0, "", ""];
 beforeEach(async () => {
@@ -60,7 +63,7 @@ test("the largest record fits with the largest error, and comes back as it was",
   expect(found?.headers["cairn-dead-stack"]).toMatch(
     /^AggregateError: €+\n.*dead-letters\.slow\.test/,
   );
-  await client.replayDeadLetters(`${dead}-new`);
+  await client.replayDeadLetters(`${dead}-new`, ALL);
   const [first, , again] = await read(jobs);
   expect([again?.key, again?.headers]).toEqual(["k", { h: "1" }]);
   expect(again?.value === first?.value).toBe(true);
@@ -70,7 +73,7 @@ test("a record of a topic with a raised limit fits, too", async () => {
   await client.configureTopic(jobs, { settings: { recordBytesMax: 6e6 } });
   await client.topic(jobs).append([{ value: "x".repeat(6e6) }], { partition: 0 });
   expect((await failWith([new Error("no")])).map(({ value }) => value.length)).toEqual([6e6]);
-  expect((await client.replayDeadLetters(`${dead}-new`)).replayed).toEqual({ [jobs]: 1 });
+  expect((await client.replayDeadLetters(`${dead}-new`, ALL)).replayed).toEqual({ [jobs]: 1 });
 });
 
 test("only 16 KiB of a dead letter's headers are free", async () => {
@@ -100,20 +103,20 @@ test("whatever is thrown becomes a dead letter, with the error's code but no oth
 test("a replay appends each letter once, to the partition that it came from", async () => {
   await bury(letter(0), letter(0, jobs, 1), letter(0), letter(1));
   const counts = { replayed: { [jobs]: 3 }, duplicates: 1, refused: 0 };
-  expect(await client.replayDeadLetters(dead, { dryRun: true })).toEqual({
+  expect(await client.replayDeadLetters(dead, { ...ALL, dryRun: true })).toEqual({
     ...counts,
     next: [0, 0],
   });
-  expect(await client.replayDeadLetters(dead)).toEqual({ ...counts, next: [4, 0] });
-  expect((await client.replayDeadLetters(dead)).replayed).toEqual({});
+  expect(await client.replayDeadLetters(dead, ALL)).toEqual({ ...counts, next: [4, 0] });
+  expect((await client.replayDeadLetters(dead, ALL)).replayed).toEqual({});
   await bury(letter(2));
-  await client.replayDeadLetters(client.topic(dead));
+  await client.replayDeadLetters(client.topic(dead), ALL);
   expect([await values(jobs), await values(jobs, 1)]).toEqual([["0", "1", "2"], ["0"]]);
 
   await client.deleteTopic(dead);
   await client.createTopic(dead);
   await bury(letter(3));
-  expect((await client.replayDeadLetters(dead)).replayed).toEqual({ [jobs]: 1 });
+  expect((await client.replayDeadLetters(dead, ALL)).replayed).toEqual({ [jobs]: 1 });
 });
 
 test.each(["jobs", "default"])(
@@ -129,8 +132,8 @@ test.each(["jobs", "default"])(
       network.mockRestore();
       return Promise.reject(new CairnError("transaction-state", "aborted by an operator"));
     });
-    await expect(client.replayDeadLetters(dead)).rejects.toThrow("operator");
-    await Promise.all([1, 2, 3].map(() => client.replayDeadLetters(dead)));
+    await expect(client.replayDeadLetters(dead, ALL)).rejects.toThrow("operator");
+    await Promise.all([1, 2, 3].map(() => client.replayDeadLetters(dead, ALL)));
     expect(await values(topic)).toEqual(offsets.map(String));
   },
 );
@@ -139,9 +142,9 @@ test("a replay stops right at a letter that is refused, or passes over it", asyn
   await client.configureTopic(jobs, { settings: { recordBytesMax: 1 } });
   await bury(letter(1), letter(22), letter(3), { value: "foreign" }, letter(5, "gone"), letter(6));
   const refusal = { code: "record-too-large", facts: { topic: dead, offset: "1" } };
-  await expect(client.replayDeadLetters(dead)).rejects.toMatchObject(refusal);
+  await expect(client.replayDeadLetters(dead, ALL)).rejects.toMatchObject(refusal);
   expect(await values(jobs)).toEqual(["1"]);
-  expect((await client.replayDeadLetters(dead, { skipRefused: true })).refused).toBe(3);
+  expect((await client.replayDeadLetters(dead, { ...ALL, skipRefused: true })).refused).toBe(3);
   expect(await values(jobs)).toEqual(["1", "3", "6"]);
 });
 
@@ -149,7 +152,7 @@ test("a replay to a compacted topic, where it may replace newer values, must nam
   const prices = `prices${tests}`;
   await client.createTopic(prices, { settings: { cleanup: "compact" } });
   await bury({ ...letter(0, prices), key: "apple" });
-  await expect(client.replayDeadLetters(dead)).rejects.toThrow("newer value");
+  await expect(client.replayDeadLetters(dead, ALL)).rejects.toThrow("newer value");
   expect((await client.replayDeadLetters(dead, { to: prices })).replayed).toEqual({ [prices]: 1 });
 });
 
@@ -160,14 +163,13 @@ test.each(["jobs", "default"])(
     const before = (await values(topic)).length;
     await bury(...[0, 1, 2, 3].map((offset) => letter(offset, topic)));
     const at = (offset: number) => ({ partition: 0, offset });
-    const racing = await Promise.all(
-      [2, 2].map((offset) => client.retryDeadLetter(dead, at(offset))),
-    );
+    const retry = (offset: number) => client.retryDeadLetter(dead, { ...at(offset), ...ALL });
+    const racing = await Promise.all([2, 2].map(retry));
     expect(racing.sort()).toEqual([false, true]);
     expect(await client.discardDeadLetter(dead, at(1))).toBe(true);
-    expect(await client.retryDeadLetter(dead, at(1))).toBe(false);
-    await client.replayDeadLetters(dead);
-    expect(await client.retryDeadLetter(dead, at(2))).toBe(false);
+    expect(await retry(1)).toBe(false);
+    await client.replayDeadLetters(dead, ALL);
+    expect(await retry(2)).toBe(false);
     expect((await values(topic)).slice(before)).toEqual(["2", "0", "3"]);
     await expect(client.discardDeadLetter(dead, at(4))).rejects.toThrow("no record at offset 4");
     await expect(client.discardDeadLetter(dead, { offset: 0 })).rejects.toThrow("2 partitions");
@@ -246,10 +248,12 @@ test.each([-1, 100])(
     const [{ id }, progress] = [await client.describeTopic(dead), `${dead}.replayed`];
     await client.createTopic(progress, { settings: { cleanup: "compact" } });
     await client.topic(progress).append([{ key: `${id + shift}/0`, value: "1" }]);
-    await expect(client.replayDeadLetters(dead)).rejects.toThrow("copied from another cluster");
+    await expect(client.replayDeadLetters(dead, ALL)).rejects.toThrow(
+      "copied from another cluster",
+    );
     await client.topic(dead).trim(1, { partition: 0 });
     await client.deleteTopic(progress);
-    await client.replayDeadLetters(dead);
+    await client.replayDeadLetters(dead, ALL);
     expect(await values(jobs)).toEqual(["1"]);
   },
 );
@@ -258,19 +262,21 @@ test("a limit leaves the other letters waiting, except for duplicates of the rep
   await bury(letter(0), letter(0), letter(1), letter(2), letter(1), letter(3, "gone"));
   await client.topic(dead).append([letter(0), letter(4)], { partition: 1 });
   for (const dryRun of [true, false])
-    expect(await client.replayDeadLetters(dead, { limit: 2, dryRun })).toMatchObject({
+    expect(await client.replayDeadLetters(dead, { ...ALL, limit: 2, dryRun })).toMatchObject({
       replayed: { [jobs]: 2 },
       duplicates: 3,
       left: 3,
     });
   expect((await client.group(`${dead}.waiting`).describe()).positions.map(lagOf)).toEqual([2, 1]);
-  expect(await client.replayDeadLetters(dead, { limit: 2, skipRefused: true })).toMatchObject({
+  expect(
+    await client.replayDeadLetters(dead, { ...ALL, limit: 2, skipRefused: true }),
+  ).toMatchObject({
     refused: 1,
     left: 1,
   });
-  await client.replayDeadLetters(dead, { limit: 2 });
+  await client.replayDeadLetters(dead, { ...ALL, limit: 2 });
   expect(await values(jobs)).toEqual(["0", "1", "2", "4"]);
-  await expect(client.replayDeadLetters(dead, { limit: 0 })).rejects.toThrow("1 or more");
+  await expect(client.replayDeadLetters(dead, { ...ALL, limit: 0 })).rejects.toThrow("1 or more");
 });
 
 test.each([
@@ -285,7 +291,7 @@ test.each([
       headers: [...headers, { name: "cairn-dead-partition-id", value }],
     })),
   );
-  expect((await client.replayDeadLetters(dead)).replayed).toEqual({ [jobs]: count });
+  expect((await client.replayDeadLetters(dead, ALL)).replayed).toEqual({ [jobs]: count });
 });
 
 test.each(["before", "after"])(
@@ -295,14 +301,17 @@ test.each(["before", "after"])(
     await client.topic(jobs).append([letter(5, source)], { partition: 0 });
     await failWith([new Error("no tickets")]);
     await client.discardDeadLetter(jobs, { partition: 0, offset: 1 });
-    if (when === "before") await client.replayDeadLetters(jobs);
-    await client.replayDeadLetters(`${dead}-new`);
+    if (when === "before") await client.replayDeadLetters(jobs, ALL);
+    await client.replayDeadLetters(`${dead}-new`, ALL);
     const [first, , copy] = await read(jobs);
     expect(copy?.headers).toEqual({ ...first?.headers, "cairn-dead-copy-of": `${jobs}/0/0` });
-    await expect(client.retryDeadLetter(jobs, { partition: 0, offset: 2 })).rejects.toThrow(
+    await expect(client.retryDeadLetter(jobs, { ...ALL, partition: 0, offset: 2 })).rejects.toThrow(
       "copy of the letter 0",
     );
-    expect(await client.replayDeadLetters(jobs)).toMatchObject({ duplicates: 1, next: [4, 0] });
+    expect(await client.replayDeadLetters(jobs, ALL)).toMatchObject({
+      duplicates: 1,
+      next: [4, 0],
+    });
     expect((await read(source)).map(({ value, headers }) => [value, headers])).toEqual([["5", {}]]);
   },
 );
@@ -311,11 +320,89 @@ test("a replay says once that waiting letters were deleted", async () => {
   await bury(letter(0), letter(1));
   await client.topic(dead).trim(2, { partition: 0 });
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-  await client.replayDeadLetters(dead);
-  await client.replayDeadLetters(dead);
+  await client.replayDeadLetters(dead, ALL);
+  await client.replayDeadLetters(dead, ALL);
   expect(warn.mock.calls).toEqual([
     [expect.stringContaining("up to 2 "), { code: "CAIRN_RECORDS_MISSED" }],
   ]);
+});
+
+test("a replay reaches only the groups that failed, each with the record's own offset", async () => {
+  const [stop, calls] = [new AbortController(), [] as string[]];
+  let isFixed = false;
+  const workers = ["billing", "mailer", "Texts"].map((name) =>
+    client.group(`${name}${tests}`).work(
+      jobs,
+      ({ offset }) => {
+        if (name !== "billing" && !isFixed) throw new Error("away");
+        calls.push(`${name} ${offset}`);
+      },
+      { retries: 0, deadLetter: dead, onError() {}, signal: stop.signal },
+    ),
+  );
+  await client.topic(jobs).append([{ value: "a" }, { value: "b" }], { partition: 0 });
+  const letters = async () => [...(await read(dead)), ...(await read(dead, 1))];
+  await until(async () => (await letters()).length === 4);
+  isFixed = true;
+  const [{ partition, offset } = { partition: 0, offset: -1 }] = await letters();
+  expect(await client.retryDeadLetter(dead, { partition, offset })).toBe(true);
+  const { replayed, duplicates } = await client.replayDeadLetters(dead);
+  expect([Object.values(replayed).sort(), duplicates]).toEqual([[1, 2], 0]);
+  await until(() => calls.length >= 6);
+  stop.abort();
+  await Promise.all(workers);
+  expect(calls.sort().join()).toBe("Texts 0,Texts 1,billing 0,billing 1,mailer 0,mailer 1");
+  expect(await values(jobs)).toEqual(["a", "b"]);
+});
+
+test.each([
+  [[], "which group failed"],
+  [[{ name: "cairn-dead-group", value: "gone" }], "the group gone does not read"],
+])("a letter that no group would get keeps waiting: %j", async (more, why) => {
+  await bury({ value: "0", headers: [...(letter(0).headers as []), ...more] });
+  await expect(client.replayDeadLetters(dead, { skipRefused: true })).rejects.toMatchObject({
+    code: "change-refused",
+    message: expect.stringMatching(`${why}.*--all-groups`),
+  });
+  expect((await client.replayDeadLetters(dead, ALL)).replayed).toEqual({ [jobs]: 1 });
+  await expect(client.replayDeadLetters(dead, { ...ALL, to: jobs })).rejects.toThrow("allGroups");
+});
+
+describe("on a cluster with a retention", () => {
+  const change = (value: number | null) =>
+    client.changeSettings({ "topic-retention-ms": value, "topic-retention-bytes": value });
+  beforeAll(() => change(1e9).then(() => undefined));
+  afterAll(() => change(null).then(() => undefined));
+
+  test.each([
+    ["that is missing", undefined, null],
+    ["that follows the cluster", {}, null],
+    ["with a retention of its own", { retentionMs: 5e9 }, 5e9],
+  ])("a worker exempts a topic of letters %s", async (_, settings, retentionMs) => {
+    if (settings !== undefined) await client.createTopic(`${dead}-new`, { settings });
+    await client.topic(jobs).append([{ value: "a" }], { partition: 0 });
+    await failWith([1]);
+    expect((await client.describeTopic(`${dead}-new`)).settings).toMatchObject({
+      retentionMs,
+      retentionBytes: null,
+      cleanup: "delete",
+    });
+  });
+
+  test("a worker that may not exempt it does not start", async () => {
+    await client.createTopic(`${dead}-new`);
+    const { call } = Channel.prototype;
+    vi.spyOn(Channel.prototype, "call").mockImplementation(function (this: Channel, path, ...rest) {
+      if (!path.endsWith("ConfigureTopic")) return call.call(this, path, ...rest);
+      return Promise.reject(new CairnError("permission-denied", "no"));
+    });
+    await expect(failWith([])).rejects.toThrow(`configure ${dead}-new --retention unlimited`);
+  });
+});
+
+test("a worker does not start with a compacted topic of letters", async () => {
+  await client.createTopic(`${dead}-new`, { settings: { cleanup: "compact" } });
+  await expect(failWith([])).rejects.toThrow("--cleanup delete");
 });
 
 test("many creations of one missing topic are one request", async () => {

@@ -212,10 +212,10 @@ describe.skipIf(isExcused)("the console", () => {
     await working;
 
     await click("button", "Replay");
-    await sees("Replayed: 1 letter to jobs.");
+    await sees("Replayed: 1 letter to billing.retry-0s.jobs.");
     await click("button", "Replay");
     await sees("There are no new dead letters.");
-    expect(user.questions).toEqual([expect.stringContaining("1 letter to jobs")]);
+    expect(user.questions).toEqual([expect.stringContaining("1 letter to billing.retry-0s.jobs")]);
     await click("link", "jobs, partition 0, offset 1");
     await sees("2 records, up to the end.");
     expect(await page.locator(".details pre").textContent()).toBe("bad");
@@ -246,7 +246,7 @@ describe.skipIf(isExcused)("the console", () => {
     await click("button", "Discard");
     await sees("Discarded.");
     expect((await client.replayDeadLetters("mails-dead")).replayed).toEqual({});
-    expect((await client.topic("mails").read({ from: 3 }).next()).value?.text()).toBe("ann");
+    expect((await client.topic("mail.retry-0s.mails").read().next()).value?.text()).toBe("ann");
   });
 
   test("shows when a retry is due, warns before its deletion, and limits a replay", async () => {
@@ -280,7 +280,7 @@ describe.skipIf(isExcused)("the console", () => {
     const letters = await open("#/topics/hooks-dead");
     await letters.fill("Limit", "1");
     await letters.click("button", "Replay");
-    await letters.sees("Replayed: 1 letter to hooks, 1 letter left waiting.");
+    await letters.sees("Replayed: 1 letter to web.retry-0s.hooks, 1 letter left waiting.");
   });
 
   test("shows a member that is down", async () => {

@@ -47,14 +47,20 @@ export function addTopics(root: Command): void {
   add("delete <NAME>", "Delete a topic with all its records.", "delete orders")
     .option("--yes", "do not ask")
     .action(async (name, flags) => (await module()).runTopicDelete(name, flags));
-  const replayed = "Append the dead letters of a topic to their own topics again, each once.";
+  const replayed = "Return the dead letters of a topic to the groups that failed, each once.";
   const allowTopic = [
     "--allow-topic <NAME>",
-    "a topic that letters may return to (NAME-dead implies NAME); may be repeated",
+    "a source that letters may name (NAME-dead implies NAME); may be repeated",
     (name: string, before: readonly string[] = []) => [...before, name],
   ] as const;
+  const allGroups = () =>
+    new Option(
+      "--all-groups",
+      "append to the source, so that every reader gets it again",
+    ).conflicts(["group", "to"]);
   add("replay <NAME>", replayed, "replay orders-dead")
-    .option("--group <NAME>", "replay only this group's letters, and only to it")
+    .option("--group <NAME>", "replay only this group's letters")
+    .addOption(allGroups())
     .addOption(
       new Option("--to <NAME>", "append all of them to this topic instead").conflicts("group"),
     )
@@ -70,8 +76,9 @@ export function addTopics(root: Command): void {
       .action(async (name, offset, flags) =>
         (await import("../replay.ts")).runLetter(verb, name, offset, flags),
       );
-  ofLetter("retry", "Append one dead letter to its own topic again.")
-    .option("--group <NAME>", "only to this group, whose letter it is")
+  ofLetter("retry", "Return one dead letter to the group that failed.")
+    .option("--group <NAME>", "only if it is this group's letter")
+    .addOption(allGroups())
     .addOption(new Option("--to <NAME>", "append it to this topic instead").conflicts("group"))
     .option(...allowTopic)
     .option("--yes", "do not ask if other groups will read it too");

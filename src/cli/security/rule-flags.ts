@@ -1,7 +1,11 @@
 // Turns the flags of `cairn access allow`, `deny` and `revoke` into rules.
 
 import { operationsOn } from "../../api/service/access.ts";
-import { retryTopicPrefix, retryTransactionName } from "../../client/workers/retry-topics.ts";
+import {
+  replayTopicName,
+  retryTopicPrefix,
+  retryTransactionName,
+} from "../../client/workers/retry-topics.ts";
 import { waitingGroupOf } from "../../core/base/dead-letters.ts";
 import {
   type AccessRule,
@@ -69,11 +73,13 @@ function grantsOfProgram(flags: RuleFlags): Grant[] {
   if (worker) grants.push(["topic", topic, ["read"]], ["group", group, ["read"]]);
   if (deadLetter !== undefined) {
     if (deadLetter.includes("*")) wrong("--dead-letter: expected the name of one topic");
-    // A worker raises the limit of this topic for a large letter.
+    const named = group.filter((name) => !name.includes("*"));
+    // A worker switches this topic's retention off, and raises its limit for a large letter.
     grants.push(
       ["topic", [deadLetter], ["write", "read", "create", "alter-configs"]],
       ["topic", [`${deadLetter}.replayed`], ["read"]],
       ["group", [waitingGroupOf(deadLetter)], ["read"]],
+      ["topic", named.map((name) => replayTopicName(name, "*")), ["read", "create", "delete"]],
     );
   }
   if (flags.retries) {

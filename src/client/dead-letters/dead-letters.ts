@@ -13,6 +13,7 @@ import type { CreateTopicOptions, Topics } from "../topics.ts";
 import { causesText, codeText, errorText, stackText } from "../workers/error-texts.ts";
 import type { LetterCounter } from "./letter-count.ts";
 import { withDeadHeaders } from "./letter-headers.ts";
+import { keepWaiting, LETTERS_CREATION } from "./waiting-topics.ts";
 
 const RETRY_PAUSE_MS = 500;
 /** For a request that gRPC refuses before the node can name its limit. */
@@ -58,7 +59,10 @@ export async function openDeadLetters(
 ): Promise<DeadLetters> {
   const { topics, time } = client;
   const { name } = counter;
-  await topics.create(name, { ifMissing: true, signal });
+  await keepWaiting(topics, name, signal).catch(async (error: CairnError) => {
+    if (error.code !== "unknown-topic") throw error;
+    await topics.create(name, { ...LETTERS_CREATION, signal });
+  });
   return async (owned, original, error) => {
     const { topic, partition, record, attempts } = original;
     const facts = {
@@ -79,6 +83,7 @@ export async function openDeadLetters(
       original,
       error,
       copy,
+      creation: LETTERS_CREATION,
       shorter: withDeadHeaders(record, facts, "brief"),
     });
     counter.afterLetter();
@@ -95,7 +100,7 @@ interface Move {
   /** Replaces a copy that is too large. */
   readonly shorter?: RecordInput;
   /** How to create the topic again if it was deleted. */
-  readonly creation?: CreateTopicOptions;
+  readonly creation: CreateTopicOptions;
   /** Tried before a plain append. False if the worker cannot run transactions. */
   readonly appendAtomically?: (copy: RecordInput) => Promise<boolean>;
 }
@@ -124,7 +129,7 @@ export async function moveRecord(
       if (mayCreate && (failure.code === "unknown-topic" || failure.code === "topic-deleted")) {
         mayCreate = false;
         // If this fails, the next append reports the missing topic.
-        await topics.create(name, { ...creation, ifMissing: true, signal: lost }).catch(() => null);
+        await topics.create(name, { ...creation, signal: lost }).catch(() => null);
         continue;
       }
       const isFinal = remedyOf(failure) === "give-up" && !ABORTED.has(failure.code);

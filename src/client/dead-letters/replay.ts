@@ -1,4 +1,4 @@
-// Appends dead letters to their topics again, each once, or discards one. The progress changes in the
+// Returns dead letters to the groups that failed, each once, or discards one. The progress changes in the
 // transaction that appends the records, and only if no other replay has changed it.
 //
 // A letter's headers come from whoever may write to its topic, but a replay has the operator's rights.
@@ -37,18 +37,21 @@ import { LetterProgress, type Place } from "./letter-progress.ts";
 /** The options of `replayDeadLetters`. */
 export interface ReplayOptions {
   /**
-   * Append all records to this topic. Default: the topic and partition that each came from. A retry
-   * topic gets only the letters of its own group and source.
+   * Append each record to the topic and partition that it came from, where every reader gets it as a
+   * new record. Default false: only the group that failed gets it, through its retry topic
+   * `GROUP.retry-0s.SOURCE`. Not with `to` or `group`.
+   */
+  readonly allGroups?: boolean;
+  /**
+   * Append all records to this topic instead. A retry topic gets only the letters of its own group
+   * and source.
    */
   readonly to?: TopicName;
-  /**
-   * Replay only the letters of this group, so that no other group reads them. They go to its retry
-   * topic `GROUP.retry-0s.SOURCE`, which its workers find within a minute. Not with `to`.
-   */
+  /** Replay only the letters of this group. The others keep waiting. Not with `to`. */
   readonly group?: string;
   /**
-   * The topics that letters may return to, if the cluster has access control. The letters of
-   * `NAME-dead` may always return to `NAME`.
+   * The topics that letters may name as their source, if the cluster has access control. The letters
+   * of `NAME-dead` may always name `NAME`.
    */
   readonly allowTopics?: readonly TopicName[];
   /** Pass over letters that cannot be replayed, for good. Default: reject at the first one. */
@@ -95,27 +98,34 @@ interface Letter {
   /** What the target gets. */
   readonly copy: RecordInput;
   /** Null if the record does not say where it came from. */
+  readonly origin: Origin | null;
+  /** The target. Null if the record does not say enough to find it. */
   readonly topic: string | null;
   readonly partition: number | undefined;
   readonly isDuplicate: boolean;
-  /** Equal for two letters of the same record, unless their `partitionId` differs. */
+  /** Equal for two letters of the same record and target, unless their `partitionId` differs. */
   readonly identity: string;
   readonly partitionId: number | undefined;
 }
 
 const OPTIONS = {
-  replayDeadLetters: ["to", "group", "allowTopics", "skipRefused", "limit", "dryRun"],
-  retryDeadLetter: ["offset", "partition", "to", "group", "allowTopics"],
+  replayDeadLetters: ["allGroups", "to", "group", "allowTopics", "skipRefused", "limit", "dryRun"],
+  retryDeadLetter: ["offset", "partition", "allGroups", "to", "group", "allowTopics"],
   discardDeadLetter: ["offset", "partition"],
 } as const;
+const TO_ALL = "allGroups: true or --all-groups appends it to its source, for every reader";
 const CHUNK_RECORDS_MAX = 500;
 const CHUNK_BYTES_MAX = 1024 * 1024;
 /** A replay that is killed holds back the readers of its target for this long. */
 const TIMEOUT_MS = 10_000;
 /** Duplicates are recognised among this many letters. */
 const IDENTITIES_MAX = 100_000;
-/** These errors concern a letter or its topic. Any other error ends the replay, also with `skipRefused`. */
+/**
+ * These errors concern a letter or its topic. Any other error ends the replay, also with `skipRefused`.
+ * So does "change-refused": such a letter only needs an option, and must not be given up for good.
+ */
 const REFUSALS: ReadonlySet<string> = new Set([
+  "change-refused",
   "malformed",
   "record-too-large",
   "unknown-topic",
@@ -130,8 +140,10 @@ export class Replay {
   readonly #call: keyof typeof OPTIONS;
   readonly #to: string | undefined;
   readonly #group: string | undefined;
-  /** The topics that this group reads. Set by `#open`. */
-  #sources: readonly string[] = [];
+  /** Whether each letter goes to the retry topic of its group. */
+  readonly #isForGroup: boolean;
+  /** The topics that a group reads, by its name. */
+  readonly #topicsRead = new Map<string, readonly string[]>();
   readonly #allowed: ReadonlySet<string>;
   #hasAccessControl: boolean | undefined;
   readonly #skipsRefused: boolean;
@@ -168,6 +180,10 @@ export class Replay {
     this.#group = given.group;
     if (this.#group !== undefined && (typeof this.#group !== "string" || this.#to !== undefined))
       throw wrong(`${call}: group`, "the name of a group, without `to`", this.#group);
+    const allGroups = flag(`${call}: allGroups`, given.allGroups, false);
+    if (allGroups && (this.#to ?? this.#group) !== undefined)
+      throw wrong(`${call}: allGroups`, "neither `to` nor `group` beside it", allGroups);
+    this.#isForGroup = !allGroups && this.#to === undefined;
     const allowed = given.allowTopics ?? [];
     if (!Array.isArray(allowed)) throw wrong(`${call}: allowTopics`, "a list", allowed);
     this.#allowed = new Set(allowed.map((topic) => topicName(`${call}: allowTopics`, topic)));
@@ -225,10 +241,9 @@ export class Replay {
             : `it is no letter of the group ${this.#group}`;
         throw this.#refusal(record, new CairnError("malformed", why));
       }
-      await this.#checkTarget(letter.topic).catch((error) =>
+      await this.#checkTarget(letter).catch((error) =>
         Promise.reject(this.#refusal(record, error)),
       );
-      await this.#checkAllowed(letter);
       if (letter.isDuplicate) {
         const why = `it is a copy of the letter ${earlierOffsetOf(this.#name, record)}`;
         throw this.#refusal(record, new CairnError("malformed", why));
@@ -254,12 +269,7 @@ export class Replay {
 
   async #open(letters: TopicDescription): Promise<void> {
     if (this.#to !== undefined) await this.#target(this.#to);
-    if (this.#group !== undefined) {
-      const { groups } = await this.#client.call(
-        listGroupsCall(this.#group, null, this.#until.signal),
-      );
-      this.#sources = groups[0]?.topics ?? [];
-    }
+    if (this.#group !== undefined) await this.#findTopicsRead(this.#group);
     this.#progress = new LetterProgress(this.#client, letters, this.#until);
     await this.#progress.open(!this.#isDry);
   }
@@ -282,7 +292,8 @@ export class Replay {
         continue;
       }
       const isFull = chunk.length >= CHUNK_RECORDS_MAX || bytes >= CHUNK_BYTES_MAX;
-      if (chunk.length > 0 && (isFull || letter.topic !== chunk[0]?.topic)) {
+      const isMixed = (letter.topic === DEFAULT_TOPIC) !== (chunk[0]?.topic === DEFAULT_TOPIC);
+      if (chunk.length > 0 && (isFull || isMixed)) {
         if (!(await this.#replayChunk(chunk))) return false;
         [chunk, bytes, fresh] = [[], 0, 0];
       }
@@ -307,22 +318,24 @@ export class Replay {
   }
 
   /**
-   * A crash before the commit of its record leaves two letters, and so do two groups that fail. Null if
+   * A crash before the commit of its record leaves two letters, and so do two groups that fail, if
+   * their target is the same. Null if
    * the letter does not belong in the retry topic.
    */
   async #letterOf(record: TopicRecord, chunk: readonly Letter[]): Promise<Letter | null> {
     const origin = originOf(record);
-    const to =
-      this.#group === undefined ? this.#to : replayTopicName(this.#group, `${origin?.topic}`);
+    const group = this.#isForGroup ? (this.#group ?? failedGroupIn(origin)) : undefined;
+    const to = group === undefined ? this.#to : replayTopicName(group, `${origin?.topic}`);
     const retryTopic = parseRetryTopic(to ?? "");
     const copy = retryTopic === null ? restored(record) : retryFor(retryTopic, record, origin);
     if (copy === null) return null;
-    const [identity, partitionId] = [identityOf(record, origin), origin?.partitionId];
+    const topic = to ?? (this.#isForGroup ? null : (origin?.topic ?? null));
+    const [hash, partitionId] = [identityOf(record, origin), origin?.partitionId];
+    const identity = `${hash}/${topic}`;
     const isDuplicate =
-      this.#hasSeen(identity, partitionId, chunk) || (await this.#isCopy(record, identity));
-    const topic = to ?? origin?.topic ?? null;
+      this.#hasSeen(identity, partitionId, chunk) || (await this.#isCopy(record, hash));
     const partition = to === undefined ? origin?.partition : undefined;
-    return { record, copy, topic, partition, identity, partitionId, isDuplicate };
+    return { record, copy, origin, topic, partition, identity, partitionId, isDuplicate };
   }
 
   /** Looks for an earlier letter of the same record. An id separates only letters that both have one. */
@@ -350,12 +363,11 @@ export class Replay {
 
   /** Halves a chunk that is refused, so that all letters before the refused one are replayed. */
   async #replayChunk(chunk: readonly Letter[]): Promise<boolean> {
-    const { record, topic } = chunk.at(-1) as Letter;
+    const { record } = chunk.at(-1) as Letter;
     const records = chunk.map((letter) => letter.record);
     const fresh = chunk.filter(({ isDuplicate }) => !isDuplicate);
     try {
-      await this.#checkTarget(topic);
-      await this.#checkAllowed(chunk[0] as Letter);
+      for (const letter of chunk) await this.#checkTarget(letter);
       if (!(await this.#commit(records, fresh))) return false;
     } catch (error) {
       if (!(error instanceof CairnError && REFUSALS.has(error.code))) throw error;
@@ -364,7 +376,8 @@ export class Replay {
         return (
           (await this.#replayChunk(chunk.slice(0, half))) && this.#replayChunk(chunk.slice(half))
         );
-      if (!this.#skipsRefused) throw this.#refusal(record, error);
+      if (!this.#skipsRefused || error.code === "change-refused")
+        throw this.#refusal(record, error);
       if (!(await this.#commit(records, []))) return false;
       this.#refused++;
       this.#tried += fresh.length;
@@ -377,8 +390,8 @@ export class Replay {
       this.#identities.set(identity, ids);
     }
     this.#tried += fresh.length;
-    if (fresh.length > 0)
-      this.#replayed.set(`${topic}`, (this.#replayed.get(`${topic}`) ?? 0) + fresh.length);
+    for (const { topic } of fresh)
+      this.#replayed.set(`${topic}`, (this.#replayed.get(`${topic}`) ?? 0) + 1);
     this.#duplicates += chunk.length - fresh.length;
     return true;
   }
@@ -400,42 +413,73 @@ export class Replay {
     return target;
   }
 
-  async #checkTarget(name: string | null): Promise<void> {
-    if (name === null) throw new CairnError("malformed", "it does not say where it came from");
-    if (this.#group !== undefined) return this.#prepareRetryTopic(name);
-    const { settings } = await this.#target(name);
-    if (this.#to !== undefined || settings.cleanup === "delete") return;
-    const why = `the topic ${name} is compacted, so the record could replace a newer value of its key`;
-    throw new CairnError("malformed", `${why}; name that topic as the target to replay anyway`);
+  async #findTopicsRead(group: string): Promise<readonly string[]> {
+    const known = this.#topicsRead.get(group);
+    if (known !== undefined) return known;
+    const { groups } = await this.#client.call(listGroupsCall(group, null, this.#until.signal));
+    const topics = groups[0]?.topics ?? [];
+    this.#topicsRead.set(group, topics);
+    return topics;
   }
 
-  /** A forged letter creates no topic, because the group must read its source. */
-  async #prepareRetryTopic(name: string): Promise<void> {
-    const source = parseRetryTopic(name)?.source ?? "";
-    if (!this.#sources.includes(source))
-      throw new CairnError("malformed", `the group ${this.#group} does not read ${source}`);
-    const { partitions } = await this.#target(source);
-    if (this.#isDry || this.#targets.has(name)) return;
-    await this.#target(name).catch(async (error: CairnError) => {
+  /** Rejects unless the letter may go to its target, and creates a missing retry topic. */
+  async #checkTarget({ origin, topic }: Letter): Promise<void> {
+    if (this.#to !== undefined) return;
+    if (origin === null) throw new CairnError("malformed", "it does not say where it came from");
+    const { settings, partitions } = await this.#target(origin.topic);
+    if (this.#group === undefined) {
+      if (settings.cleanup !== "delete") {
+        const why = `the topic ${origin.topic} is compacted, so the record could replace a newer value of its key`;
+        const remedy = "to replay anyway, name the group, or that topic as the target";
+        throw new CairnError("malformed", `${why}; ${remedy}`);
+      }
+      await this.#checkAllowed(origin.topic, `${topic}`);
+    }
+    if (!this.#isForGroup) return;
+    if (topic === null || origin.group === undefined)
+      throw new CairnError("change-refused", `it does not say which group failed; ${TO_ALL}`);
+    await this.#checkGroup(origin.group, origin.topic);
+    if (this.#isDry) return;
+    await this.#target(topic).catch(async (error: CairnError) => {
       if (error.code !== "unknown-topic") throw error;
-      await this.#topics.create(name, { ...creationOf(partitions.length), ...this.#until });
+      await this.#topics.create(topic, { ...creationOf(partitions.length), ...this.#until });
     });
   }
 
-  /** `skipRefused` does not cover this refusal: an older script would give up its letters for good. */
-  async #checkAllowed({ record, topic }: Letter): Promise<void> {
-    const target = `${topic}`;
+  /** Rejects if the group would not get the record. So a forged letter creates no topic. */
+  async #checkGroup(group: string, source: string): Promise<void> {
+    const read = await this.#findTopicsRead(group).catch((error: CairnError) => {
+      if (error.code !== "group-not-found") throw error;
+      return [] as readonly string[];
+    });
+    if (!read.includes(source)) {
+      const why = `the group ${group} does not read ${source}`;
+      if (this.#group !== undefined) throw new CairnError("malformed", why);
+      throw new CairnError("change-refused", `${why}; start its worker first, or ${TO_ALL}`);
+    }
+    if (this.#group !== undefined) return;
+    const readsRetries = read.some((name) => parseRetryTopic(name)?.owner === ownerOf(group));
+    if (readsRetries || !(await this.#isGuarded())) return;
+    const why = `the group ${group} reads no retry topic, so its workers may lack the right to ${replayTopicName(group, source)}`;
+    const remedy = `grant it with cairn access allow --worker --dead-letter, and then name the group with the option group or --group`;
+    throw new CairnError("change-refused", `${why}; ${remedy}`);
+  }
+
+  /** A dry run lists the targets, so `allowTopics` may name those as well as the sources. */
+  async #checkAllowed(source: string, target: string): Promise<void> {
     const isNamed =
-      target === this.#to || this.#allowed.has(target) || this.#name === `${target}-dead`;
-    if (isNamed || this.#isDry || this.#group !== undefined) return;
+      this.#allowed.has(source) || this.#allowed.has(target) || this.#name === `${source}-dead`;
+    if (isNamed || !(await this.#isGuarded())) return;
+    const why = `it names the topic ${source}, and any writer of ${this.#name} can forge that`;
+    const remedy = `if you expect letters from there, pass allowTopics: ["${source}"] or --allow-topic ${quoted(source)}`;
+    throw new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target: source } });
+  }
+
+  /** Whether rights matter: the cluster has access control, and this replay writes. */
+  async #isGuarded(): Promise<boolean> {
+    if (this.#isDry) return false;
     this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
-    if (!this.#hasAccessControl) return;
-    const why = `it names the topic ${target}, and any writer of ${this.#name} can forge that`;
-    const remedy = `if you expect letters from there, pass allowTopics: ["${target}"] or --allow-topic ${quoted(target)}`;
-    throw this.#refusal(
-      record,
-      new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target } }),
-    );
+    return this.#hasAccessControl;
   }
 
   /** Appends the letters and stores that `settled` wait no more. False if another replay was faster. */
@@ -493,6 +537,11 @@ export class Replay {
       if ((error as CairnError).code !== "producer-fenced") throw error;
     }
   }
+}
+
+/** Returns the group that has failed, if the letter says enough to become its retry. */
+function failedGroupIn(origin: Origin | null): string | undefined {
+  return origin?.offset === undefined || origin.group === "" ? undefined : origin.group;
 }
 
 /** The letter as a retry with its original place, and with all its attempts ahead. Null if it is another's. */

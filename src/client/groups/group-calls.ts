@@ -156,7 +156,7 @@ export class ConsumerGroup {
     const stop = stopperOf(callOptions("work", options, WORK_OPTIONS).signal, stopOn);
     const { signal } = stop;
     const client = this.#client;
-    // Dead letters may be replayed to this group alone, through a retry topic.
+    // Dead letters return to this group alone, through a retry topic.
     const hasRetries = retryDelaysMs !== undefined || deadLetter !== undefined;
     const retries = hasRetries ? new RetryTopics(client, group, policy, signal) : null;
     const counter = deadLetter === undefined ? null : new LetterCounter(client, deadLetter);

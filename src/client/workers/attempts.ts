@@ -277,13 +277,14 @@ export class Attempts {
   }
 
   #giveUp(attempt: Attempt, error: unknown): Result {
-    const { deadLetters } = this.#parts;
+    const { deadLetters, retries } = this.#parts;
     if (deadLetters === null) throw error;
     const { runner, original, delivery } = attempt;
-    return this.#moved(
-      attempt,
-      deadLetters(runner.batch, { ...original, attempts: delivery.attempt }, error),
-    );
+    const move = async () => {
+      await retries?.expectReplay(original.topic, runner.batch.lost);
+      return deadLetters(runner.batch, { ...original, attempts: delivery.attempt }, error);
+    };
+    return this.#moved(attempt, move());
   }
 
   #moved(attempt: Attempt, isDurable: Promise<boolean>): Result {

@@ -27,9 +27,7 @@ export function* conflictsOf(
   const configure = `run: cairn topics configure ${letters.name}`;
   if (parseRetryTopic(letters.name) !== null)
     yield `deadLetter names the retry topic ${letters.name}, so dead letters may be retried for ever`;
-  if (isCompacted(letters))
-    yield `the deadLetter topic is compacted, so it keeps one letter of each key; ${configure} --cleanup delete`;
-  else if (sources.some((source) => retentionMsOf(source) > retentionMsOf(letters)))
+  if (sources.some((source) => retentionMsOf(source) > retentionMsOf(letters)))
     yield `the deadLetter topic deletes records sooner than the topic that they come from; ${configure} --retention unlimited`;
 }
 

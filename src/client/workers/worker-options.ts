@@ -67,7 +67,10 @@ export interface WorkOptions extends ConsumeOptions {
    * retried. If this function throws, `work` rejects.
    */
   readonly isRetryable?: (error: unknown) => boolean | PromiseLike<boolean>;
-  /** The topic for records that still fail; created if it is missing. Default: the worker stops. */
+  /**
+   * The topic for records that still fail. The worker creates it if it is missing, and exempts it from
+   * the cluster's retention. Default: the worker stops.
+   */
   readonly deadLetter?: TopicName;
   /**
    * Called for each failed attempt. Default: a process warning, at most once a minute. If this

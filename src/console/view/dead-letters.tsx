@@ -46,14 +46,12 @@ export function LetterActions({
   const request = { ...letter, allowTopics: origin === null ? [] : [origin] };
   const settle =
     (name: "retryLetter" | "discardLetter", question: string, done: string) => async () => {
-      const topics = name === "retryLetter" ? request.allowTopics : [];
-      const readers = warningsText(await call("effectsOfReplay", { topics }));
-      if (!confirm(readers + question)) return "";
+      if (!confirm(question)) return "";
       return (await call(name, request)).isChanged ? done : "It was replayed or discarded before.";
     };
   const retry = settle(
     "retryLetter",
-    `Append this letter to ${origin ?? "its own topic"} again?`,
+    `Return this record of ${origin ?? "its topic"} to the group that failed at it?`,
     "Replayed.",
   );
   const discard = settle(
@@ -76,6 +74,7 @@ export function Replay({ topic }: { topic: string }): VNode {
       topic,
       to: field("to").trim(),
       group: field("group").trim(),
+      allGroups: field("all") !== "",
       skipRefused: field("skip") !== "",
       limit: numberOf(field("limit")),
     };
@@ -92,18 +91,21 @@ export function Replay({ topic }: { topic: string }): VNode {
     <section>
       <h2>Dead letters</h2>
       <p class="dim">
-        A replay appends all letters that were not replayed or discarded before, each once. They
-        also stay here. Set a limit to try a few first.
+        A replay returns each waiting letter once to the group that failed at it. The letters also
+        stay here. Set a limit to try a few first.
       </p>
       <Form action="Replay" submit={replay}>
         <label>
-          Target topic <input name="to" placeholder="where each came from" />
+          Target topic <input name="to" placeholder="the group that failed" />
         </label>
         <label>
-          Only for the group <input name="group" placeholder="all groups" />
+          Only letters of the group <input name="group" placeholder="all groups" />
         </label>
         <label>
           Limit <input name="limit" type="number" min={1} placeholder="all" />
+        </label>
+        <label class="check">
+          <input type="checkbox" name="all" /> Append to the source, for every reader
         </label>
         <label class="check">
           <input type="checkbox" name="skip" /> Skip letters that are refused

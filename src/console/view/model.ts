@@ -229,9 +229,10 @@ export interface GroupReset {
 
 export interface Replay {
   readonly topic: string;
-  /** Empty: the topics that the letters came from. */
+  /** Empty: the groups that failed, or with `allGroups` the topics that the letters came from. */
   readonly to: string;
-  /** Replays only the letters of this group, and only to it. */
+  readonly allGroups?: boolean;
+  /** Replays only the letters of this group. */
   readonly group?: string;
   /** The topics that the operator has confirmed. */
   readonly allowTopics?: readonly string[];

@@ -36,7 +36,7 @@ test("metrics count retries and letters apart from lag, until the letters are se
     );
   const counts = async () =>
     (await (await fetch(`http://${metrics}/metrics`)).text())
-      .match(/^cairn_(dead|group_behind|group_waiting).*/gm)
+      .match(/^cairn_(dead|group_behind|group_waiting(?!.*retry-0s)).*/gm)
       ?.sort();
   expect(await counts()).toEqual([
     'cairn_dead_letters_waiting{topic="dead"} 2',
@@ -49,7 +49,7 @@ test("metrics count retries and letters apart from lag, until the letters are se
     cairn([...words.split(" "), "--plaintext", "--addr", address], { cwd: folder });
   const topics = (words: string) => run(`topics ${words}`);
   expect((await topics("replay dead --limit 1 --dry-run")).stdout).toBe(
-    "would replay 1 dead letter to jobs\nwould leave 1 dead letter waiting\n",
+    "would replay 1 dead letter to g.retry-0s.jobs\nwould leave 1 dead letter waiting\n",
   );
   expect((await topics("delete dead")).stderr).toMatch(/deletes 2 waiting dead letters.*--yes/s);
   for (const words of [
@@ -69,7 +69,9 @@ test("metrics count retries and letters apart from lag, until the letters are se
   await client.createTopic("gone.retry-1ms.jobs");
   await client.topic("gone.retry-1ms.jobs").append([{ value: "stranded" }]);
   const overdue = async () =>
-    (await (await fetch(`http://${metrics}/metrics`)).text()).match(/^cairn_group_overdue.*/gm);
+    (await (await fetch(`http://${metrics}/metrics`)).text()).match(
+      /^cairn_group_overdue(?!.*retry-0s).*/gm,
+    );
   await expect
     .poll(overdue, { timeout: 30_000 })
     .toEqual([

@@ -185,10 +185,12 @@ test("letters return to the group that failed, and a group goes with the helpers
   await work(() => Object.values(done).every((finished) => finished.includes("last")));
 
   const [dry, mistyped] = await Promise.all(
-    ["--dry-run", "--group biling"].map((flag) => run(`topics replay jobs-dead ${flag}`)),
+    ["--dry-run --all-groups", "--group biling"].map((flag) =>
+      run(`topics replay jobs-dead ${flag}`),
+    ),
   );
   expect(dry?.stderr).toMatch(
-    /every group of jobs reads these records again: billing, shipping.*--group/,
+    /every group of jobs reads these records again: billing, shipping.*--all-groups/,
   );
   expect([mistyped?.code, mistyped?.stderr]).toEqual([
     1,
@@ -212,7 +214,12 @@ test("letters return to the group that failed, and a group goes with the helpers
   expect((await run("groups delete billing --with-helpers")).code).toBe(64);
   const shared = await run("groups delete billing --with-helpers --yes");
   expect(shared.stderr).toContain("jobs-dead stays, because others write to it too");
-  expect(await helpers()).toEqual(["jobs", "jobs-dead", "jobs-dead.replayed"]);
+  expect(await helpers()).toEqual([
+    "jobs",
+    "jobs-dead",
+    "jobs-dead.replayed",
+    "shipping.retry-0s.jobs",
+  ]);
   await client.topic("jobs-dead").trim(await client.topic("jobs-dead").checkTail());
   expect((await run("groups delete shipping --with-helpers --yes")).code).toBe(0);
   expect([await helpers(), await client.listGroups()]).toEqual([["jobs"], []]);

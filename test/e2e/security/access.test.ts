@@ -115,7 +115,11 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
         .topic("dead")
         .checkTail({ partition: 0 })
         .catch(() => 0)) > 0;
-    await Promise.race([working, until(hasLetter, 60_000)]);
+    const awaitsReplay = async () =>
+      (await billing.group("Bills").describe()).positions.some(
+        ({ topic, offset }) => topic.endsWith(".retry-0s.orders") && offset !== null,
+      );
+    await Promise.race([working, until(hasLetter, 60_000).then(() => until(awaitsReplay, 60_000))]);
     stop.abort();
     await working;
     expect(agents.flatMap(({ output }) => output.match(/.*"denied"/g) ?? [])).toEqual([]);
@@ -144,13 +148,30 @@ describe("users and rules in the log", { timeout: 180_000 }, () => {
     await expect(admin.retryDeadLetter("dead", { offset: 1 })).rejects.toMatchObject({
       code: "change-refused",
     });
-    expect((await admin.replayDeadLetters("dead", { dryRun: true })).replayed).toEqual({
+    expect(
+      (await admin.replayDeadLetters("dead", { allGroups: true, dryRun: true })).replayed,
+    ).toEqual({
       payouts: 1,
     });
     expect(await admin.topic("payouts").checkTail()).toBe(0);
     await admin.createTopic("payouts-dead");
     await admin.topic("payouts-dead").append(forged);
-    expect((await admin.replayDeadLetters("payouts-dead")).replayed).toEqual({ payouts: 1 });
+    const { replayed } = await admin.replayDeadLetters("payouts-dead", { allGroups: true });
+    expect(replayed).toEqual({ payouts: 1 });
+  });
+
+  test("a replay asks for the group's name if its workers may lack the right to read it", async () => {
+    await using admin = clientOf();
+    await admin.group("old").reset("payouts", "earliest", { create: true });
+    const facts = Object.entries({ topic: "payouts", partition: 0, offset: 0, group: "old" });
+    const headers = facts.map(([name, value]) => ({
+      name: `cairn-dead-${name}`,
+      value: `${value}`,
+    }));
+    await admin.topic("payouts-dead").append([{ value: "late", headers }]);
+    await expect(admin.replayDeadLetters("payouts-dead")).rejects.toThrow("may lack the right");
+    const { replayed } = await admin.replayDeadLetters("payouts-dead", { group: "old" });
+    expect(replayed).toEqual({ "old.retry-0s.payouts": 1 });
   });
 
   test("the console lists and searches them", async () => {

@@ -31,7 +31,6 @@ test("a harmful pair warns at the start, and no other does", () =>
       ["jobs", { retryDelaysMs: [] }],
       ["jobs", { retryDelaysMs: [2000] }, "has no deadLetter"],
       ["compacted", LATER, "old value after its new one"],
-      ["jobs", { deadLetter: "compacted" }, "one letter of each key"],
       ["jobs", { deadLetter: "brief" }, "deletes records sooner"],
       ["jobs", { deadLetter: "g.retry-1s.jobs" }, "retried for ever"],
       ["jobs", { batchTimeoutMs: 600_000 }, "raise rebalanceTimeoutMs"],
