@@ -114,7 +114,7 @@ restore:
   production: false
   # Only records up to this time, such as 2026-01-31T12:00:00Z.
   until: ""
-  # Restore although offloaded objects are missing.
+  # Restore although records are missing, or `until` cannot be restored exactly.
   allowMissing: false
 
 # As in a pod's spec, for example for NODE_EXTRA_CA_CERTS and its file.

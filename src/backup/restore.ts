@@ -195,7 +195,7 @@ function refusalOfTime(lacking: readonly Gap[]): Failure {
   const lines = [
     "--until: these records may be of that time, but are neither in the backup nor in earlier objects:",
     ...lacking.map(describeGap),
-    "without --until, this backup or an older one restores everything that it had",
+    "at its own time, which `cairn backup list` shows, a backup restores everything that it had",
     ALLOW_MISSING,
   ];
   return new Failure(lines, "bad-input");

@@ -44,14 +44,15 @@ export async function runDoctor(flags: OutputFlags): Promise<void> {
     async (_, address) =>
       failed.find((each) => each.address === address) ?? askSlowMember(target, address),
   );
+  const found = findingsOf(seen, target.addresses);
   const causes = foldFindings([
-    ...findingsOf(seen, target.addresses),
+    ...found,
     ...statusesIn(seen).flatMap(({ name, version }) =>
       version === "" ? findingOf("not-examined", [name]) : [],
     ),
     ...unchecked,
     ...(await ofListeners(seen)),
-    ...(await ofGroups(target, seen)),
+    ...(await ofGroups(target, seen, found)),
     ...ofOwnCertificate(target),
   ]);
   const faults = causes.filter(({ level }) => level === "fault").length;
@@ -142,8 +143,12 @@ async function ofListeners(seen: readonly Answer[]): Promise<ClusterFinding[]> {
     );
 }
 
-/** Examines the groups that this command may use. Other findings say why they cannot be listed. */
-async function ofGroups(target: Target, seen: readonly Answer[]): Promise<ClusterFinding[]> {
+/** Examines the groups that this command may use. If they cannot be listed, a fault in `found` says why, or else a warning. */
+async function ofGroups(
+  target: Target,
+  seen: readonly Answer[],
+  found: readonly ClusterFinding[],
+): Promise<ClusterFinding[]> {
   const leader = seen.find(
     ({ status }) => !(status instanceof CairnError) && status.role === "leader",
   );
@@ -156,8 +161,10 @@ async function ofGroups(target: Target, seen: readonly Answer[]): Promise<Cluste
     if (more > 0) names.push(`${more} more`);
     return names.length === 0 ? [] : [findingOf("offsets-expired", [], names.join(", "))];
   } catch (error) {
-    if (error instanceof CairnError) return [];
-    throw error;
+    if (!(error instanceof CairnError)) throw error;
+    const isExplained =
+      error.code === "permission-denied" || found.some(({ level }) => level === "fault");
+    return isExplained ? [] : [findingOf("groups-not-examined", [], error.message)];
   } finally {
     client.close();
   }

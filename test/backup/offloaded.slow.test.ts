@@ -133,13 +133,18 @@ describe("a backup", () => {
     expect([keysOf(copy), missing, objects]).toMatchObject(["g", [{ endOffset: 6 }], null]);
   });
 
-  test("finds an object that is cut off or replaced, and a changed record with the full check", async () => {
+  test("finds an object that is cut off or replaced, and a changed record", async () => {
     await backUp();
     flip(fileOf(0), (bytes) => bytes.indexOf("value of b"));
-    await verifyBackup(BUCKET);
-    await expect(verifyBackup(BUCKET, { checkObjects: "full" })).rejects.toThrow(
+    await expect(runVerifyBackup(BUCKET, {})).rejects.toThrow(
       `${world.names[0]}, of the topic t: the checksum of a block does not match`,
     );
+    for (const checkObjects of ["quick", "none"]) {
+      const said = await printedBy(() => runVerifyBackup(BUCKET, { checkObjects }));
+      expect(said.lines.join("\n")).not.toContain("whole");
+      const json = await printedBy(() => runVerifyBackup(BUCKET, { checkObjects, json: true }));
+      expect(JSON.parse(json.lines[0] ?? "")).toMatchObject({ whole: null });
+    }
     writeFileSync(fileOf(1), readFileSync(fileOf(1)).subarray(0, -1));
     await expect(verifyBackup(BUCKET)).rejects.toThrow(
       `${world.names[1]}, of the topic t: it is cut off`,

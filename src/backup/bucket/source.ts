@@ -60,9 +60,11 @@ export async function chosenBackup(
   let backup = await namedBackup(bucket, listed.key);
   if (untilMs === null) return backup;
   // The clock of the cluster may be ahead of that of the machine which made the backup.
-  if (Math.max(Date.parse(backup.time), backup.end.timestamp) < untilMs) {
+  const latestMs = Math.max(Date.parse(backup.time), backup.end.timestamp);
+  if (latestMs < untilMs) {
     const what = `the newest backup is of ${backup.time}, and so has not all records until then`;
-    throw new Failure(`--until: ${what}; leave it out to restore all that there are`, "bad-input");
+    const how = `to restore all that there are, use --until ${new Date(latestMs).toISOString()}`;
+    throw new Failure(`--until: ${what}; ${how}`, "bad-input");
   }
   for (const { key } of earlier) {
     if (backup.end.timestamp <= untilMs) break;

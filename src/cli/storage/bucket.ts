@@ -104,10 +104,10 @@ export async function printTaken(
     const whole = { files: all.length, bytes: total, written };
     await output.line(JSON.stringify({ ...json, ...whole }));
   } else {
-    const what = `the log of ${nodeName} up to entry ${grouped(end.index)}, verified`;
+    const what = `the log of ${nodeName} up to entry ${grouped(end.index)}`;
     await output.line(`${name}/${key}: ${what}: ${filesAndBytes(all.length, total)}`);
     await output.line(
-      `${filesAndBytes(files, bytes)} written now; ${describeReach(end.endOffset)}`,
+      `${filesAndBytes(files, bytes)} verified and written now; ${describeReach(end.endOffset)}`,
     );
     if (!production) await output.line("a restore from this path would not take this backup");
   }

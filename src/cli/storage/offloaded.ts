@@ -78,6 +78,19 @@ function describeObjects({ objects, bytes }: NeededObjects, address: string): st
   return `${grouped(objects.length)} offloaded ${noun} at ${address}, ${mebibytes(bytes)}`;
 }
 
+/** Says what the check has not read of the objects. Empty if it has read them all. */
+export function describeUnread(
+  needs: NeededObjects | null,
+  { checkObjects = "quick" }: ObjectFlags,
+): string[] {
+  if (needs === null || checkObjects === "full") return [];
+  const done =
+    checkObjects === "quick"
+      ? "each object is there, but its records were not read"
+      : "the objects were not checked";
+  return [`${done}; \`cairn backup verify\` reads every byte, unless --check-objects limits it`];
+}
+
 /** What a backup that began at `time` needs, for --json and for people. */
 export function describeNeeds(
   needs: NeededObjects | null,

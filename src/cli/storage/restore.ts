@@ -61,10 +61,11 @@ import {
   describeBorrowed,
   describeNeeds,
   describeNewer,
+  describeUnread,
   type ObjectFlags,
   withObjectCheck,
 } from "./offloaded.ts";
-import { COMPACTED, remindOfLosses, shortfallOf } from "./shortfalls.ts";
+import { COMPACTED, failIfIncomplete, remindOfLosses, shortfallOf } from "./shortfalls.ts";
 
 export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly configFile?: string;
@@ -91,18 +92,11 @@ export interface VerifyBackupFlags extends BucketFlags, ObjectFlags {
 
 export const newCheck = () => new BackupCheck(null, sha256Of);
 
-const CHECKED: Readonly<Record<string, string>> = {
-  quick:
-    "each object is there, with its directory and length; --check-objects full reads every byte",
-  full: "every byte of the objects is intact",
-  none: "the objects were not checked",
-};
-
 export async function runVerifyBackup(
   path: string | undefined,
   given: VerifyBackupFlags,
 ): Promise<void> {
-  const flags = await withConfigFile(given);
+  const flags = { checkObjects: "full", ...(await withConfigFile(given)) };
   const from = backupOf(path, flags);
   const { json } = flags;
   const { manifest, check, objects } = await verifyBackup(from, flags);
@@ -113,17 +107,19 @@ export async function runVerifyBackup(
   const size = filesAndBytes(files.length, bytes);
   const needs = describeNeeds(objects, time, flags);
   const offsets = `default has offsets ${grouped(startOffset)} to ${grouped(endOffset)}, `;
-  const checked = objects === null ? [] : [CHECKED[flags.checkObjects ?? "quick"] ?? ""];
-  const facts = { whole: true, ...fields, files: files.length, entries, bytes, ...needs.facts };
+  const unread = describeUnread(objects, flags);
+  const whole = unread.length === 0 ? true : null;
+  const facts = { whole, ...fields, files: files.length, entries, bytes, ...needs.facts };
+  const verdict = whole ? "whole" : "its own files are intact";
   await printResult({ json: json === true }, facts, [
     `${from}: the log of ${nodeName} up to entry ${grouped(lastIndex)}, taken ${time}`,
-    `${endOffset > 0 ? offsets : ""}${grouped(entries)} entries, ${size}: whole`,
+    `${endOffset > 0 ? offsets : ""}${grouped(entries)} entries, ${size}: ${verdict}`,
     ...needs.lines,
-    ...checked,
+    ...unread,
   ]);
 }
 
-/** Throws a CommandError that says what is wrong with the backup. */
+/** Throws a Failure that says what is wrong with the backup. */
 export async function verifyBackup(
   from: string,
   flags: VerifyBackupFlags = {},
@@ -203,7 +199,15 @@ export async function runRestore(
   const { ifNode, ifEmpty, nodeName } = flags;
   if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
   if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
-  await printRestored(await restore(from, directory, flags, warnOf), flags);
+  const findUnaccepted = (restored: RestoredLog): readonly string[] =>
+    flags.allowMissing === true ? [] : shortfallOf(restored, untilOf(flags.until)).mayBeLost;
+  const restored = await restore(from, directory, flags, (log) => {
+    warnOf(log);
+    // A second run would find the log and succeed, as when Kubernetes restarts a failed container.
+    if (ifEmpty === true) failIfIncomplete(findUnaccepted(log), `${directory} was left empty`);
+  });
+  await printRestored(restored, flags);
+  failIfIncomplete(findUnaccepted(restored), `${directory} has the rest, and can be used`);
 }
 
 export interface Restored extends RestoredLog {
@@ -215,7 +219,7 @@ export interface Restored extends RestoredLog {
 
 /**
  * Throws a CommandError that says what is wrong with the backup. Then nothing is created. `warn` is
- * called before the directory gets its log.
+ * called before the directory gets its log, and may throw too.
  */
 export async function restore(
   from: string,
@@ -318,6 +322,7 @@ async function printRestored(restored: Restored, flags: RestoreFlags): Promise<v
     `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
       `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
     ...borrowed.lines,
+    ...describeUnread(objects, flags),
     ...describeNextSteps({
       name: nodeName,
       address: end.address,

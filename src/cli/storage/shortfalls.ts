@@ -2,6 +2,7 @@
 
 import { endsBefore, type RestoredLog } from "../../backup/restore.ts";
 import { describeGap, describeLosses } from "../../backup/rewind/losses.ts";
+import { CommandError } from "../../terminal/exit.ts";
 
 export interface Shortfall {
   /** The time up to which the log was restored: the wanted one, or else that of the backup. */
@@ -43,4 +44,14 @@ export const COMPACTED = "compaction may have removed values or tombstones of th
 /** The last line of a result, if anything may be lost. The details are above it. */
 export function remindOfLosses({ length }: readonly unknown[]): string[] {
   return length === 0 ? [] : ["The result is incomplete: see above for what may be lost."];
+}
+
+/** Ends a restore that lacks something with the exit code 1. `outcome` says what it has left behind. */
+export function failIfIncomplete(mayBeLost: readonly string[], outcome: string): void {
+  if (mayBeLost.length === 0) return;
+  throw new CommandError([
+    "the restore is incomplete:",
+    ...mayBeLost.map((what) => `  ${what}`),
+    `${outcome}; --allow-missing accepts such a loss`,
+  ]);
 }

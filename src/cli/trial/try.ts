@@ -65,6 +65,8 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     ...remindOfLosses(shortfall.mayBeLost),
   ]);
   if (problems.length > 0) throw new CommandError(["the backup is not whole:", ...problems]);
+  if (!shortfall.complete)
+    throw new CommandError(["a restore would be incomplete:", ...shortfall.mayBeLost]);
 }
 
 async function readAll(client: CairnClient): Promise<TopicFound[]> {

@@ -361,6 +361,10 @@ const CLIENT_PROBLEMS = {
     "records were deleted before these groups read them, so their consumers fail or skip them",
     "see `cairn groups describe NAME`, and reset or delete the group; raise the retention if it is too short",
   ),
+  "groups-not-examined": warning(
+    "the groups could not be listed, so it is unknown whether records were deleted before they read them",
+    "try again, or look at each with `cairn groups describe NAME`",
+  ),
   "client-certificate-ends": warning(
     "the certificate of this command ends soon",
     "run `cairn init --renew` for root's in the cluster's folder, or else `cairn certs client NAME --renew`",

@@ -11,8 +11,10 @@ import { cairn, start, useFolder, useProgram } from "../program.ts";
 useProgram();
 const cwd = useFolder();
 
+const attempt = (line: string) => cairn(line.split(" "), { cwd });
+
 async function run(line: string) {
-  const ended = await cairn(line.split(" "), { cwd });
+  const ended = await attempt(line);
   expect(ended.code, ended.stdout + ended.stderr).toBe(0);
   return ended;
 }
@@ -64,7 +66,9 @@ test("a restored topic has its settings, its groups' places, and the time that w
   await client.deleteTopic("orders");
 
   const line = `backup restore-topic orders --from monday --dir . ${at}`;
-  const partial = await run(`${line} --until ${late} --json`);
+  const partial = await attempt(`${line} --until ${late} --json`);
+  expect([partial.code, partial.stderr]).toEqual([1, expect.stringContaining("--allow-missing")]);
+  await run(`${line} --until ${late} --into accepted --allow-missing`);
   expect(partial.stderr).not.toContain("CAIRN_TOPIC_SETTING");
   expect(JSON.parse(partial.stdout)).toEqual({
     topic: "orders",
@@ -88,9 +92,33 @@ test("a restored topic has its settings, its groups' places, and the time that w
   expect(positions).toContainEqual(expect.objectContaining({ topic: "again", offset: 4 }));
 
   for (const command of ["backup try monday --dir .", "restore monday second"]) {
-    const { stdout } = await run(`${command} --until ${late}`);
-    expect(stdout.trimEnd().split("\n").at(-1)).toContain("incomplete");
+    const { code, stdout } = await attempt(`${command} --until ${late}`);
+    expect([code, stdout.trimEnd().split("\n").at(-1)]).toEqual([
+      1,
+      expect.stringContaining("incomplete"),
+    ]);
   }
+  await run("log verify second");
+
+  // Kubernetes repeats the chart's restore until it succeeds.
+  const ofChart = `restore monday volume --if-empty --until ${late}`;
+  for (const _ of ["first", "repeated"]) expect((await attempt(ofChart)).code).toBe(1);
+  expect((await run(`${ofChart} --allow-missing`)).stdout).toContain("is a cluster of one");
+}, 240_000);
+
+test("for a time after the newest backup, restore-topic names a time that works", async () => {
+  await serveS3();
+  const { client, at } = await startNode("newest");
+  await client.createTopic("orders");
+  await client.topic("orders").append(records(3));
+  await run(`backup --to ${BUCKET} ${at}`);
+  const line = `backup restore-topic orders --into copy --from ${BUCKET} --dir . ${at}`;
+  const { code, stderr } = await attempt(
+    `${line} --until ${new Date(Date.now() + 60_000).toISOString()}`,
+  );
+  expect(code).toBe(64);
+  const [advice] = /--until \S+$/m.exec(stderr) ?? [stderr];
+  expect((await run(`${line} ${advice}`)).stdout).toContain("has the 3 records");
 }, 180_000);
 
 test("a trial removes the copy of a killed one, but not that of one that runs", async () => {
