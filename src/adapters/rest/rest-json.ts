@@ -12,15 +12,17 @@ import { isFault, malformed } from "./rest-requests.ts";
  * Fields of a record in a request. The log assigns the offset and the time, so these are ignored.
  */
 const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs", "offset", "timestampMs"];
+const QUOTED_NAME_MAX = 100;
+const HEADER_FIELDS = ["name", "value", "isNull"];
 
 /** `{"record":{"value":"<base64>"}}`, optionally with a key and headers. */
 export function produceBodyOf(body: Buffer): NewRecord | Fault {
-  const object = objectOf(body);
+  const object = objectOf(body, ["record"]);
   if ("code" in object) return object;
   const { record } = object.fields;
   if (!isObject(record)) return malformed('expected {"record":{"value":"<base64>"}}');
-  const unknown = Object.keys(record).find((name) => !RECORD_FIELDS.includes(name));
-  if (unknown !== undefined) return malformed(`record.${unknown}: no such field`);
+  const unknown = validateFields(record, RECORD_FIELDS, "record.");
+  if (unknown !== null) return unknown;
   const value = bytesOf("record.value", record["value"] ?? "");
   if (isFault(value)) return value;
   // Go writes an absent key as null.
@@ -43,6 +45,10 @@ function headersOf(list: unknown): readonly RecordHeader[] | Fault {
   const headers: RecordHeader[] = [];
   for (const header of list as unknown[]) {
     if (!isObject(header) || typeof header["name"] !== "string") return malformed(what);
+    const unknown = validateFields(header, HEADER_FIELDS, "record.headers.");
+    if (unknown !== null) return unknown;
+    if (typeof (header["isNull"] ?? false) !== "boolean")
+      return malformed("record.headers.isNull: expected true or false");
     const value = bytesOf("record.headers.value", header["value"] ?? "");
     if (isFault(value)) return value;
     headers.push({
@@ -61,7 +67,7 @@ function bytesOf(name: string, text: unknown): Uint8Array | Fault {
 
 /** `{"offset":N}`. Without an offset it is 0. */
 export function consumeBodyOf(body: Buffer): number | Fault {
-  const object = objectOf(body);
+  const object = objectOf(body, ["offset"]);
   if ("code" in object) return object;
   const offset = object.fields["offset"] ?? 0;
   return typeof offset === "number" && Number.isSafeInteger(offset) && offset >= 0
@@ -71,10 +77,18 @@ export function consumeBodyOf(body: Buffer): number | Fault {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function objectOf(body: Buffer): { readonly fields: Fields } | Fault {
+/** Refuses an unknown field, because ignoring a misspelt or misplaced one would store another record. */
+function validateFields(fields: Fields, known: readonly string[], path = ""): Fault | null {
+  const unknown = Object.keys(fields).find((name) => !known.includes(name));
+  if (unknown === undefined) return null;
+  const name = unknown.slice(0, QUOTED_NAME_MAX);
+  return malformed(`${path}${name}: no such field; the fields here are ${known.join(", ")}`);
+}
+
+function objectOf(body: Buffer, known: readonly string[]): { readonly fields: Fields } | Fault {
   try {
     const parsed: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
-    if (isObject(parsed)) return { fields: parsed };
+    if (isObject(parsed)) return validateFields(parsed, known) ?? { fields: parsed };
   } catch {
     // Reported below.
   }

@@ -4,11 +4,13 @@ import type { Fault } from "../../core/base/faults.ts";
 
 /** A request without its body. */
 export type RestRequest =
-  | { readonly route: "POST /" }
-  | { readonly route: "GET /" }
-  | { readonly route: "GET /records"; readonly query: URLSearchParams }
-  | { readonly route: "GET /records/{offset}"; readonly offset: string }
-  | { readonly route: "GET /topics" }
+  | ({ readonly query: URLSearchParams } & (
+      | { readonly route: "POST /" }
+      | { readonly route: "GET /" }
+      | { readonly route: "GET /records" }
+      | { readonly route: "GET /records/{offset}"; readonly offset: string }
+      | { readonly route: "GET /topics" }
+    ))
   | TopicRequest;
 
 /** A request about the records of a topic. */
@@ -18,17 +20,20 @@ export type TopicRequest = { readonly topic: string; readonly query: URLSearchPa
   | { readonly route: "GET /topics/{topic}/records/{offset}"; readonly offset: string }
 );
 
+/** The parameters that the query of each route may have. */
+const PARAMETERS: Readonly<Record<RestRequest["route"], readonly string[]>> = {
+  "POST /": [],
+  "GET /": [],
+  "GET /records": ["from", "limit"],
+  "GET /records/{offset}": [],
+  "GET /topics": [],
+  "POST /topics/{topic}/records": ["partition"],
+  "GET /topics/{topic}/records": ["partition", "from", "limit"],
+  "GET /topics/{topic}/records/{offset}": ["partition"],
+};
+
 /** All routes, by their names in the access table. */
-export const REST_ROUTES: readonly RestRequest["route"][] = [
-  "POST /",
-  "GET /",
-  "GET /records",
-  "GET /records/{offset}",
-  "GET /topics",
-  "POST /topics/{topic}/records",
-  "GET /topics/{topic}/records",
-  "GET /topics/{topic}/records/{offset}",
-];
+export const REST_ROUTES = Object.keys(PARAMETERS) as readonly RestRequest["route"][];
 
 const METHODS = ["GET", "HEAD", "POST"] as const;
 
@@ -39,16 +44,16 @@ const METHODS = ["GET", "HEAD", "POST"] as const;
 export function routeOf(method: string, target: string): RestRequest | null {
   const at = target.indexOf("?");
   const path = decoded(at < 0 ? target : target.slice(0, at));
-  if (path === "/" && method === "POST") return { route: "POST /" };
   const query = new URLSearchParams(at < 0 ? "" : target.slice(at + 1));
+  if (path === "/" && method === "POST") return { route: "POST /", query };
   const ofTopic = topicRouteOf(method, path, query);
   if (ofTopic !== null) return ofTopic;
   if (method !== "GET" && method !== "HEAD") return null;
-  if (path === "/") return { route: "GET /" };
-  if (path === "/topics") return { route: "GET /topics" };
+  if (path === "/") return { route: "GET /", query };
+  if (path === "/topics") return { route: "GET /topics", query };
   if (path === "/records") return { route: "GET /records", query };
   const offset = /^\/records\/([^/]+)$/.exec(path)?.[1];
-  return offset === undefined ? null : { route: "GET /records/{offset}", offset };
+  return offset === undefined ? null : { route: "GET /records/{offset}", offset, query };
 }
 
 function topicRouteOf(method: string, path: string, query: URLSearchParams): TopicRequest | null {
@@ -98,18 +103,16 @@ export interface RecordsQuery {
   readonly limit: number;
 }
 
-/** Null if the query has no other parameters. */
-export function validateNames(query: URLSearchParams, known: readonly string[]): Fault | null {
-  const unknown = [...query.keys()].find((name) => !known.includes(name));
-  return unknown === undefined ? null : malformed(`${unknown}: no such parameter`);
+/** Null if the route knows each parameter, and none is given twice. */
+export function validateQuery({ route, query }: RestRequest): Fault | null {
+  for (const name of query.keys()) {
+    if (!PARAMETERS[route].includes(name)) return malformed(`${name}: no such parameter`);
+    if (query.getAll(name).length > 1) return malformed(`${name}: given more than once`);
+  }
+  return null;
 }
 
-export function recordsQueryOf(
-  query: URLSearchParams,
-  known: readonly string[] = ["from", "limit"],
-): RecordsQuery | Fault {
-  const unknown = validateNames(query, known);
-  if (unknown !== null) return unknown;
+export function recordsQueryOf(query: URLSearchParams): RecordsQuery | Fault {
   const place = query.get("from");
   const from = place === null ? null : numberOf("from", place);
   if (typeof from === "object" && from !== null) return from;

@@ -46,7 +46,7 @@ import {
   recordsQueryOf,
   routeOf,
   type TopicRequest,
-  validateNames,
+  validateQuery,
 } from "./rest-requests.ts";
 import { placeToAppend, placeToRead, topicsJson } from "./rest-topics.ts";
 
@@ -267,10 +267,21 @@ export class RestServer {
     const why =
       (expected === undefined ? null : this.#service.refusalOfCluster(expected)) ??
       this.#service.refusal(caller, parsed.route) ??
+      validateQuery(parsed) ??
+      (await this.#catchUpToRead(caller, parsed)) ??
       (await this.#perform(caller, parsed, request, response));
     if (why !== null) answerError(request, response, why);
     responses.writing();
     responses.complete();
+  }
+
+  /** Makes every read linearizable: it sees all that was acknowledged before it, or fails. */
+  async #catchUpToRead(caller: Caller, { route }: RestRequest): Promise<Fault | null> {
+    if (!route.startsWith("GET ")) return null;
+    const fault = await this.#service.node.freshen(caller, "linearizable");
+    // No leader has answered. Any member serves reads, so the client only has to try again.
+    const isUnconfirmed = fault?.code === "not-leader" || fault?.code === "deadline-exceeded";
+    return isUnconfirmed ? { code: "not-leader", leader: null, address: null } : fault;
   }
 
   /** Null for a client with a certificate. */
@@ -342,8 +353,6 @@ export class RestServer {
     const { topic, query } = parsed;
     const status = preconditionOf(request, null);
     if (parsed.route === "POST /topics/{topic}/records") {
-      const wrong = validateNames(query, ["partition"]);
-      if (wrong !== null) return wrong;
       const record = await this.#read(request, response, produceBodyOf);
       if (isRefused(record)) return record;
       if (status !== null) return CHANGED;
@@ -357,8 +366,7 @@ export class RestServer {
       return null;
     }
     const isOne = parsed.route === "GET /topics/{topic}/records/{offset}";
-    const known = isOne ? ["partition"] : ["partition", "from", "limit"];
-    const span = recordsQueryOf(query, known);
+    const span = recordsQueryOf(query);
     if (isFault(span)) return span;
     const place = await placeToRead(this.#service, caller, topic, query);
     if (isFault(place)) return place;

@@ -253,6 +253,14 @@ describe("the book's first chapter", () => {
     ["POST", "/", '{"record":{"key":"k"}}', "record.key: expected base64"],
     ["POST", "/", '{"record":{"headers":[{"value":""}]}}', 'record.headers: expected [{"name"'],
     ["POST", "/", '{"record":{"keys":""}}', "record.keys: no such field"],
+    ["POST", "/", '{"record":{},"key":"aw=="}', "key: no such field; the fields here are record"],
+    ["POST", "/", '{"record":{"headers":[{"name":"a","val":""}]}}', "headers.val: no such field"],
+    ["POST", "/", '{"record":{"headers":[{"name":"a","isNull":1}]}}', "isNull: expected true"],
+    ["POST", "/?partition=1", '{"record":{}}', "partition: no such parameter"],
+    ["GET", "/", '{"ofset":1}', "ofset: no such field"],
+    ["GET", "/topics?name=a", "", "name: no such parameter"],
+    ["GET", "/records/0?limit=2", "", "limit: no such parameter"],
+    ["GET", "/records?from=1&from=2", "", "from: given more than once"],
     ["GET", "/", '{"offset":-1}', "offset:"],
     ["GET", "/", '{"offset":"1"}', "offset:"],
     ["GET", "/", '{"offset":1.5}', "offset:"],
@@ -406,6 +414,26 @@ describe("a REST client", () => {
     cluster.leader = null;
     const none = await produce(desks[1] as Desk, "x");
     expect([none.status, none.headers["retry-after"]]).toEqual([503, "1"]);
+  });
+
+  test("gets no record and no topic from a member that cannot confirm them", async () => {
+    const desk = await start();
+    await produce(desk, "x");
+    const paths = [
+      "/records",
+      "/records/0",
+      "/topics",
+      "/topics/default/records",
+      "/topics/default/records/0",
+    ];
+    const statuses = () =>
+      Promise.all(paths.map(async (path) => (await ask(desk, "GET", path)).status));
+    expect(await statuses()).toEqual(paths.map(() => 200));
+    await start();
+    for (const leader of [null, "n2" as NodeId]) {
+      cluster.leader = leader;
+      expect(await statuses()).toEqual(paths.map(() => 503));
+    }
   });
 
   test("gets new certificates with its next connection", async () => {
@@ -789,6 +817,7 @@ describe("a browser", () => {
   ])("with %j gets %i without TLS, and %i with it", async (headers, ...expected) => {
     const plain = await start({ tls: null }, { anonymousSubject: "root" });
     const first = await ask(plain, "GET", "/records", { headers, subject: null });
+    cluster.leader = null; // so the next node leads
     const second = await ask(await start(), "GET", "/records", { headers });
     expect([first.status, second.status]).toEqual(expected);
   });
