@@ -169,8 +169,11 @@ export class PartitionCopy {
       const what = `partition ${this.#partition} has records that the mirror may not read`;
       this.#notice("target-not-empty", `target: ${what}; any that the source has too are repeated`);
     }
-    if (!read?.value || this.#hashOf(read.value) !== (await this.#hashAt(read.value.offset)))
-      return;
+    if (!read?.value) return;
+    const [copy, original] = [read.value, await this.#recordAt(read.value.offset)];
+    // A mirror's copy has the time of its original as its own, and a restored record has not.
+    if (original === null || original.createdMs !== copy.createdMs) return;
+    if (this.#hashOf(original) !== this.#hashOf(copy)) return;
     const what = "one side has the other's records from a backup, and the mirror would repeat them";
     throw new MirrorError("target", "shared-history", `${what}; ${startAgain(this.#topic)}`);
   }
@@ -205,7 +208,7 @@ export class PartitionCopy {
     }
     if (last.offset + 1 - from > records.length && !this.#isCompacted)
       await this.#positions.set(`/after/${this.#sequence + records.length}`, last.offset + 1);
-    await this.#append(this.#sequence, this.#holdsRetries ? records.map(withOwnTime) : records);
+    await this.#append(this.#sequence, records.map(withOwnTime));
     this.#sequence += records.length;
     await this.#moveTo(last.offset + 1);
     this.#advanced(from, records.length);
@@ -268,11 +271,16 @@ export class PartitionCopy {
   }
 
   /** Null if the record was trimmed or compacted. */
-  #hashAt(from: number): Promise<string | null> {
+  #recordAt(from: number): Promise<ReadRecord | null> {
     return this.#session.source.call(async () => {
       const read = await this.#read({ from, limit: 1 }).next().catch(nullIf("offset-out-of-range"));
-      return read?.value?.offset === from ? this.#hashOf(read.value) : null;
+      return read?.value?.offset === from ? read.value : null;
     });
+  }
+
+  async #hashAt(offset: number): Promise<string | null> {
+    const record = await this.#recordAt(offset);
+    return record && this.#hashOf(record);
   }
 
   /** Partitions may begin with the same record, so the hash includes the partition. */
@@ -292,7 +300,7 @@ export class PartitionCopy {
   }
 }
 
-/** Tells workers that a retry is a copy, which may be older than the copy of its source topic. */
+/** Keeps the record's time. That also tells workers that a retry is a copy, which may be older than its topic. */
 function withOwnTime(record: ReadRecord): RecordToAppend {
   return { ...record, createdMs: record.createdMs ?? record.timestampMs };
 }

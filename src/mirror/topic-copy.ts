@@ -1,21 +1,18 @@
-// Copies one topic: creates it at the target, keeps its settings equal, and runs the copies of its
+// Copies one topic: creates it at the target, passes its settings on, and runs the copies of its
 // partitions. It never deletes a topic, so that a mistake at the source does not destroy the copy.
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import {
-  type CairnClient,
-  CairnError,
-  type Cursor,
-  type TopicDescription,
-} from "../client/client.ts";
+import { CairnError, type Cursor, type TopicDescription } from "../client/client.ts";
 import { DEFAULT_TOPIC, MESSAGE_BYTES_MAX, type TopicSettings } from "../core/entries/topics.ts";
-import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { Origins } from "./origins.ts";
 import { PartitionCopy, restoredError, type TopicPair } from "./partition-copy.ts";
 import { Positions, topicPrefix } from "./positions.ts";
 import type { Session } from "./session.ts";
 import { MirrorError, mirrored } from "./side.ts";
+import { chooseSaferSettings } from "./target-settings.ts";
+
+const KEEP_ALL = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
 
 export class TopicCopy {
   readonly #session: Session;
@@ -73,10 +70,27 @@ export class TopicCopy {
     if (earlier.length > 0) await origins.passOn();
     for (const log of logs) await log.delete(`/of/${sourceId}`);
     if (from.name !== DEFAULT_TOPIC) await this.#forgetReplaced(topic);
-    if (to.partitions.length < logs.length) {
-      await target.call((client) => client.configureTopic(to.name, { partitions: logs.length }));
-    }
+    if (to.partitions.length < logs.length) await this.#grow(logs.length);
     this.#partitions = logs.map((log, n) => new PartitionCopy(this.#session, this.#pair, n, log));
+  }
+
+  /** Kafka's API lets a compacted topic grow. The copy must follow, because records keep their partition. */
+  #grow(partitions: number): Promise<void> {
+    const { name } = this.#pair.to;
+    return this.#withoutCompaction({}, () =>
+      this.#session.target.call((client) => client.configureTopic(name, { partitions })),
+    );
+  }
+
+  /** Runs `work` while the target has `more` settings and does not compact. Retention does not begin meanwhile. */
+  async #withoutCompaction(more: Partial<TopicSettings>, work: () => Promise<void>): Promise<void> {
+    const before = this.#settings;
+    await this.#configure({ ...before, ...more, ...(before.cleanup !== "delete" && KEEP_ALL) });
+    try {
+      await work();
+    } finally {
+      await this.#configure(before);
+    }
   }
 
   /** The topic's cursors. If they describe a topic that the target has deleted, they go, too. */
@@ -114,19 +128,14 @@ export class TopicCopy {
       if (!isRecordRefused(error) || from.name === DEFAULT_TOPIC) throw error;
       // Records can be older than the rules that their topic has today, and Kafka's limit counts
       // compressed bytes.
-      const before = this.#settings;
-      const keepAll = { cleanup: "delete", retentionMs: null, retentionBytes: null } as const;
-      const rest = before.cleanup === "delete" ? {} : keepAll;
-      await this.#configure({ ...before, recordBytesMax: MESSAGE_BYTES_MAX, ...rest });
-      try {
-        await this.#copyUpTo(from, signal);
-      } finally {
-        await this.#configure(from.settings);
-      }
+      const larger = { recordBytesMax: MESSAGE_BYTES_MAX };
+      await this.#withoutCompaction(larger, () => this.#copyUpTo(from, signal));
     }
+    if (from.name === DEFAULT_TOPIC) return;
     // Only now is it certain that the source is the right one.
-    if (!isDeepStrictEqual(from.settings, this.#settings)) await this.#warnOfDeletions();
-    await this.#configure(from.settings);
+    const safer = chooseSaferSettings(this.#settings, from.settings);
+    await this.#configure({ ...from.settings, ...safer });
+    this.#reportKept(safer);
   }
 
   /** Copies new records until `stop` is aborted. `latest` describes the source's topic. */
@@ -155,11 +164,16 @@ export class TopicCopy {
     await Promise.all(copies);
   }
 
-  async #warnOfDeletions(): Promise<void> {
-    const { from, to } = this.#pair;
-    const predict = (client: CairnClient) => predictConfiguring(client, to.name, from.settings);
-    for (const effect of await this.#session.target.call(predict))
-      this.#notice("target-deletes", `target: as at the source, ${effect}`);
+  #reportKept(safer: Partial<TopicSettings>): void {
+    const { name, settings } = this.#pair.from;
+    const kept = Object.entries(safer).map(([key, value]) => {
+      const given = settings[key as keyof TopicSettings];
+      return `${key} is ${value ?? "unlimited"}, not ${given ?? "unlimited"} as at the source`;
+    });
+    if (kept.length === 0) return;
+    const remedy = `if that is wanted, run \`cairn topics configure ${name}\` at the target`;
+    const why = "the mirror never makes a topic delete sooner";
+    this.#notice("target-keeps", `target: ${kept.join("; ")}, because ${why}; ${remedy}`);
   }
 
   async #configure(settings: Partial<TopicSettings>): Promise<void> {

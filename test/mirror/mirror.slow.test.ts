@@ -267,7 +267,7 @@ test("a running mirror follows settings, partitions, and deletions on either sid
   await source.client.deleteTopic("orders");
   await eventually(() => expect(notices).toContain("orders source-deleted"));
   await create("orders", "b");
-  const settings = { cleanup: "compact", retentionMs: 5_000 } as const;
+  const settings = { recordBytesMax: 5_000 };
   await source.client.configureTopic("orders", { partitions: 2, settings });
   await source.client.topic("orders").append(keyed("c"), { partition: 1 });
   await arrives("orders", "abc");
@@ -281,14 +281,50 @@ test("a running mirror follows settings, partitions, and deletions on either sid
 test("records from before their topic's present rules are copied once", async () => {
   await source.client.createTopic("prices");
   await source.client.topic("prices").append([{ value: "long, and without a key: a" }]);
+  let kept = "compact";
   for (const cleanup of ["compact", "delete", "compact"] as const) {
     const settings = { cleanup, recordBytesMax: 8 };
     await source.client.configureTopic("prices", { settings });
     await put("prices", "b");
     await runTopics("prices");
-    expect(await target.client.describeTopic("prices")).toMatchObject({ settings });
+    // Once the target does not compact, the mirror does not make it compact again.
+    kept = cleanup === "delete" ? cleanup : kept;
+    const { settings: own } = await target.client.describeTopic("prices");
+    expect(own).toMatchObject({ cleanup: kept, recordBytesMax: 8 });
   }
   expect(await keysOf(target, "prices")).toBe("abbb");
+});
+
+test("a shorter retention is reported and left out, and a longer one is passed on", async () => {
+  const retain = (retentionMs: number) =>
+    source.client.configureTopic("orders", { settings: { retentionMs } });
+  const retention = async () => (await target.client.describeTopic("orders")).settings.retentionMs;
+  await create("orders", "a");
+  await retain(600_000);
+  const { notices } = start({ topics: ["orders"], follow: true });
+  await arrives("orders", "a");
+  await retain(180_000);
+  await eventually(() => expect(notices).toContain("orders target-keeps"));
+  expect(await retention()).toBe(600_000);
+  await retain(900_000);
+  await eventually(async () => expect(await retention()).toBe(900_000));
+});
+
+test("the copy of a compacted topic grows with its source, and keeps the records' times", async () => {
+  const configure = (cleanup: "compact" | "delete", partitions: number) =>
+    source.client.configureTopic("prices", { partitions, settings: { cleanup } });
+  await source.client.createTopic("prices", { settings: { cleanup: "compact" } });
+  await put("prices", "a");
+  await runTopics("prices");
+  await configure("delete", 2);
+  await configure("compact", 2);
+  await source.client.topic("prices").append(keyed("b"), { partition: 1 });
+  await runTopics("prices");
+  expect(await textsOf(target, "prices")).toEqual(["0/0 a=of a", "1/0 b=of b"]);
+  expect((await target.client.describeTopic("prices")).settings.cleanup).toBe("compact");
+  const timeAt = async ({ client }: Side) =>
+    (await client.topic("prices").read({ partition: 0, limit: 1 }).next()).value?.timestampMs;
+  expect(await timeAt(target)).toBe(await timeAt(source));
 });
 
 test("a topic that is replaced again and again leaves no cursors behind", async () => {
