@@ -65,6 +65,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
       heldRetention: { topics: [], leftMs: 0 },
       messageBytesMax: 0,
       missingTopics: [],
+      declaredTopics: [],
       strays: [],
       outsiders: [],
     }),

@@ -79,6 +79,10 @@ test.each<[Changes, string]>([
   [{ isServing: false, diskError: "EIO", all: { isUp: false } }, "disk-failed n1"],
   [{ self: "removed", all: { isUp: false } }, ""],
   [{ missingTopics: ["orders"] }, "topics-missing"],
+  [
+    { declaredTopics: [{ name: "prices", ofPolicy: "delete", ofRest: null }] },
+    "topic-policy-differs",
+  ],
   [{ unlimitedTopics: ["orders"] }, "no-retention"],
   [{ n3: { version: "2" }, featureLevel: 1 }, "versions-differ"],
   [{ featureLevel: FEATURE_LEVEL_MAX - 1 }, "upgrade-unfinished"],
@@ -103,6 +107,7 @@ test.each<[Changes, string]>([
     users: NO_USERS,
     isServing: true,
     missingTopics: [],
+    declaredTopics: [],
     strays: [],
     outsiders: [],
     diskError: null,

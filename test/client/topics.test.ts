@@ -1,8 +1,8 @@
 // Topics through the client library: where records go, what is read back, and what happens when a
 // topic grows, or is deleted and created again, while a program uses it.
 
-import { describe, expect, test } from "vitest";
-import type { Topic, TopicReadOptions } from "../../src/client/client.ts";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import type { Topic, TopicOptions, TopicReadOptions } from "../../src/client/client.ts";
 import { partitionOfKey } from "../../src/core/base/partitioner.ts";
 import type { ClientRequest } from "../../src/core/ports/client-requests.ts";
 import { until } from "../api/service/stock-client.ts";
@@ -218,5 +218,45 @@ describe("a topic", () => {
     node.mishaps.push("lose-answer");
     await client.createTopic("users", { partitions: 2 });
     expect((await client.describeTopic("users")).partitions).toHaveLength(2);
+  });
+});
+
+describe("an existing topic", () => {
+  test("fails `ifMissing` by another cleanup policy, and reports other differences", async () => {
+    const { client } = await begin();
+    const warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
+    onTestFinished(() => warnings.mockRestore());
+    const ensure = (options: TopicOptions) =>
+      client.createTopic("orders", { ...options, ifMissing: true });
+    await ensure({});
+    await ensure({
+      partitions: 3,
+      settings: { cleanup: "delete", retentionMs: -1, offload: false },
+    });
+    expect(warnings).not.toHaveBeenCalled();
+    expect(await errorOf(ensure({ settings: { cleanup: "compact" } }))).toMatchObject({
+      code: "topic-exists",
+      message: expect.stringContaining("cairn topics configure orders --cleanup compact"),
+    });
+    await ensure({ partitions: 5, settings: { retentionMs: 9000 } });
+    expect(`${warnings.mock.calls}`).toContain(
+      "partitions is 3, not 5; retentionMs is unlimited, not 9000",
+    );
+    const settings = { cleanup: "delete", retentionMs: null };
+    expect(await client.describeTopic("orders")).toMatchObject({ settings });
+  });
+
+  test("gets more partitions unless it is compacted and has records", async () => {
+    const { client, orders } = await begin();
+    const grow = (partitions: number, cleanup?: "compact" | "delete") =>
+      client.configureTopic("orders", { partitions, settings: cleanup ? { cleanup } : {} });
+    await grow(4, "compact");
+    await orders.append(keyed("a"));
+    const refusal = { code: "invalid-topic", message: expect.stringContaining("keys would move") };
+    expect(await errorOf(grow(5))).toMatchObject(refusal);
+    await grow(4);
+    await grow(5, "delete");
+    expect(await errorOf(grow(6, "compact"))).toMatchObject(refusal);
+    expect((await client.describeTopic("orders")).partitions).toHaveLength(5);
   });
 });

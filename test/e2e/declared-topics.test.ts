@@ -42,6 +42,11 @@ test("a lone voter creates the missing ones at each start, and changes none", as
   expect(await ask("topics create a --partitions 9 --if-missing")).toMatchObject({
     code: 0,
     stdout: "the topic a exists with 3 partitions\n",
+    stderr: expect.stringContaining("partitions is 3, not 9"),
+  });
+  expect(await ask("topics create a --cleanup compact --if-missing")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("cleanup policy delete, not compact"),
   });
   expect(await ask("topics create a")).toMatchObject({ code: 1 });
   await ask("topics create d --if-missing");
@@ -56,7 +61,25 @@ test("a lone voter creates the missing ones at each start, and changes none", as
     "e 2 delete",
   ]);
   await second.says(/"E".*declared-topic-refused.*"c".*declared-topic-created/s);
+  await second.says(/"error".*"a".*policy delete, not compact.*declared-topic-differs/);
+  await second.says(/"warn".*"a".*partitions is 3, not 5.*declared-topic-differs/);
+  const doctor = await ask("doctor --json");
+  expect([doctor.code, doctor.stdout]).toEqual([
+    1,
+    expect.stringContaining("topic-policy-differs"),
+  ]);
+  await ask("topics configure a --cleanup compact --yes");
+  expect((await ask("doctor --json")).stdout).not.toContain("topic-policy-differs");
   await stop(second);
+});
+
+test("the cluster's cleanup policy holds for every new topic that names none", async () => {
+  const flags = "--bootstrap --data-dir policy --topic-cleanup compact";
+  const agent = await ready(0, flags, "a,b:cleanup=delete");
+  await ask("topics create c");
+  await ask("topics create d --cleanup delete");
+  expect(await listed()).toEqual(["a 1 compact", "b 1 delete", "c 1 compact", "d 1 delete"]);
+  await stop(agent);
 });
 
 test("members with different lists all become ready, and the doctor warns", async () => {

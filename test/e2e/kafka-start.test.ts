@@ -115,10 +115,7 @@ test("each start names the topics that a variable does not reach", async () => {
   expect(first).toEqual([]);
 
   const compact = { KAFKA_LOG_CLEANUP_POLICY: "compact", KAFKA_CREATE_TOPICS: "prices:2:1" };
-  const advice = [
-    "members: topics configure NAME --cleanup compact",
-    "prices: topics configure NAME --partitions 2",
-  ];
+  const advice = ["members: topics configure NAME --cleanup compact"];
   const follow = async () => {
     for (const line of advice) {
       const [name = "", command = ""] = line.split(": ");

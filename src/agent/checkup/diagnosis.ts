@@ -34,6 +34,7 @@ export interface ClusterView
     | "heldRetention"
     | "logTimeMs"
     | "missingTopics"
+    | "declaredTopics"
     | "strays"
     | "outsiders"
     | "diskError"
@@ -256,6 +257,7 @@ function* ofTopics({
   unlimitedTopics,
   heldRetention,
   missingTopics,
+  declaredTopics,
   allows,
 }: ClusterView): Findings {
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
@@ -268,6 +270,8 @@ function* ofTopics({
     `, for up to ${describeSpan(leftMs)} more of uptime`,
   );
   yield* naming("topics-missing", missingTopics, maySee);
+  const withOtherPolicy = declaredTopics.flatMap(({ name, ofPolicy }) => (ofPolicy ? name : []));
+  yield* naming("topic-policy-differs", withOtherPolicy, maySee);
 }
 
 function* ofVersions({ setups, members, featureLevel }: ClusterView): Findings {

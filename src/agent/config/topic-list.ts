@@ -5,7 +5,6 @@ import {
   CLUSTER_DEFAULT,
   DEFAULT_TOPIC,
   isPartitionCount,
-  NEW_TOPIC_SETTINGS,
   PARTITIONS_MAX,
   validateTopicName,
   validateTopicSettings,
@@ -57,11 +56,7 @@ function parseTopic(text: string): DeclaredTopic {
   const settings = settingsOf(Object.fromEntries(parts.map(parseFlag)));
   const fault = validateTopicName(name) ?? validateTopicSettings(settings);
   if (fault !== null) throw new Failure(fault);
-  return {
-    name,
-    partitions: count ?? CLUSTER_DEFAULT,
-    settings: { ...NEW_TOPIC_SETTINGS, ...settings },
-  };
+  return { name, partitions: count ?? CLUSTER_DEFAULT, settings };
 }
 
 function parseFlag(text: string): [keyof SettingFlags, string] {

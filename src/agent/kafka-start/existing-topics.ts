@@ -26,27 +26,19 @@ export function differencesOf(
   settings: SettingChanges,
 ): Difference[] {
   const hasPolicy = config.topicCleanup !== null || Object.hasOwn(settings, "topic-cleanup");
-  const standard = hasPolicy ? formatSetting("topic-cleanup", config.topicCleanup ?? 0) : null;
-  const names = new Map<string, string[]>();
-  const add = (name: string, why: string): void => {
-    if (!names.has(why)) names.set(why, []);
-    names.get(why)?.push(name);
-  };
-  for (const { name, partitions, settings: own } of topics) {
-    if (name === DEFAULT_TOPIC) continue;
-    const declared = config.topics?.find((topic) => topic.name === name);
-    const isDeclaredCompact = declared !== undefined && declared.settings.cleanup !== "delete";
-    const wanted = isDeclaredCompact ? declared.settings.cleanup : standard;
-    if (wanted !== null && wanted !== own.cleanup && own["kafka.cleanup.policy"] == null)
-      add(
-        name,
-        `these topics keep the cleanup policy ${own.cleanup}, so ${EFFECTS[own.cleanup]}; to change it, run \`cairn topics configure NAME --cleanup ${wanted}\` for each`,
-      );
-    if (declared !== undefined && declared.partitions > partitions.length)
-      add(
-        name,
-        `these topics have fewer partitions than declared; to add them, run \`cairn topics configure NAME --partitions ${declared.partitions}\` for each`,
-      );
-  }
-  return [...names].map(([why, topics]) => ({ topics, why }));
+  if (!hasPolicy) return [];
+  const wanted = formatSetting("topic-cleanup", config.topicCleanup ?? 0);
+  const declared = config.topics?.filter((topic) => topic.settings.cleanup !== undefined) ?? [];
+  const hasOwnPolicy = ({ name, settings: own }: TopicInfo): boolean =>
+    name === DEFAULT_TOPIC ||
+    own["kafka.cleanup.policy"] != null ||
+    declared.some((topic) => topic.name === name);
+  return Object.entries(EFFECTS).flatMap(([policy, effect]) => {
+    const kept = topics.filter(
+      (topic) => topic.settings.cleanup === policy && !hasOwnPolicy(topic),
+    );
+    if (policy === wanted || kept.length === 0) return [];
+    const why = `these topics keep the cleanup policy ${policy}, so ${effect}; to change it, run \`cairn topics configure NAME --cleanup ${wanted}\` for each`;
+    return { topics: kept.map(({ name }) => name), why };
+  });
 }

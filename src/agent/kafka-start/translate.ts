@@ -142,9 +142,8 @@ function deletes(setting: SettingName, text: string, unit = 1): boolean {
 function translateTopics(translation: Translation): void {
   const list = translation.read("CREATE_TOPICS") ?? "";
   const separators = translation.read("CREATE_TOPICS_SEPARATOR") ?? ",";
-  const standard = translation.settings.get("topic-cleanup")?.value.replaceAll(" ", "");
   const topics = splitTopics(list, separators).flatMap((item) => {
-    const [name, partitions = "1", , cleanup = standard] = item.split(":");
+    const [name, partitions = "1", , cleanup] = item.split(":");
     return name ? `${name}:${partitions}${cleanup ? `:cleanup=${cleanup}` : ""}` : [];
   });
   if (topics.length > 0)

@@ -30,7 +30,7 @@ export function addTopics(root: Command): void {
   const add = adderTo(topics);
   withSettings(add("create <NAME>", "Create a topic.", "create orders --partitions 3"))
     .option("--partitions <N>", "how many; more can be added later [the cluster's]")
-    .option("--if-missing", "succeed if it exists, and leave it as it is")
+    .option("--if-missing", "leave an existing topic as it is; fail only if --cleanup differs")
     .action(async (name, flags) => (await module()).runTopicCreate(name, flags));
   add("list", "List the topics.", "list", "one JSON object per topic")
     .option("--sizes", "add the space of each topic on disk and in object storage")

@@ -170,7 +170,10 @@ async function targetOf(client: CairnClient, topic: string, partitions: number) 
   const target = await client.describeTopic(topic).catch(async (error: unknown) => {
     if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
     // The cluster's limit by size did not apply to these records.
-    await client.createTopic(topic, { partitions, settings: { retentionBytes: null } });
+    await client.createTopic(topic, {
+      partitions,
+      settings: { cleanup: "delete", retentionBytes: null },
+    });
     printNote(
       `warning: created ${topic} with the fewest partitions that hold these records, ${partitions}. The objects do not say how many the original had. ` +
         `If it had more, run \`cairn topics configure ${topic} --partitions N\` before producers start, or keys will change their partition`,

@@ -234,6 +234,10 @@ export const AGENT_PROBLEMS = {
     "topics in the setting topics do not exist",
     "create them with `cairn topics create`, or take them out of the setting",
   ),
+  "topic-policy-differs": fault(
+    "topics have another cleanup policy than the setting topics declares, and may lose records by it",
+    "change it with `cairn topics configure NAME --cleanup POLICY`, or correct the setting",
+  ),
   "topics-differ": warning(
     "members declare different topics, and only the leader's list counts",
     "give every member the same setting topics, and compare it with `cairn topics list`",

@@ -1,6 +1,7 @@
 // Metadata, DescribeTopicPartitions and DescribeCluster: the brokers, and the topics that a client
 // may see.
 
+import { newSettingsIn } from "../../../core/entries/cluster-settings.ts";
 import {
   CLUSTER_DEFAULT,
   type TopicInfo,
@@ -19,7 +20,6 @@ import {
   type ResponseOf,
 } from "../protocol/schema.ts";
 import { changeTopic, serveWithTopics } from "./admin/results.ts";
-import { newSettingsIn } from "./admin/topic-configs.ts";
 import { isInternal, isReserved } from "./built-in-topics.ts";
 import { mayBeKafkajs } from "./client-kinds.ts";
 import {

@@ -1,6 +1,7 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. topic-configs.ts and broker-configs.ts
 // have the names and their meaning.
 
+import { newSettingsIn } from "../../../../core/entries/cluster-settings.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../core/entries/topics.ts";
 import { ERROR } from "../../protocol/error-codes.ts";
 import type { Item, RequestOf } from "../../protocol/schema.ts";
@@ -26,7 +27,6 @@ import { changeSettings } from "./topic-changes.ts";
 import {
   type ConfigValues,
   type Described,
-  newSettingsIn,
   settingsOf,
   TOPIC_CONFIGS,
   TYPE,

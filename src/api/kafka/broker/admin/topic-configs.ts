@@ -1,13 +1,8 @@
 // Kafka's names for the settings of a topic. A value is stored as it was given, under `kafka.NAME`,
 // so that tools read back what they wrote. Where Cairn has the same setting, that is set too.
 
+import { LONG_MAX } from "../../../../core/entries/cluster-settings.ts";
 import {
-  formatSetting,
-  LONG_MAX,
-  type SettingChanges,
-} from "../../../../core/entries/cluster-settings.ts";
-import {
-  type Cleanup,
   COMPRESSION_TYPES,
   kafkaNamesIn,
   MESSAGE_BYTES_MAX,
@@ -225,15 +220,6 @@ const RETIRED = ["message.format.version", "message.downconversion.enable"];
 
 /** Null returns a setting to its default. */
 export type ConfigValues = readonly { readonly name: string; readonly value: string | null }[];
-
-/**
- * What a topic gets unless its Kafka client says otherwise. Cairn's own clients do not get the
- * cluster's cleanup, because compaction would delete their dead letters and retries.
- */
-export function newSettingsIn(cluster: SettingChanges): TopicSettings {
-  const cleanup = formatSetting("topic-cleanup", cluster["topic-cleanup"] ?? 0) as Cleanup;
-  return { ...NEW_TOPIC_SETTINGS, cleanup };
-}
 
 /** The settings that these values change, or what is wrong with one. */
 export function settingsOf(

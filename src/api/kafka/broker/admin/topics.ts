@@ -1,7 +1,7 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Every member stores every partition, so
 // replication factors and assignments are accepted and have no effect.
 
-import { withStandards } from "../../../../core/entries/cluster-settings.ts";
+import { newSettingsIn, withStandards } from "../../../../core/entries/cluster-settings.ts";
 import { offloadOf } from "../../../../core/entries/offload-settings.ts";
 import {
   CLUSTER_DEFAULT,
@@ -25,7 +25,7 @@ import {
   topicToChange,
 } from "./results.ts";
 import { changeSettings } from "./topic-changes.ts";
-import { newSettingsIn, settingsOf, topicConfigsOf } from "./topic-configs.ts";
+import { settingsOf, topicConfigsOf } from "./topic-configs.ts";
 
 type NewTopic = Item<RequestOf<typeof CreateTopics>["topics"]>;
 
