@@ -1,5 +1,5 @@
 // The HTTP/2 sessions below grpc-js, which has no options for their windows or sockets. This uses
-// one private member of its server (library-check.ts).
+// private members of its server (library-check.ts).
 
 import type { Http2Server, Http2Session, ServerHttp2Session } from "node:http2";
 import type { Socket } from "node:net";
@@ -27,6 +27,15 @@ export function widenWindows(server: object, bytesMax: number): void {
       session.setLocalWindowSize(bytes);
     });
   });
+}
+
+/**
+ * Lets a connection cancel a thousand calls a second. Node.js would drop it at 33, which a gRPC client
+ * reaches if it leaves its reads early. Node.js 20 has no such option.
+ */
+export function allowResets(server: object): void {
+  const { commonServerOptions = {} } = server as { readonly commonServerOptions?: object };
+  Object.assign(commonServerOptions, { streamResetBurst: 10_000, streamResetRate: 1000 });
 }
 
 /** Calls `opened` with each new session and its socket. `session.socket` could not be destroyed. */

@@ -11,6 +11,8 @@ export interface TransportCall {
     /** The connection keeps the program running while it has an active call. */
     addActiveCall?(call: TransportCall): void;
     removeActiveCall?(call: TransportCall): void;
+    /** Fails all calls as "unavailable", and closes the connection. */
+    handleDisconnect?(): void;
   };
 }
 

@@ -1,0 +1,45 @@
+// How many bytes a read asks for ahead of its program. It begins small, because the program may
+// want only a few records, and grows each time the program has taken everything.
+
+import type { ReadRecord } from "./reader.ts";
+
+/** How far a reader gets ahead of the program at most, plus one batch. */
+export const AHEAD_BYTES: number = 4 * 1024 * 1024;
+const FIRST_BYTES = 64 * 1024;
+const GROWTH = 16;
+/** The size of a record is guessed until one has arrived. */
+const RECORD_BYTES_GUESS = 1024;
+/** Stands for the key and headers of a record, and its share of a response. */
+const RECORD_OVERHEAD_BYTES = 64;
+
+export class ReadWindow {
+  #stepBytes = FIRST_BYTES;
+  #recordBytes = RECORD_BYTES_GUESS;
+  #recordsLeft: number;
+  #hasTaken = false;
+
+  /** `limit` is the most records that the program takes, or Infinity. */
+  constructor(limit: number) {
+    this.#recordsLeft = limit;
+  }
+
+  /** Until the window has its full size, it is closed while the program has records to work on. */
+  get bytes(): number {
+    if (this.#hasTaken && this.#stepBytes < AHEAD_BYTES) return 0;
+    return Math.min(this.#stepBytes, this.#recordsLeft * this.#recordBytes);
+  }
+
+  took(records: readonly ReadRecord[]): void {
+    let bytes = 0;
+    for (const { value } of records) bytes += value.length + RECORD_OVERHEAD_BYTES;
+    this.#recordBytes = Math.ceil(bytes / records.length);
+    this.#recordsLeft -= records.length;
+    this.#hasTaken = true;
+  }
+
+  /** The program asks for a record, and none has arrived. */
+  ranDry(): void {
+    if (this.#hasTaken) this.#stepBytes = Math.min(AHEAD_BYTES, GROWTH * this.#stepBytes);
+    this.#hasTaken = false;
+  }
+}
