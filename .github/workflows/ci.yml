@@ -22,9 +22,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps: [lint unit slow, simulation, seeds released rest, processes clients]
+        # Real processes run on the Node.js of the image, and the rest on the oldest that we support.
+        include:
+          - { steps: lint unit slow, node: 20 }
+          - { steps: simulation, node: 20 }
+          - { steps: seeds released, node: 20 }
+          - { steps: processes, node: 24 }
+          - { steps: rest clients, node: 24 }
     # scripts/ci-tools fetches packages of Debian 12.
-    container: node:20-bookworm
+    container: node:${{ matrix.node }}-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

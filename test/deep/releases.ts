@@ -13,6 +13,7 @@ export const RELEASES = [
   { commit: "1cfd309e", featureLevel: 4, hasTopics: true, hasTransactions: true },
   { commit: "7cf93b03", featureLevel: 4, hasTopics: true, hasTransactions: true },
   { commit: "653f20d8", featureLevel: 5, hasTopics: true, hasTransactions: true },
+  { commit: "374866eb", featureLevel: 5, hasTopics: true, hasTransactions: true },
 ] as const;
 
 const LACKS_COMMIT = 2;
