@@ -145,6 +145,21 @@ test.each(["ignores", "refuses"])("a server that %s conditions replaces no objec
   expect([await put(), await put(), writes]).toEqual([true, false, 1]);
 });
 
+test("empty variables count as not set", async () => {
+  const s3 = await serveS3();
+  const file = path.join(folder, "credentials");
+  writeFileSync(file, "[default]\naws_access_key_id=first\naws_secret_access_key=secret\n");
+  vi.stubEnv("AWS_SHARED_CREDENTIALS_FILE", file);
+  vi.stubEnv("AWS_DEFAULT_REGION", "eu-west-9");
+  const names =
+    "ACCESS_KEY_ID SECRET_ACCESS_KEY SESSION_TOKEN PROFILE REGION ENDPOINT_URL_S3 DEFAULTS_MODE";
+  for (const name of names.split(" ")) vi.stubEnv(`AWS_${name}`, "");
+  s3.fault = (response) => response.end(response.req.headers.authorization);
+  const place = { address: BUCKET, named: "--to", endpoint: null, keyFile: null };
+  const store = await openS3(place, new AbortController().signal);
+  expect(Buffer.from((await store.get("a")) ?? []).toString()).toMatch(/=first\/\d+\/eu-west-9\//);
+});
+
 test("the profile's region signs requests until the server refuses it", async () => {
   const s3 = await serveS3();
   writeFileSync(path.join(folder, "config"), "[default]\nregion = eu-west-9\n");

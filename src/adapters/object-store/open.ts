@@ -41,6 +41,9 @@ export async function openS3(
   signal: AbortSignal,
 ): Promise<S3Store> {
   const environment = process.env;
+  // An empty variable counts as not set, as Cairn's own do. The SDK reads the environment, too.
+  for (const [name, value] of Object.entries(environment))
+    if (name.startsWith("AWS_") && value === "") delete environment[name];
   const given =
     endpoint ?? environment["AWS_ENDPOINT_URL_S3"] ?? environment["AWS_ENDPOINT_URL"] ?? null;
   const place = s3PlaceOf(address, given);
@@ -133,7 +136,8 @@ function secretOf(line: string, file: string, named: string): Uint8Array {
 
 export function credentialsIn(directory: string): S3Credentials {
   const read = (name: string) => readText(path.join(directory, name), "s3-credentials-dir").trim();
-  const hasToken = existsSync(path.join(directory, "AWS_SESSION_TOKEN"));
+  const hasToken =
+    existsSync(path.join(directory, "AWS_SESSION_TOKEN")) && read("AWS_SESSION_TOKEN") !== "";
   return {
     accessKeyId: read("AWS_ACCESS_KEY_ID"),
     secretAccessKey: read("AWS_SECRET_ACCESS_KEY"),
