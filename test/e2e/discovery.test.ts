@@ -320,8 +320,10 @@ test("encrypted gossip gets a new key while all members run", async () => {
   await untilMembers("n1", (rows) => rows.filter(({ gossip }) => gossip === "alive").length === 2);
   const keys = (...args: string[]) => cairn(["keys", ...args, ...as("n1")]);
   expect(await keys("remove", first)).toMatchObject({ code: 1 });
-  expect(await keys("install", second)).toMatchObject({ code: 0 });
-  expect(await keys("use", second)).toMatchObject({ code: 0 });
+  for (const change of ["install", "use"]) {
+    const piped = await cairn(["keys", change, ...as("n1")], { input: `${second}\n` });
+    expect(piped).toMatchObject({ code: 0, stderr: "" });
+  }
   expect(await keys("remove", first)).toMatchObject({ code: 0 });
   const listed = await keys("list");
   expect(listed.stdout.split("\n")[1]).toBe(`${second}  2/2        2/2`);

@@ -1,7 +1,7 @@
 // The commands that use gossip: leave, rtt, event, query, reachability and keys.
 
 import type { Command } from "../../terminal/help.ts";
-import { withCluster } from "./shared.ts";
+import { summaryOf, withCluster } from "./shared.ts";
 
 export function addLeave(root: Command): void {
   withCluster(
@@ -113,9 +113,9 @@ const KEY_CHANGES = {
 
 const ROTATION = `Example, a rotation:
   NEW=$(cairn keys generate)
-  cairn keys install $NEW
-  cairn keys use $NEW
-  cairn keys remove $OLD`;
+  echo $NEW | cairn keys install
+  echo $NEW | cairn keys use
+  echo $OLD | cairn keys remove`;
 
 export function addKeys(root: Command): void {
   const keys = root
@@ -136,13 +136,14 @@ export function addKeys(root: Command): void {
       .option("--json", "one JSON object per member"),
   )
     .notes("Example:\n  cairn keys list")
-    .action(async (flags) => (await import("../gossip/keys.ts")).runKeys("list", "", flags));
+    .action(async (flags) => (await import("../gossip/keys.ts")).runKeys("list", undefined, flags));
   for (const [change, description] of Object.entries(KEY_CHANGES)) {
     const named = change as keyof typeof KEY_CHANGES;
     withCluster(
       keys
-        .command(`${change} <KEY>`)
-        .description(description)
+        .command(`${change} [KEY]`)
+        .summary(summaryOf(description))
+        .description(`${description} It is read from standard input.`)
         .option("--json", "one JSON object per member"),
     )
       .notes(ROTATION)

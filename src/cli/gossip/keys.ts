@@ -4,6 +4,7 @@
 import { generateGossipKey } from "../../adapters/gossip/gossip-keyring.ts";
 import { CairnError } from "../../client/client.ts";
 import { EXIT } from "../../terminal/exit.ts";
+import { readSecret } from "../../terminal/secret-input.ts";
 import { paint, printNote, printResult } from "../../terminal/terminal.ts";
 import { connectTo, findTarget, type Target, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
@@ -24,8 +25,16 @@ export async function runGenerate(flags: { readonly json?: boolean }): Promise<v
   await printResult(flags, { key }, key);
 }
 
-export async function runKeys(action: KeyAction, key: string, flags: OutputFlags): Promise<void> {
+/** `typed` is a key that was given as an argument. */
+export async function runKeys(
+  action: KeyAction,
+  typed: string | undefined,
+  flags: OutputFlags,
+): Promise<void> {
   const target = findTarget(flags);
+  if (typed !== undefined)
+    printNote("warning: other users can see an argument; give the key on standard input instead");
+  const key = action === "list" ? "" : (typed ?? (await readSecret("key")));
   const { members } = await withClient(target, {}, (client) => client.status());
   const answers = await Promise.all(
     members.map(({ name, address }) => ask({ ...target, addresses: [address] }, name, action, key)),

@@ -15,11 +15,11 @@ import {
   subjectOfRule,
 } from "../../core/entries/access.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
+import { readSecret } from "../../terminal/secret-input.ts";
 import { printNote, printResult } from "../../terminal/terminal.ts";
 import { findTarget, withClient } from "../connect.ts";
 import { hintOf, type OutputFlags } from "../hints.ts";
 import { mayDependOn, type RuleFlags, rulesOf } from "./rule-flags.ts";
-import { readNewPassword } from "./users.ts";
 
 const SUSPENDED =
   "warning: since a restore, only the denials count; check `cairn access list`, then run `cairn access resume`";
@@ -51,7 +51,7 @@ export async function runAddUser(
   const { like } = flags;
   if (like === name) throw new CommandError("--like: expected another user", EXIT.usage);
   const generated = flags.generate === true ? randomBytes(24).toString("hex") : null;
-  const setUsers = [{ name, password: generated ?? (await readNewPassword()) }];
+  const setUsers = [{ name, password: generated ?? (await readSecret("password")) }];
   let addRules: AccessRule[] = [];
   const { users, fileUsers } = await change(flags, (before) => {
     if (like !== undefined) addRules = copyRules(before, like, name);

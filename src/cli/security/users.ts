@@ -1,15 +1,15 @@
 // `cairn users`: edits the file of users that Kafka clients authenticate as.
 
 import { existsSync, statSync } from "node:fs";
-import { createInterface } from "node:readline/promises";
-import { buffer } from "node:stream/consumers";
+import path from "node:path";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { credentialsOf, formatUsers, USER_NAME, type Users } from "../../adapters/kafka/users.ts";
 import { readUsers } from "../../agent/security/users-file.ts";
 import { ROLE_PREFIX } from "../../api/service/access.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { readSecret } from "../../terminal/secret-input.ts";
 import { Output, printNote } from "../../terminal/terminal.ts";
-import { decodeText } from "../../terminal/text-file.ts";
+import { exactPattern, keepOutOfGit } from "./git-ignore.ts";
 
 export interface UsersFlags {
   readonly file: string;
@@ -24,7 +24,7 @@ export async function runUsersAdd(name: string, { file }: UsersFlags): Promise<v
       `${name} is the name of a role; choose another, and give it the role in the policy`,
       EXIT.usage,
     );
-  const credentials = await credentialsOf(await readNewPassword());
+  const credentials = await credentialsOf(await readSecret("password"));
   const users = new Map(existsSync(file) ? readUsers(file, "--file") : []);
   const what = users.has(name) ? "changed the password of" : "added";
   await writeUsers(file, users.set(name, credentials));
@@ -47,31 +47,12 @@ export async function runUsersList({ file, json }: UsersFlags): Promise<void> {
 
 async function writeUsers(file: string, users: Users): Promise<void> {
   // With a stricter mode the agent might not read the file, and a removed user could still log in.
-  const mode = existsSync(file) ? statSync(file).mode & 0o777 : 0o600;
-  await replaceFiles({ file, content: formatUsers(users), mode }).catch((error: unknown) => {
+  const isNew = !existsSync(file);
+  const mode = isNew ? 0o600 : statSync(file).mode & 0o777;
+  try {
+    if (isNew) await keepOutOfGit(path.dirname(file), [exactPattern(path.basename(file))]);
+    await replaceFiles({ file, content: formatUsers(users), mode });
+  } catch (error) {
     throw new CommandError(`--file: cannot write ${file}: ${describeError(error)}`);
-  });
-}
-
-export async function readNewPassword(): Promise<string> {
-  const password = process.stdin.isTTY
-    ? await askPassword()
-    : decodeText(await buffer(process.stdin), "the password").replace(/\r?\n$/, "");
-  if (!/^[^\0\r\n]{1,1024}$/.test(password)) {
-    throw new CommandError(
-      "expected a password on standard input: one line of 1 to 1024 characters",
-      EXIT.usage,
-    );
   }
-  return password;
-}
-
-async function askPassword(): Promise<string> {
-  // Without an output, nothing is echoed.
-  const lines = createInterface({ input: process.stdin, terminal: true });
-  process.stderr.write("Password: ");
-  const { value = "" } = await lines[Symbol.asyncIterator]().next();
-  lines.close();
-  process.stderr.write("\n");
-  return value;
 }
