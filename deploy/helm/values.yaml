@@ -43,7 +43,7 @@ certificates:
 gossip:
   encrypt: true
   # A Secret whose entry `keyring` is a JSON list of keys from `cairn keys generate`. If empty, the chart
-  # generates a key. `helm template` cannot keep one, so with Argo CD gossip is plain until you set this.
+  # generates a key. `helm template` cannot keep one, so Argo CD needs this.
   keySecret: ""
 
 # Serves Kafka clients on port 9092: docs/build/kafka.md.
@@ -155,8 +155,10 @@ podAnnotations: {}
 
 clusterDomain: cluster.local
 
-# These need the Prometheus operator.
 monitoring:
+  # Lets other pods read the metrics, which name topics and groups. podMonitor and alerts imply it.
+  open: false
+  # These need the Prometheus operator.
   podMonitor: false
   alerts: false
   # For the operator's selectors.

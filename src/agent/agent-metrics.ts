@@ -14,11 +14,13 @@ import type { Disk } from "../core/ports/disk.ts";
 import type { Telemetry } from "../core/ports/telemetry.ts";
 import { CommandError, describeError } from "../terminal/exit.ts";
 import type { AgentConfig } from "./config/config.ts";
+import { isLoopback } from "./config/member-names.ts";
 
 export type MetricsParts = typeof import("./metrics-parts.ts");
 
 interface Probes {
   readonly isReady: () => boolean;
+  readonly hasEndedCertificate: () => boolean;
   /** /livez fails until this is true. */
   readonly hasStarted: () => boolean;
 }
@@ -28,19 +30,21 @@ export class AgentMetrics {
   readonly watchers: readonly CallWatcher[];
   readonly observers: Observers;
   readonly #address: AgentConfig["metricsAddr"];
+  readonly #isLocalOnly: boolean;
   readonly #parts: MetricsParts | null;
   readonly #metrics: Metrics | null;
   #server: MetricsServer | null = null;
 
   /** `parts` is null if no address is set. */
   constructor(
-    { metricsAddr: address }: AgentConfig,
+    { metricsAddr: address, metricsLocalOnly }: AgentConfig,
     parts: MetricsParts | null,
     version: string,
     logger: Logger,
   ) {
     this.#parts = parts;
     this.#address = address;
+    this.#isLocalOnly = metricsLocalOnly;
     this.#metrics = parts && new parts.Metrics(version);
     this.observers = { metrics: this.#metrics, logger };
     const counting = this.#metrics === null ? [] : [new MetricsWatcher(this.#metrics)];
@@ -78,12 +82,16 @@ export class AgentMetrics {
     const node = new parts.NodeMetrics(metrics.registry, sources);
     this.#server = new parts.MetricsServer({
       ...address,
+      mayScrape: (host) => !this.#isLocalOnly || isLoopback(host),
       metrics: () => {
         node.collect();
         return metrics.text();
       },
       isReady: probes.isReady,
-      conditions: () => sources.host.status().conditions,
+      conditions: () => [
+        ...(sources.host.status().conditions ?? []),
+        ...(probes.hasEndedCertificate() ? (["certificate-ends"] as const) : []),
+      ],
       isAlive: () => probes.hasStarted() && isAlive(sources.host.status()),
     });
     try {

@@ -43,6 +43,21 @@ test("a rack has a name that fits a hello, and is not the one for all followers"
   expect(refusal({ rack: "ü".repeat(128) })[0]).toContain("1 to 255 bytes");
 });
 
+test("backups stay for a day at least", () => {
+  const to = { "backup-to": "s3://vault/cairn" };
+  expect(refusal({ ...to, "backup-keep": "6m" })[0]).toContain("at least 1d");
+  expect(load({ ...to, "backup-keep": "24h" }).backupKeep).toBe(86_400_000);
+});
+
+test("gossip beyond loopback needs keys, or the choice to do without", () => {
+  const node = { "certs-dir": "certs", "bind-addr": "10.0.0.1:7946" };
+  const [keys, off] = [{ "gossip-keyring-file": "keys" }, { "gossip-encryption": "off" }];
+  expect(refusal(node)).toEqual([expect.stringMatching(/^gossip-keyring-file: missing/)]);
+  expect(refusal({ ...node, ...keys, ...off })[0]).toContain("does not go with");
+  for (const more of [keys, off, { "bind-addr": "127.0.0.1:7946" }])
+    expect(load({ ...node, ...more }).gossip).not.toBeNull();
+});
+
 const threePeers = "n1=10.0.0.1:8400,n2=10.0.0.2:8400,n3=10.0.0.3:8400";
 const peerTls = {
   "peer-tls-cert-file": "n1.pem",
@@ -85,10 +100,11 @@ describe("defaults", () => {
 });
 
 describe("gossip", () => {
+  const keys = { "gossip-keyring-file": "keys" };
   const found = { ...peerTls, "start-join-addrs": "10.0.0.1:7946, n2" };
 
   test("an agent gossips if it has a port, contacts or a number of members to wait for", () => {
-    const bound = load({ ...peerTls, "bind-addr": "10.0.0.1:8401" });
+    const bound = load({ ...peerTls, ...keys, "bind-addr": "10.0.0.1:8401" });
     expect([bound.listenHost, bound.gossip?.bindAddr]).toEqual(["10.0.0.1", "10.0.0.1:8401"]);
     const six = load({ ...peerTls, "bind-addr": "[::1]:8401" });
     expect([six.listenHost, six.address, six.gossip?.bindAddr]).toEqual(
@@ -107,7 +123,7 @@ describe("gossip", () => {
   });
 
   test("an agent may listen on all addresses and announce another one", () => {
-    const everywhere = { ...found, "bind-addr": "0.0.0.0:7000", "rpc-port": "8500" };
+    const everywhere = { ...found, ...keys, "bind-addr": "0.0.0.0:7000", "rpc-port": "8500" };
     const config = load({ ...everywhere, "advertise-addr": "10.0.0.1" });
     expect(config).toMatchObject({ listenHost: "0.0.0.0", address: "10.0.0.1:8500" });
     const { bindAddr, advertiseAddr } = config.gossip ?? {};

@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import path from "node:path";
 import tls from "node:tls";
 import { BasicConstraintsExtension, X509CertificateGenerator } from "@peculiar/x509";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { certificateFiles } from "../../src/agent/security/certificate-files.ts";
 import { checkPeerCertificate, readTlsFiles } from "../../src/agent/security/tls-files.ts";
 import {
@@ -119,15 +119,22 @@ describe("a certificate", () => {
   const read = (base: string) =>
     new X509Certificate(readFileSync(certificateFiles(home, base).cert));
 
-  test("is verified by its authority and lasts a year", () => {
+  test("is not issued by an authority that has ended", async () => {
+    const now = vi.spyOn(Date, "now").mockReturnValue(authority.certificate.notAfter.getTime());
+    onTestFinished(() => now.mockRestore());
+    await expect(createClientCertificate(authority, home, "late")).rejects.toThrow(
+      "replace the authority",
+    );
+  });
+
+  test("is verified by its authority and lasts as long", () => {
     const root = new X509Certificate(readFileSync(ca));
     for (const base of ["n1", "root-client"]) {
       const certificate = read(base);
       expect(certificate.checkIssued(root)).toBe(true);
       expect(certificate.verify(root.publicKey)).toBe(true);
       expect(certificate.ca).toBe(false);
-      const days = (Date.parse(certificate.validTo) - Date.now()) / 86_400_000;
-      expect(Math.round(days)).toBe(365);
+      expect(certificate.validTo).toBe(root.validTo);
     }
     expect(root.ca).toBe(true);
     expect(read("n1").publicKey.asymmetricKeyDetails?.namedCurve).toBe("prime256v1");
@@ -377,7 +384,7 @@ describe("wrong files", () => {
   });
 
   test("an expired certificate is refused with its date", () => {
-    const later = Date.now() + 366 * 86_400_000;
+    const later = Date.now() + 3651 * 86_400_000;
     expect(reported({}, later)).toMatch(
       /^server-tls-cert-file: .*n1\.pem: expired on .*cairn init --renew/,
     );
@@ -398,7 +405,7 @@ test("the certificates of a whole cluster are created once", async () => {
   await runCertsCluster(["n1=10.0.0.1,one.example.org", "n2"], { dir, json: true });
   const before = read();
   expect(before.map(([name]) => name)).toEqual([
-    ...["ca-key.pem", "ca.pem", "n1-key.pem", "n1.pem", "n2-key.pem", "n2.pem"],
+    ...[".gitignore", "ca-key.pem", "ca.pem", "n1-key.pem", "n1.pem", "n2-key.pem", "n2.pem"],
     ...["root-client-key.pem", "root-client.pem"],
   ]);
   const n1 = new X509Certificate(readFileSync(path.join(dir, "n1.pem")));

@@ -61,7 +61,8 @@ export const VARIANTS: Readonly<Record<string, object>> = {
   },
   "operators and a gateway": {
     certificates: { source: "cert-manager", issuer: { kind: "ClusterIssuer", name: "own" } },
-    monitoring: { podMonitor: true, alerts: true, labels: { release: "prometheus" } },
+    gossip: { keySecret: "4" },
+    monitoring: { open: true, podMonitor: true, alerts: true, labels: { release: "prometheus" } },
     kafka: {
       enabled: true,
       outside: { advertisedAddr: "$(CAIRN_NODE_NAME).a:443", serviceType: "ClusterIP" },

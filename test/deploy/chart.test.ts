@@ -83,7 +83,11 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     const objects = objectsOf('settings={"retention-bytes":100000000000,"limits":{"calls":64}}');
     const text = objects.find(({ kind }) => kind === "ConfigMap")?.data?.["cairn.yaml"] ?? "";
     const settings = parseAllDocuments(text)[0]?.toJS();
-    const node = { "node-name": "cairn-0", "advertise-addr": "cairn-0.example.org" };
+    const node = {
+      "gossip-keyring-file": "keys",
+      "node-name": "cairn-0",
+      "advertise-addr": "cairn-0.example.org",
+    };
     expect(loadAgentConfig({ ...settings, ...node }, {})).toMatchObject({
       address: "cairn-0.example.org:8400",
       pod: { set: "cairn", ordinal: 0 },
@@ -94,7 +98,11 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   test("serves Kafka clients at each pod's name, with users from a Secret", () => {
     const values = 'kafka={"enabled":true,"usersSecret":"people"}';
     const settings = parseAllDocuments(objectOf("ConfigMap", values).data["cairn.yaml"])[0]?.toJS();
-    const node = { "node-name": "cairn-0", "advertise-addr": "cairn-0.example.org" };
+    const node = {
+      "gossip-keyring-file": "keys",
+      "node-name": "cairn-0",
+      "advertise-addr": "cairn-0.example.org",
+    };
     expect(loadAgentConfig({ ...settings, ...node }, {})).toMatchObject({
       kafka: { advertised: "cairn-0.example.org:9092", listeners: [{ hasTls: true }] },
       kafkaUsersFile: "/kafka-users/users.txt",
@@ -123,7 +131,11 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
     const flags = words.map((word) =>
       word.slice(2).replace("$(CAIRN_NODE_NAME)", "cairn-1").split("="),
     );
-    const node = { "node-name": "cairn-1", "advertise-addr": "cairn-1.pods" };
+    const node = {
+      "gossip-keyring-file": "keys",
+      "node-name": "cairn-1",
+      "advertise-addr": "cairn-1.pods",
+    };
     const settings = parseAllDocuments(map.data["cairn.yaml"])[0]?.toJS();
     return loadAgentConfig({ ...settings, ...node, ...Object.fromEntries(flags) }, {}).kafka
       ?.listeners;
@@ -219,13 +231,24 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
   });
 
   test("makes what operators are asked for", () => {
-    const kinds = (...values: string[]) => objectsOf(...values).map(({ kind }) => kind);
+    const kinds = (...values: string[]) =>
+      objectsOf('gossip.keySecret="keys"', ...values).map(({ kind }) => kind);
     const issuer = 'certificates={"source":"cert-manager","issuer":{"name":"own"}}';
     expect(kinds(issuer)).toContain("Certificate");
     expect(kinds(issuer)).not.toContain("Secret");
     const monitoring = 'monitoring={"podMonitor":true,"alerts":true}';
     expect(kinds(monitoring)).toEqual(expect.arrayContaining(["PodMonitor", "PrometheusRule"]));
     expect(kinds('certificates={"source":"secret","secretName":"x"}')).not.toContain("Secret");
+  });
+
+  test("serves metrics to other pods, and plain gossip, only on request", () => {
+    const variables = (...values: string[]) =>
+      podOf(objectsOf(...values)).containers[0].env.map(({ name }: { name: string }) => name);
+    expect(variables()).toContain("CAIRN_METRICS_LOCAL_ONLY");
+    expect(variables()).not.toContain("CAIRN_GOSSIP_ENCRYPTION");
+    for (const value of ["open", "podMonitor", "alerts"])
+      expect(variables(`monitoring.${value}=true`)).not.toContain("CAIRN_METRICS_LOCAL_ONLY");
+    expect(variables("gossip.encrypt=false")).toContain("CAIRN_GOSSIP_ENCRYPTION");
   });
 
   test("makes a certificate for IP addresses", () => {
@@ -285,6 +308,11 @@ describe.each(helmVersions())("the chart with Helm %i", (_version, program) => {
 
   test.each([
     ["a restore into several pods", 'restore.from="s3://a/b"', "replicas=1"],
+    [
+      "gossip whose key it cannot keep",
+      'certificates={"source":"secret","secretName":"x"}',
+      "gossip.keySecret",
+    ],
     ["an unknown value", "replica=5", "replica"],
     ["no replicas", "replicas=0", "minimum"],
     ["more pods than the certificate has", "replicas=10", "raise certificates.podsMax"],

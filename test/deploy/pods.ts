@@ -100,9 +100,9 @@ export class StatefulSetPods {
     }
     const { spec } = this.#api.get("statefulset", this.#set).spec.template;
     this.#mount(pod, spec);
-    for (const init of spec.initContainers ?? []) pod.machine.run(this.#commandOf(pod, init));
     // A kubelet gives a pod its own name before it starts, and the agent needs that.
     this.#publish(pod);
+    for (const init of spec.initContainers ?? []) pod.machine.run(this.#commandOf(pod, init));
     pod.agent = pod.machine.start(this.#commandOf(pod, spec.containers[0]));
     await pod.agent.says(/"msg":"listening"/);
     return pod;

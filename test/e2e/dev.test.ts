@@ -121,6 +121,10 @@ test("a group continues where it stopped, and its records can be appended again"
   expect(await shell(script, options)).toMatchObject({ code: 0, stdout: "ann cause=late 3" });
 });
 
+test("git takes nothing of the cluster's folder", () => {
+  expect(readFileSync(path.join(folder, ".cairn/.gitignore"), "utf8").split("\n")).toContain("*");
+});
+
 test("a dead letter is replayed once", async () => {
   const script = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }
     cairn topics create failed >&2

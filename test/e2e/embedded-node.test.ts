@@ -15,6 +15,7 @@ import {
   createNodeCertificate,
   openAuthority,
 } from "../../src/cli/security/certificate-authority.ts";
+import { rulesOf } from "../../src/cli/security/rule-flags.ts";
 import { connect } from "../../src/client/client.ts";
 import {
   type CreateNodeOptions,
@@ -114,7 +115,10 @@ describe("an embedded node", () => {
     const server: Pems = await certificates.server();
     const [peer, reader] = [certificates.pemsOf("solo"), await certificates.client("reader")];
     const dataDir = join(folder, "secure");
-    await withNode({ dataDir, tls: { server, peer } }, async (node) => {
+    await expect(
+      withNode({ dataDir, tls: { server: reader, peer } }, async () => {}),
+    ).rejects.toThrow("allowEveryone");
+    await withNode({ dataDir, tls: { server, peer }, allowEveryone: true }, async (node) => {
       await node.append([{ value: "by itself" }]);
       const theirs = connect({ addresses: [address], credentials: reader });
       expect((await theirs.append([{ value: "by another" }])).offset).toBe(1);
@@ -123,6 +127,26 @@ describe("an embedded node", () => {
       await expect(anybody.append([{ value: "no" }])).rejects.toThrow();
       anybody.close();
     });
+  });
+
+  test("with certificates, allows other clients only what the log's rules do", async () => {
+    const { directory } = certificates;
+    const authority = await openAuthority(directory);
+    await createNodeCertificate(authority, directory, "solo", ["127.0.0.1"], { renew: true });
+    const [own, credentials] = [certificates.pemsOf("solo"), await certificates.client("shop")];
+    await withNode(
+      { dataDir: join(folder, "rules"), tls: { server: own, peer: own } },
+      async (node) => {
+        await node.client.createTopic("orders");
+        await using shop = connect({ addresses: [address], credentials });
+        const append = () => shop.topic("orders").append([{ value: "a" }]);
+        await expect(append()).rejects.toMatchObject({ code: "permission-denied" });
+        const addRules = rulesOf("shop", "allow", { producer: true, topic: ["orders"] });
+        await node.client.changeAccess({ act: "enable" });
+        await node.client.changeAccess({ addRules });
+        expect(await append()).toHaveLength(1);
+      },
+    );
   });
 
   test("ends a linearizable read at its timeout when a majority is away", async () => {

@@ -10,11 +10,19 @@ env:
     value: $(CAIRN_NODE_NAME).{{ include "cairn.pods" . }}
   - name: CAIRN_METRICS_ADDR
     value: "[::]:9464"
+  {{- $monitoring := .Values.monitoring }}
+  {{- if not (or $monitoring.open $monitoring.podMonitor $monitoring.alerts) }}
+  - name: CAIRN_METRICS_LOCAL_ONLY
+    value: "true"
+  {{- end }}
   - name: CAIRN_PROFILE
     value: /etc/cairn/profile.yaml
   {{- if include "cairn.gossipSecret" . }}
   - name: CAIRN_GOSSIP_KEYRING_FILE
     value: /gossip-key/keyring
+  {{- else if not (hasKey .Values.settings "gossip-keyring-file") }}
+  - name: CAIRN_GOSSIP_ENCRYPTION
+    value: "off"
   {{- end }}
   {{- with (.Values.kafka).rackLabel }}
   - name: CAIRN_RACK

@@ -65,6 +65,7 @@ spec:
         - /data/cairn
         - --if-empty
         - --if-node={{ include "cairn.name" . }}-0
+        - --alone-in={{ include "cairn.pods" . }}
         - --node-name=$(CAIRN_NODE_NAME)
         - --address=$(CAIRN_ADVERTISE_ADDR):8400
         {{- with .Values.restore.until }}

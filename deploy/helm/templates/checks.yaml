@@ -38,6 +38,10 @@
 {{- fail "gossip.keySecret: has no effect with gossip.encrypt=false or the setting gossip-keyring-file" }}
 {{- end }}
 
+{{- if and (dig "encrypt" true $gossip) (not (hasKey .Values.settings "gossip-keyring-file")) (not (include "cairn.gossipSecret" .)) }}
+{{- fail "gossip.keySecret: missing, and `helm template` cannot keep a generated key. Name a Secret whose entry `keyring` is a JSON list with a key from `cairn keys generate`, or set gossip.encrypt=false" }}
+{{- end }}
+
 {{- $kafka := .Values.kafka | default dict }}
 {{- if and ($kafka.outside).advertisedAddr (not $kafka.enabled) }}
 {{- fail "kafka.outside: needs kafka.enabled" }}
@@ -65,6 +69,9 @@
 {{- end }}
 {{- if and $restore.from (gt (int .spec.replicas) 1) }}
 {{- fail "restore.from: the release has several pods. Restore under another name, which keeps the volumes of this one" }}
+{{- end }}
+{{- if and $restore.from (gt (int (.status).readyReplicas) 0) }}
+{{- fail "restore.from: the restore is done. Remove `restore` from the values, or a lost volume would bring the old backup back" }}
 {{- end }}
 {{- /* An update begins with the last pod, although another is down. Disruption budgets do not apply to it. */}}
 {{- $count := int .spec.replicas }}

@@ -3,7 +3,7 @@
 // network. It shows no records.
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
-import { type Condition, explainProblem } from "../../core/base/problems.ts";
+import { explainProblem, type ProblemCode } from "../../core/base/problems.ts";
 import { http } from "../node-http.ts";
 import { targetOf } from "../sockets/http-rules.ts";
 import { listenOn } from "../sockets/listening.ts";
@@ -13,18 +13,22 @@ export interface MetricsServerOptions {
   readonly host: string;
   /** 0 for any free port. */
   readonly port: number;
+  /** Whether a client at this IP address may read the metrics, which name topics and groups. */
+  readonly mayScrape: (host: string) => boolean;
   /** The current metrics as text for Prometheus. */
   readonly metrics: () => Promise<string>;
   /** What grpc.health.v1 reports for "" and for "liveness". */
   readonly isReady: () => boolean;
   readonly isAlive: () => boolean;
   /** Both probes list these after their verdict. */
-  readonly conditions?: () => readonly Condition[];
+  readonly conditions?: () => readonly ProblemCode[];
 }
 
 const CONNECTIONS_MAX = 32;
 const REQUEST_MS_MAX = 5_000;
 const HEADER_BYTES_MAX = 8 * 1024;
+const LOCAL_ONLY =
+  "metrics are only for this machine: remove the setting metrics-local-only, or set the chart's monitoring.open\n";
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 export class MetricsServer {
@@ -61,7 +65,10 @@ export class MetricsServer {
       return;
     }
     const path = targetOf(request).split("?")[0];
-    if (path === "/metrics") answer(response, 200, await this.#options.metrics(), METRICS_TYPE);
+    const host = (request.socket.remoteAddress ?? "").replace(/^::ffff:/, "");
+    if (path === "/metrics" && !this.#options.mayScrape(host)) answer(response, 403, LOCAL_ONLY);
+    else if (path === "/metrics")
+      answer(response, 200, await this.#options.metrics(), METRICS_TYPE);
     else if (path === "/readyz") this.#probe(response, this.#options.isReady(), "ready");
     else if (path === "/livez") this.#probe(response, this.#options.isAlive(), "alive");
     else answer(response, 404, "not found; available: /metrics, /readyz, /livez\n");

@@ -13,8 +13,6 @@ import { expiryOf } from "../security/certificate-expiry.ts";
 import { advertisedHosts, hostsMissingIn } from "../security/certificate-hosts.ts";
 import type { OwnFiles } from "./own-files.ts";
 
-const HOUR_MS = 3_600_000;
-
 export interface Warning {
   readonly what: ProblemCode;
   /** Only for the agent's log. */
@@ -61,7 +59,7 @@ export function* allWarnings(config: AgentConfig, files: OwnFiles): Generator<Wa
   if (files.readableKeys?.length)
     yield { what: "keys-readable", detail: files.readableKeys.join(", ") };
   const { backupKeep: keepMs, backupEvery: everyMs } = config;
-  if (keepMs !== null && (keepMs <= HOUR_MS || keepMs < everyMs))
+  if (keepMs !== null && keepMs < everyMs)
     yield { what: "backup-keep-short", detail: timeText(keepMs) };
   if (files.hasAuthorityKey) yield { what: "authority-key-on-node" };
   const [end] = [files.serverTls, files.peerTls]

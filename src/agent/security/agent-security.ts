@@ -7,7 +7,7 @@ import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import type { AgentConfig, TlsFiles } from "../config/config.ts";
 import type { AccessRules, RuleFiles } from "./access-rules.ts";
-import { expiryOf } from "./certificate-expiry.ts";
+import { expiryOf, findEndMs } from "./certificate-expiry.ts";
 import { advertisedHosts, hostsMissingIn } from "./certificate-hosts.ts";
 import { ExpiryWarnings, Reloader, type ReloadSource } from "./reload.ts";
 import { checkPeerCertificate, readTlsFiles, samePems, type TlsPems } from "./tls-files.ts";
@@ -23,6 +23,7 @@ export interface CertificateUser {
 export class AgentSecurity {
   readonly #config: AgentConfig;
   readonly #pems: Record<Kind, TlsPems | null>;
+  #endMs: number;
   #rules: AccessRules | null;
   #telemetry: Telemetry | null = null;
   #reloader: Reloader | null = null;
@@ -31,6 +32,7 @@ export class AgentSecurity {
   private constructor(config: AgentConfig, rules: AccessRules | null) {
     this.#config = config;
     this.#pems = { server: readPems(config, "server"), peer: readPems(config, "peer") };
+    this.#endMs = findEndMs(Object.values(this.#pems));
     this.#rules = rules;
   }
 
@@ -49,6 +51,11 @@ export class AgentSecurity {
 
   get peerTls(): TlsPems | null {
     return this.#pems.peer;
+  }
+
+  /** Whether a certificate in use has ended, or its authority. Then no new connection succeeds. */
+  get hasEnded(): boolean {
+    return Date.now() >= this.#endMs;
   }
 
   /** Decides by the current rules, unless everyone is allowed. */
@@ -118,6 +125,7 @@ export class AgentSecurity {
       if (kind === "server" && before !== null) checkHostsStay(this.#config, files, before, pems);
       user.replaceCertificates(pems);
       this.#pems[kind] = pems;
+      this.#endMs = findEndMs(Object.values(this.#pems));
       this.#warnings?.check();
       return describePems(pems);
     };

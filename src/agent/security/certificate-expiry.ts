@@ -1,7 +1,7 @@
 // Decides which certificates have expired or expire soon, and says how to renew them.
 
 import type { X509Certificate } from "node:crypto";
-import { commonNameIn } from "../../adapters/tls/pem-certificates.ts";
+import { commonNameIn, readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import { RENEW_NODE } from "../../core/base/problems.ts";
@@ -38,10 +38,27 @@ export function expiryOf(
   };
 }
 
+/** Returns when the first of a node's certificates ends, or the authority that has signed it. */
+export function findEndMs(
+  own: readonly ({ readonly cert: Buffer; readonly ca: Buffer } | null)[],
+): number {
+  const endMs = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+  const ends = own.flatMap((pems) => {
+    const [certificate] = pems === null ? [] : readCertificates(pems.cert);
+    if (pems === null || certificate === undefined) return [];
+    // The file may also have an authority that has ended, and has signed nothing that is in use.
+    const signers = readCertificates(pems.ca).filter((each) => certificate.checkIssued(each));
+    return [endMs(certificate), signers.length === 0 ? Infinity : Math.max(...signers.map(endMs))];
+  });
+  return Math.min(...ends);
+}
+
+export const REPLACE_AUTHORITY =
+  "replace the authority, beginning with `cairn certs init --dir new` (docs/operate/security.md#rotation)";
+
 /** `cairn init --renew` renews the certificates of the nodes and of root, and no others. */
 export function howToRenew({ ca, keyUsage, subject }: X509Certificate): string {
-  if (ca)
-    return "replace the authority, beginning with `cairn certs init --dir new` (docs/operate/security.md#rotation)";
+  if (ca) return REPLACE_AUTHORITY;
   if (keyUsage?.includes(SERVER_AUTH) ?? true) return RENEW_NODE;
   const name = commonNameIn(subject) ?? "NAME";
   const command = `\`cairn certs client ${quoted(name)} --renew\``;

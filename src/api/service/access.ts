@@ -492,7 +492,7 @@ export class Access {
   }
 
   #obstacleToGrant({ origin, login }: Caller): string | null {
-    if (!this.#authorizer.isPolicy) return "allow-everyone and embedded nodes never give grant";
+    if (!this.#authorizer.isPolicy) return "a member that allows everyone never gives grant";
     if (!origin.isSecure) return "grant needs TLS";
     return login?.isFromLog ? "grant needs a certificate, or a password from the users file" : null;
   }

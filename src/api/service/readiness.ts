@@ -1,7 +1,7 @@
 // Whether a node is ready for clients, and for the next step of a rolling update: it knows the
 // leader, and has everything that was committed when it began to follow it. It is checked in the
 // same way as a linearizable read. A node whose disk hangs is not ready, nor is one that waits for
-// its declared topics.
+// its declared topics, or whose certificate has ended.
 
 import { type Micros, millis } from "../../core/base/ids.ts";
 import type { NodeStatus } from "../../core/ports/client-requests.ts";
@@ -17,6 +17,7 @@ export interface ReadinessPorts {
   > | null;
   /** Resolves with true once this node has everything that was committed at the call. */
   readonly catchUp: () => Promise<boolean>;
+  readonly hasEndedCertificate?: (() => boolean) | undefined;
 }
 
 export class Readiness {
@@ -42,6 +43,8 @@ export class Readiness {
         this.#hasCaughtUp = hasCaughtUp;
       });
     }
-    return this.#hasCaughtUp && status.awaitsTopics !== true;
+    return (
+      this.#hasCaughtUp && status.awaitsTopics !== true && !this.#ports.hasEndedCertificate?.()
+    );
   }
 }

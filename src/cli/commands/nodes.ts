@@ -60,8 +60,9 @@ export function addInit(root: Command): void {
     .option("--backup-to <ADDRESS>", "s3://bucket/path, for hourly backups that stay 30 days")
     .option("--s3-endpoint <URL>", "its server [Amazon's]")
     .option("--retention <TIME>", "topics delete older records, such as 7d [never]")
+    .option("--metrics-addr <HOST:PORT>", "for Prometheus, without a login [127.0.0.1:9464]")
     .option("--compose", "the machines use Docker Compose instead of systemd")
-    .option("--renew", "issue new certificates for another year")
+    .option("--renew", "issue new certificates for the nodes and for root")
     .option("--json", "print the names of the files as one JSON object")
     .notes(`The bucket's key is taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 

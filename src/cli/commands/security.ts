@@ -59,7 +59,7 @@ function addIssued(command: Command, { what, example }: IssuedHelp): Command {
   return command
     .summary(summaryOf(what))
     .description(what)
-    .option("--days <N>", "lifetime in days [365]")
+    .option("--days <N>", "lifetime in days [as long as the authority]")
     .option("--renew", "replace the existing certificate; agents reload it")
     .notes(`Example:\n  ${example}`);
 }

@@ -21,6 +21,7 @@ import { Output, paint, printNote } from "../../terminal/terminal.ts";
 import { endOffsetOf, findTarget, withClient } from "../connect.ts";
 import { programName, quoted } from "../hints.ts";
 import { readProfile, writeProfile } from "../profile.ts";
+import { keepOutOfGit } from "../security/git-ignore.ts";
 import { changesOf } from "../settings.ts";
 import { type DemoText, readText } from "./demo-text.ts";
 import { LOCAL_HOST, LOCAL_MEMBERS, LocalCluster } from "./local-cluster.ts";
@@ -64,6 +65,7 @@ export async function runDev(flags: DevFlags, mainFile: string): Promise<void> {
     );
   });
   try {
+    await keepOutOfGit(folder, ["*"]);
     if (flags.fresh === true) removeData(folder);
     await runCluster(profileFile, mainFile, flags);
   } finally {

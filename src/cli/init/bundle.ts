@@ -30,7 +30,8 @@ export function composeText(environment: NodeJS.ProcessEnv): string {
     image: cairn
     command: [agent, --config-file, ${CONFIG_FILE}]
     working_dir: ${INSTALLED}
-    environment: { CAIRN_METRICS_ADDR: "0.0.0.0:9464"${region ? `, AWS_REGION: ${JSON.stringify(region)}` : ""} }
+    # The empty variable replaces the image's, so that ${CONFIG_FILE} decides.
+    environment: { CAIRN_METRICS_ADDR: ""${region ? `, AWS_REGION: ${JSON.stringify(region)}` : ""} }
     volumes: ["./etc:${INSTALLED}:ro", "./data:/data"]
     network_mode: host
     mem_limit: 256m

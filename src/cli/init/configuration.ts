@@ -25,13 +25,14 @@ peers: ""
 certs-dir: ${CERTS_DIR}
 password-login: true
 kafka-listeners: SASL_SSL://0.0.0.0:9092
-metrics-addr: 0.0.0.0:9464
+metrics-addr: 127.0.0.1:9464
 `;
 
 export interface ConfigFlags {
   readonly backupTo?: string;
   readonly s3Endpoint?: string;
   readonly retention?: string;
+  readonly metricsAddr?: string;
 }
 
 export interface Node {
@@ -118,7 +119,7 @@ export class Configuration {
     return added;
   }
 
-  apply({ retention, backupTo, s3Endpoint }: ConfigFlags): void {
+  apply({ retention, backupTo, s3Endpoint, metricsAddr }: ConfigFlags): void {
     if (retention !== undefined && retention !== this.get("topic-retention-ms")) {
       timeOf("--retention", retention);
       const how = `change it with \`cairn settings set topic-retention-ms=${retention}\``;
@@ -126,6 +127,7 @@ export class Configuration {
         throw new CommandError(`--retention: it is only for a new cluster; ${how}`, EXIT.usage);
       this.set("topic-retention-ms", retention);
     }
+    if (metricsAddr !== undefined) this.set("metrics-addr", metricsAddr);
     if (s3Endpoint !== undefined) this.set("s3-endpoint", s3Endpoint);
     if (backupTo === undefined) return;
     if (!backupTo.startsWith("s3://"))

@@ -25,9 +25,11 @@ import {
   createAuthority,
   createClientCertificate,
   createNodeCertificate,
+  KEY_FILES,
   openAuthority,
 } from "../security/certificate-authority.ts";
 import { hostsIn } from "../security/certs.ts";
+import { exactPattern, keepOutOfGit } from "../security/git-ignore.ts";
 import { COMPOSE_FILE, composeText, writeBundle } from "./bundle.ts";
 import {
   CERTS_DIR,
@@ -54,6 +56,7 @@ export async function runInit(typed: readonly string[], flags: InitFlags): Promi
   const added = config.addNodes(typed);
   config.apply(flags);
   config.check();
+  await keepOutOfGit(".", listSecrets(config, flags));
   const written = await writeCertificates(config, flags.renew === true);
   if (flags.backupTo !== undefined) written.push(...(await writeBackupSecrets(config)));
   if (flags.compose === true && !existsSync(COMPOSE_FILE)) {
@@ -100,6 +103,17 @@ function checkFolder(config: Configuration, typed: readonly string[], flags: Ini
       `${CONFIG_FILE} needs ${missing}, which is missing`,
       "put it back from your safe copy of this folder",
     );
+}
+
+/** Returns patterns for the secrets of this folder, also for those of an unpacked bundle. */
+function listSecrets(config: Configuration, flags: InitFlags): string[] {
+  const named = [...config.files].filter(([setting]) => /key|credentials|users/.test(setting));
+  const files = [
+    ...[KEY_FILE, CREDENTIALS_DIR, ...named.map(([, file]) => file)],
+    ...config.nodes.map(({ name }) => `${name}.tar`),
+    ...(flags.compose === true || existsSync(COMPOSE_FILE) ? ["etc", "data"] : []),
+  ];
+  return [KEY_FILES, "*.password", ...files.map(exactPattern)];
 }
 
 /** Returns the files that it wrote. It needs the authority's key only then. */

@@ -9,9 +9,11 @@ import "reflect-metadata";
 import { webcrypto } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
+import path from "node:path";
 import * as x509 from "@peculiar/x509";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
 import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { REPLACE_AUTHORITY } from "../../agent/security/certificate-expiry.ts";
 import {
   AUTHORITY_BASE,
   type CertificateFiles,
@@ -23,6 +25,7 @@ import {
 import { readKey } from "../../agent/security/tls-files.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
+import { keepOutOfGit } from "./git-ignore.ts";
 
 type CryptoKey = webcrypto.CryptoKey;
 
@@ -31,7 +34,8 @@ const SIGNING_ALGORITHM = { name: "ECDSA", hash: "SHA-256" } as const;
 /** The clocks of the machines differ. A new certificate is already valid on a slow one. */
 const BACKDATE_MS = 60 * 60 * 1000;
 const CA_DAYS = 3650;
-export const DEFAULT_DAYS = 365;
+/** Matches the files of all private keys. */
+export const KEY_FILES = "*-key.pem";
 
 export interface Authority {
   readonly certificate: x509.X509Certificate;
@@ -55,7 +59,7 @@ export async function createAuthority(directory: string, name: string): Promise<
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: randomSerial(),
     name: [{ CN: [name] }],
-    ...validity(CA_DAYS),
+    ...validity(CA_DAYS, Infinity),
     signingAlgorithm: SIGNING_ALGORITHM,
     keys,
     extensions: [
@@ -102,6 +106,7 @@ export async function openAuthority(directory: string): Promise<Authority> {
 
 /** The lifetime of a certificate, and whether it may replace an existing one. */
 export interface IssueOptions {
+  /** The default and the limit are the rest of the authority's life. */
   readonly days?: number;
   readonly renew?: boolean;
 }
@@ -194,18 +199,23 @@ async function issue(
   authority: Authority,
   files: CertificateFiles,
   commonName: string,
-  { days = DEFAULT_DAYS, renew = false }: IssueOptions,
+  { days = Infinity, renew = false }: IssueOptions,
   extensions: readonly x509.Extension[],
 ): Promise<CertificateFiles> {
   if (existsSync(files.key) && !renew) {
     throw new CommandError(`${files.key}: exists already; replace it with --renew`);
+  }
+  const authorityEnd = authority.certificate.notAfter;
+  if (authorityEnd.getTime() <= Date.now()) {
+    const day = authorityEnd.toISOString().slice(0, 10);
+    throw new CommandError(`the certificate authority ended on ${day}; ${REPLACE_AUTHORITY}`);
   }
   const keys = await webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ["sign", "verify"]);
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: randomSerial(),
     subject: [{ CN: [commonName] }],
     issuer: authority.certificate.subjectName,
-    ...validity(days),
+    ...validity(days, authorityEnd.getTime()),
     signingAlgorithm: SIGNING_ALGORITHM,
     publicKey: keys.publicKey,
     signingKey: authority.key,
@@ -220,9 +230,10 @@ async function issue(
   return files;
 }
 
-function validity(days: number): { notBefore: Date; notAfter: Date } {
+function validity(days: number, latestMs: number): { notBefore: Date; notAfter: Date } {
   const now = Date.now();
-  return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(now + days * DAY_MS) };
+  const endMs = Math.min(now + days * DAY_MS, latestMs);
+  return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(endMs) };
 }
 
 /** 127 random bits, positive: RFC 5280 4.1.2.2. */
@@ -244,6 +255,7 @@ async function writePair(
   );
   const pem = certificate.toString("pem");
   try {
+    await keepOutOfGit(path.dirname(files.key), [KEY_FILES]);
     await replaceFiles(
       { file: files.key, content: `${secret}\n`, mode: 0o600 },
       { file: files.cert, content: `${pem}\n`, mode: 0o644 },

@@ -33,7 +33,6 @@ import {
   createNodeCertificate,
   createPeerCertificate,
   createServerCertificate,
-  DEFAULT_DAYS,
   type IssueOptions,
   openAuthority,
 } from "./certificate-authority.ts";
@@ -108,7 +107,7 @@ async function issue(
   create: (authority: Authority, options: IssueOptions) => Promise<CertificateFiles>,
 ): Promise<void> {
   checkCertificateName(what, name);
-  const days = daysOf("--days", flags.days, DEFAULT_DAYS);
+  const days = daysOf("--days", flags.days, Infinity);
   const authority = await openAuthority(flags.dir);
   await print(flags, await create(authority, { days, renew: flags.renew === true }));
 }

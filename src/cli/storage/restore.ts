@@ -54,6 +54,7 @@ import {
   printResult,
   printWarning,
 } from "../../terminal/terminal.ts";
+import { checkAlone } from "./alone.ts";
 import { type BucketFlags, withBucket } from "./bucket.ts";
 import { backupOf, flagsOfAgent, withConfigFile } from "./config-flags.ts";
 import { describeNextSteps, describeSuspended } from "./next-steps.ts";
@@ -74,6 +75,7 @@ export interface RestoreFlags extends BucketFlags, ObjectFlags {
   readonly exact?: boolean;
   readonly production?: boolean;
   readonly ifEmpty?: boolean;
+  readonly aloneIn?: string;
   readonly ifNode?: string;
   readonly nodeName?: string;
   readonly address?: string;
@@ -199,6 +201,7 @@ export async function runRestore(
   const { ifNode, ifEmpty, nodeName } = flags;
   if (ifNode !== undefined && ifNode !== nodeName) return skip(`${nodeName} is not ${ifNode}`);
   if (ifEmpty === true && (await hasLogEntries(directory))) return skip(`${directory} has a log`);
+  if (flags.aloneIn !== undefined) await checkAlone(flags.aloneIn, flags.address);
   const findUnaccepted = (restored: RestoredLog): readonly string[] =>
     flags.allowMissing === true ? [] : shortfallOf(restored, untilOf(flags.until)).mayBeLost;
   const restored = await restore(from, directory, flags, (log) => {

@@ -211,8 +211,8 @@ export const AGENT_PROBLEMS = {
     "if it is meant for all topics, use topic-retention-ms or topic-retention-bytes instead; that deletes older records at once",
   ),
   "backup-keep-short": warning(
-    "its backup-keep is at most an hour, or shorter than backup-every",
-    "give it in days, such as 90d: m means minutes",
+    "its backup-keep is shorter than backup-every",
+    "raise backup-keep, or only the newest backup stays",
   ),
   "offload-keep-short": warning(
     "older backups will lack their offloaded records, because offload-keep-ms is shorter than backup-keep",

@@ -13,7 +13,7 @@ import { cairn, mainFile, Running, repository, useFolder, useProgram } from "../
 import { Bucket } from "../../rest/rig/bucket.ts";
 import { DAY, HOUR, MINUTE, ShiftedClock } from "../../rest/rig/clock.ts";
 
-/** The certificates end after 365 days. */
+/** The test gives the certificates 365 days. */
 const DAYS = 370;
 const JUMPS_A_DAY = 6;
 const SAMPLE_DAYS = 5;
@@ -155,6 +155,8 @@ test("nothing grows in a year, and the certificates are renewed", {
 }, async () => {
   await run(`init n1=127.0.0.1:${rpc} --retention 7d --backup-to ${BUCKET}/cairn
     --s3-endpoint http://${store}`);
+  await run("certs node n1 --renew --days 365");
+  await run("certs client root --renew --days 365");
   const agent = await startAgent();
   clock.waitsFor(() => bucket.isBusy);
   await run("topics create orders --partitions 3");

@@ -33,6 +33,32 @@ test("wrong input writes nothing", async () => {
   expect(readdirSync(folder)).toEqual([]);
 });
 
+test("git takes no secret, and keeps the owner's rules", async () => {
+  const folder = at("repository");
+  mkdirSync(folder);
+  writeFileSync(at("repository/.gitignore"), "notes");
+  const line =
+    "n1=10.0.0.1 --compose --backup-to s3://vault/cairn --s3-endpoint http://127.0.0.1:1";
+  expect((await init(line, folder)).code).toBe(0);
+  const rules = read("repository/.gitignore");
+  await init(line, folder);
+  expect(read("repository/.gitignore")).toEqual(rules);
+  await cairn(["certs", "init", "--dir", "../other"], { cwd: at("repository/s3") });
+  await cairn(["users", "add", "ann", "--file", "[a] users"], { cwd: folder, input: "secret" });
+  const script = "tar -xf n1.tar && touch notes && git init -q && git add . && git ls-files";
+  expect((await shell(script, { cwd: folder })).stdout.trim().split("\n")).toEqual([
+    ...[".cairn/profile.yaml", ".gitignore", "cairn.yaml", "certs/.gitignore", "certs/ca.pem"],
+    ...[
+      "certs/n1.pem",
+      "certs/root-client.pem",
+      "compose.yaml",
+      "other/.gitignore",
+      "other/ca.pem",
+    ],
+  ]);
+  expect(read("repository/cairn.yaml").join()).toContain("metrics-addr: 127.0.0.1:9464");
+});
+
 test("a cluster is created, grown and renewed, and keeps its secrets and its edits", async () => {
   const created = await init(
     "n1=10.0.0.1 --retention 7d --backup-to s3://vault/cairn --s3-endpoint http://10.0.0.9:9000",

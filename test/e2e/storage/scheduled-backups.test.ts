@@ -108,7 +108,9 @@ test("the doctor finds no fault only while the newest backup can be restored", a
   write("own.key", OLD_KEY);
   const node = `--bootstrap --allow-everyone --data-dir alone --rpc-port ${port} --retention-ms 7d`;
   const agent = start(
-    `agent ${node} --backup-to ${BUCKET} --backup-keep 3m --backup-key-file own.key`.split(" "),
+    `agent ${node} --backup-to ${BUCKET} --backup-every 7d --backup-keep 3d --backup-key-file own.key`.split(
+      " ",
+    ),
     { cwd },
   );
   await agent.says(/became-leader/);
@@ -121,7 +123,7 @@ test("the doctor finds no fault only while the newest backup can be restored", a
   const backUp = () => run(`backup --to ${BUCKET} --key-file own.key ${at}`);
   const newest = (prefix: string) => store.puts.findLast((key) => key.startsWith(prefix)) ?? "";
   await backUp();
-  await doctorSays(/3m \[backup-keep-short].*\[retention-only-default].*no faults/s);
+  await doctorSays(/3d \[backup-keep-short].*\[retention-only-default].*no faults/s);
 
   write("own.key", NEW_KEY);
   await doctorSays(/^fault: .*\[backup-key-missing]/);

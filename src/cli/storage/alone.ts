@@ -1,0 +1,26 @@
+// Refuses a restore beside running members. A pod whose values still ask for a restore would otherwise
+// answer the loss of its volume with a second cluster, behind the same Service.
+
+import { lookup } from "node:dns/promises";
+import { networkInterfaces } from "node:os";
+import { splitAddress } from "../../agent/config/member-names.ts";
+import { CommandError } from "../../terminal/exit.ts";
+
+/** Throws if `name` resolves to an address that is neither this machine's nor that of `ownAddress`. */
+export async function checkAlone(name: string, ownAddress: string | undefined): Promise<void> {
+  const ownHost = splitAddress(ownAddress ?? "")?.host;
+  const own = [
+    ...Object.values(networkInterfaces()).flatMap((each) => each ?? []),
+    ...(ownHost === undefined ? [] : await resolve(ownHost)),
+  ].map(({ address }) => address);
+  const other = (await resolve(name)).find(({ address }) => !own.includes(address));
+  if (other === undefined) return;
+  const why = `${name} has another machine, ${other.address}, so a restore would start a second cluster`;
+  const remedy = "to let this node join the others, remove the restore from its setup";
+  throw new CommandError(`--alone-in: ${why}; ${remedy}`);
+}
+
+/** A name without machines does not resolve. */
+function resolve(name: string): Promise<readonly { readonly address: string }[]> {
+  return lookup(name, { all: true }).catch(() => []);
+}
