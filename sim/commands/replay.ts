@@ -1,6 +1,7 @@
 // Replays a recording of a production node: the same options, seed and inputs at the same times
 // must give the same outputs. src/api/service/recording.ts has the format.
 
+import { loadZstd } from "../../src/adapters/zstd.ts";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -58,7 +59,8 @@ export function replayRecording(recording: Recording): Replayed {
  * Replays all recordings in a directory, and prints a line for each. Returns exit code 0 if they
  * are equal, 3 if not, and 64 if there is none.
  */
-export function replay(directory: string): number {
+export async function replay(directory: string): Promise<number> {
+  await loadZstd();
   const names = recordingsIn(directory);
   if (names.length === 0) {
     process.stderr.write(`no recordings (*${RECORDING_SUFFIX}) in ${directory}\n`);

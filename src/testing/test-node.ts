@@ -1,6 +1,7 @@
 // One run of a node in this process, from its start until it is killed. It is the node of
 // `cairn agent` on real files and sockets, with a switch that cuts it off from its peers.
 
+import { loadZstd } from "../adapters/zstd.ts";
 import { mkdir } from "node:fs/promises";
 
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
@@ -18,6 +19,7 @@ export async function startNode(
   turnBegins: () => void = () => undefined,
 ): Promise<NodeAssembly> {
   await mkdir(config.dataDir, { recursive: true });
+  await loadZstd();
   const node = new NodeAssembly(config, {
     serverTls: null,
     peerTls: null,

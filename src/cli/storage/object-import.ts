@@ -2,6 +2,7 @@
 // partition that it was in. A cursor has the offset at which the import of a partition began, so a
 // repeated command knows how many records the topic has already.
 
+import { loadZstd } from "../../adapters/zstd.ts";
 import { createHash } from "node:crypto";
 import { REAL_PACKING } from "../../adapters/packing.ts";
 import { type FoundObject, listNewer, openObject } from "../../backup/offline/newer-objects.ts";
@@ -71,6 +72,7 @@ export async function importObjects(
   if (topic === undefined)
     throw new CommandError("--topic: missing; name the topic that gets the records", EXIT.usage);
   const after = countOf("--after", flags.after ?? "0");
+  await loadZstd();
   const store = await openStore(folder, folder, flags);
   try {
     const objects = await findObjects(store, folder, after, allowMissing);

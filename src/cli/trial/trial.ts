@@ -1,6 +1,7 @@
 // Restores a backup into a temporary folder, and serves it from a node in this process. The node has no
 // backup-to, applies no retention, cannot write to its object store, and only this process has a certificate for it.
 
+import { loadZstd } from "../../adapters/zstd.ts";
 import { randomUUID } from "node:crypto";
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -114,6 +115,7 @@ export class Trial {
     };
     // The environment may have production's settings.
     const config = loadAgentConfig(settings, {});
+    await loadZstd();
     const node = new NodeAssembly(config, {
       serverTls: ofNode,
       peerTls: ofNode,

@@ -2,12 +2,12 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { decodeInWebAssembly, decodeZstdFrame } from "../../../src/adapters/zstd.ts";
+import { decodeZstdFrame, loadZstd } from "../../../src/adapters/zstd.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { unlz4 } from "../../../src/core/entries/compression/lz4.ts";
 import { unsnappy } from "../../../src/core/entries/compression/snappy.ts";
 import { type Decompressor, decompress } from "../../../src/core/entries/compression/streams.ts";
-import { type FrameDecoder, unzstd } from "../../../src/core/entries/compression/zstd.ts";
+import { unzstd } from "../../../src/core/entries/compression/zstd.ts";
 import { cases } from "../../effort.ts";
 
 const SAMPLES: Record<string, string> = JSON.parse(
@@ -18,8 +18,8 @@ const PLAIN = ROWS.join("") + "x".repeat(3000);
 
 const own = (decompressor: Decompressor) => (packed: Uint8Array, bytesMax: number) =>
   decompress(decompressor, packed, bytesMax);
-const zstd = (decoder: FrameDecoder) => (packed: Uint8Array, bytesMax: number) =>
-  unzstd(decoder, packed, bytesMax);
+const zstd = (packed: Uint8Array, bytesMax: number) => unzstd(decodeZstdFrame, packed, bytesMax);
+await loadZstd();
 
 /** Node.js cuts small buffers from a shared pool, whose size depends on its version. */
 const POOL_BYTES = Buffer.allocUnsafe(1).buffer.byteLength;
@@ -30,8 +30,8 @@ describe.each([
   ["snappy", own(unsnappy)],
   ["snappy in chunks", own(unsnappy)],
   ["lz4", own(unlz4)],
-  ["zstd level 1", zstd(decodeZstdFrame)],
-  ["zstd level 19", zstd(decodeInWebAssembly)],
+  ["zstd level 1", zstd],
+  ["zstd level 19", zstd],
 ])("%s", (name, unpack) => {
   const packed = Buffer.from(SAMPLES[name] ?? "", "base64");
 
@@ -58,10 +58,7 @@ describe.each([
   });
 });
 
-describe.each([
-  ["the decoder of this Node", zstd(decodeZstdFrame)],
-  ["WebAssembly", zstd(decodeInWebAssembly)],
-])("a zstd stream, with %s,", (_, unpack) => {
+describe("a zstd stream", () => {
   const frame = Buffer.from(SAMPLES["zstd level 1"] ?? "", "base64");
   /** The same blocks without a declared length, as a streaming encoder writes them. */
   const streamed = Buffer.concat([frame.subarray(0, 4), Uint8Array.of(0, 0x58), frame.subarray(7)]);
@@ -69,20 +66,26 @@ describe.each([
 
   test("may have several frames, which share the limit", () => {
     const packed = Buffer.concat([frame, skippable, streamed]);
-    expect(Buffer.from(unpack(packed, 2 * PLAIN.length)).toString()).toBe(PLAIN + PLAIN);
-    expect(unpack(packed, 2 * PLAIN.length - 1)).toBe("too-large");
-    expect(unpack(packed, PLAIN.length)).toBe("too-large");
+    expect(Buffer.from(zstd(packed, 2 * PLAIN.length)).toString()).toBe(PLAIN + PLAIN);
+    expect(zstd(packed, 2 * PLAIN.length - 1)).toBe("too-large");
+    expect(zstd(packed, PLAIN.length)).toBe("too-large");
   });
 
   test("is corrupt if it is cut short, or if other bytes follow", () => {
     for (let length = 1; length < streamed.length; length++)
-      expect(unpack(streamed.subarray(0, length), 1 << 20)).toBe("corrupt");
-    expect(unpack(Buffer.concat([streamed, Uint8Array.of(0)]), 1 << 20)).toBe("corrupt");
+      expect(zstd(streamed.subarray(0, length), 1 << 20)).toBe("corrupt");
+    expect(zstd(Buffer.concat([streamed, Uint8Array.of(0)]), 1 << 20)).toBe("corrupt");
   });
 
   test("keeps its bytes when the next one is decompressed", () => {
-    const first = unpack(streamed, 1 << 20);
-    unpack(Uint8Array.of(...streamed.subarray(0, 6), 0x03, 0x80, 0, 7), 1 << 20);
+    const first = zstd(streamed, 1 << 20);
+    zstd(Uint8Array.of(...streamed.subarray(0, 6), 0x03, 0x80, 0, 7), 1 << 20);
     expect(Buffer.from(first).toString()).toBe(PLAIN);
+  });
+
+  test("that expands without end is stopped at the limit", () => {
+    const run = (isLast: number) => Uint8Array.of(0x02 | isLast, 0, 0x10, 7);
+    const gigabyte = [streamed.subarray(0, 6), ...Array(8000).fill(run(0)), run(1)];
+    expect(zstd(Buffer.concat(gigabyte), 1 << 20)).toBe("too-large");
   });
 });

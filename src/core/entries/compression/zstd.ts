@@ -6,7 +6,7 @@
 import { concat } from "../../base/encoding/bytes.ts";
 import { check, fail, Input, orFailure, type UnpackFailure } from "./streams.ts";
 
-/** Decodes exactly one frame. It may reserve `bytesMax` bytes at once. */
+/** Decodes exactly one frame, which declares at most `bytesMax` bytes. It may reserve them at once. */
 export type FrameDecoder = (frame: Uint8Array, bytesMax: number) => Uint8Array | UnpackFailure;
 
 const MAGIC = 0xfd2f_b528;
