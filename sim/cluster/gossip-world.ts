@@ -2,11 +2,12 @@
 // membership and of failure detection.
 
 import type { MembershipPorts } from "../../src/api/gossip-host/membership-api.ts";
-import { type Address, parseIp, splitHostPort } from "../../src/core/base/address.ts";
+import { type Address, splitHostPort } from "../../src/core/base/address.ts";
 import { assert } from "../../src/core/base/assert.ts";
 import { freeze } from "../../src/core/base/encoding/bytes.ts";
 import type { Micros } from "../../src/core/base/ids.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
+import { parseIp } from "../../src/core/base/parse-ip.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { SimClock, SimWall } from "../world/sim-clock.ts";
 import {

@@ -14,8 +14,9 @@ import {
   openMembership,
 } from "../api/gossip-host/membership-api.ts";
 import { MembershipError } from "../api/gossip-host/membership-error.ts";
-import { type Address, parseIp, splitHostPort } from "../core/base/address.ts";
+import { type Address, splitHostPort } from "../core/base/address.ts";
 import type { Notice } from "../core/base/notice.ts";
+import { parseIp } from "../core/base/parse-ip.ts";
 import { Prng } from "../core/base/prng.ts";
 import { GOSSIP_PORT } from "./config/member-names.ts";
 

@@ -2,12 +2,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { acceptsConnection } from "../adapters/sockets/probe.ts";
-import { readCertificates } from "../adapters/tls/pem-certificates.ts";
 import { isLoopbackAddress } from "../agent/config/member-names.ts";
 import { expiryOf } from "../agent/security/certificate-expiry.ts";
 import { CairnError } from "../client/client.ts";
 import { CLOSED } from "../client/connection/connection-errors.ts";
 import { hasCertificate } from "../client/connection/credentials.ts";
+import { readCertificates } from "../client/connection/pem-certificates.ts";
 import { parseKafkaAddresses } from "../core/base/kafka-addresses.ts";
 import { type ClusterFinding, findingOf } from "../core/base/problems.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";

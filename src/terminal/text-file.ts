@@ -1,10 +1,10 @@
 // Reads files that people write or copy: settings, access rules, certificates. An error says why
-// the system refused, or in which encoding the file is instead of UTF-8.
+// the system refused, or that the file is not in UTF-8.
 
-import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { quoted } from "../core/base/encoding/shell-word.ts";
+import { decodeTextFile, NOT_UTF8 } from "../core/base/encoding/utf8.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Throws a CommandError that begins with `setting`. */
@@ -24,30 +24,9 @@ export function readText(file: string, setting: string): string {
 
 /** The text without a byte order mark. Throws a CommandError that begins with `source`. */
 export function decodeText(bytes: Buffer, source: string): string {
-  const encoding = otherEncodingOf(bytes);
-  if (encoding !== null) {
-    throw new CommandError(`${source}: is in ${encoding}: save it as UTF-8`, EXIT.usage);
-  }
-  return bytes.toString("utf8").replace(/^\ufeff/, "");
-}
-
-/** Null for UTF-8. */
-export function otherEncodingOf(bytes: Buffer): string | null {
-  const begin = bytes.toString("latin1", 0, 4);
-  if (/^(?:\xff\xfe|\xfe\xff)/.test(begin) || /^(?:[^\0]\0|\0[^\0])/.test(begin)) return "UTF-16";
-  if (bytes.includes(0)) return "a binary format";
-  if (isUtf8(bytes)) return null;
-  const line = bytes
-    .subarray(0, firstInvalid(bytes))
-    .toString("latin1")
-    .split(/\r\n|\r|\n/).length;
-  return `another encoding than UTF-8 (line ${line})`;
-}
-
-/** The position of the first byte that is not UTF-8. */
-function firstInvalid(bytes: Buffer): number {
-  const valid = Buffer.from(bytes.toString("utf8"));
-  return valid.findIndex((byte, at) => byte !== bytes[at]);
+  const text = decodeTextFile(bytes);
+  if (text === null) throw new CommandError(`${source}: ${NOT_UTF8}`, EXIT.usage);
+  return text;
 }
 
 /** Why an agent cannot use its data directory, with the command that helps. */

@@ -83,12 +83,12 @@ describe("a YAML file", () => {
     expect(config).toMatchObject({ nodeName: "n7", listenPort: 8500, limits: { calls: 7 } });
   });
 
-  test("is named with its encoding if that is not UTF-8", () => {
-    const why = (content: Buffer) => refusal(() => read(content));
-    expect(why(Buffer.from(`\ufeff${PLAIN}`, "utf16le"))).toMatch(/^config-file: .*UTF-16/);
-    expect(why(Buffer.from("node-name: n1\ntags: a=é\n", "latin1"))).toContain(
-      "is in another encoding than UTF-8 (line 2)",
-    );
+  test.each([
+    ["UTF-16", Buffer.from(`\ufeff${PLAIN}`, "utf16le")],
+    ["UTF-16 without a byte order mark", Buffer.from(PLAIN, "utf16le")],
+    ["Latin-1", Buffer.from("node-name: n1\ntags: a=é\n", "latin1")],
+  ])("is refused in %s", (_, content) => {
+    expect(refusal(() => read(content))).toMatch(/^config-file: .*is not text in UTF-8/);
   });
 
   test("names a tab as the cause", () => {

@@ -244,7 +244,7 @@ function validateLine(model: Model, { kind, fields }: PolicyLine): string | null
   if (definitionOf(model, kind.toLowerCase()) !== undefined) {
     return `write ${kind.toLowerCase()} in small letters`;
   }
-  if (/^[pg]\d?\s/i.test(kind)) return "no commas between the fields";
+  if (/^[pg]\d?[\s;]/i.test(kind)) return "no commas between the fields";
   return "the model does not define this kind of line; in most models it begins with p";
 }
 
@@ -368,7 +368,6 @@ function validateFields(
 ): string | null {
   const names = definition.tokens.map((token) => token.slice(kind.length + 1));
   const needed = names.length > 0 ? names.length : definition.value.split("_").length - 1;
-  if (fields.length === 0) return "no commas between the fields";
   if (fields.length !== needed) {
     const which = names.length > 0 ? ` (${names.join(", ")})` : "";
     return `${fields.length} fields after ${kind}, but the model needs ${needed}${which}`;

@@ -4,10 +4,11 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from "node:dgram";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-import { type Address, describeAddress, describeIp, parseIp } from "../../core/base/address.ts";
+import { type Address, describeAddress, describeIp } from "../../core/base/address.ts";
 import { assert } from "../../core/base/assert.ts";
 import { type FrozenBytes, freeze } from "../../core/base/encoding/bytes.ts";
 import type { StreamId } from "../../core/base/ids.ts";
+import { parseIp } from "../../core/base/parse-ip.ts";
 import type { GossipInbox, GossipNetwork } from "../../core/ports/gossip.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";

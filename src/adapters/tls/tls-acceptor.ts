@@ -14,8 +14,8 @@ import {
   type Server,
   type TLSSocket,
 } from "node:tls";
+import { certificatePem } from "../../client/connection/pem-certificates.ts";
 import { watchTlsSocket } from "../sockets/dead-sockets.ts";
-import { readCertificates, writeCertificates } from "./pem-certificates.ts";
 import { explainVerdict, whyUntrusted } from "./tls-trust.ts";
 
 /** Contents of PEM files. */
@@ -147,6 +147,11 @@ type HandshakeError = Error & { readonly code?: string; readonly reason?: string
  */
 export function contextOptions({ ca, cert, key }: ServerTls): SecureContextOptions {
   const secureOptions = constants.SSL_OP_NO_TICKET;
-  const parsed = (pem: Buffer | string) => writeCertificates(readCertificates(pem));
-  return { ca: parsed(ca), cert: parsed(cert), key, minVersion: "TLSv1.2", secureOptions };
+  return {
+    ca: certificatePem(ca),
+    cert: certificatePem(cert),
+    key,
+    minVersion: "TLSv1.2",
+    secureOptions,
+  };
 }

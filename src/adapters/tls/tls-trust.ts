@@ -3,9 +3,8 @@
 // anything: if Node rejected the connection, the certificate would be lost and could not be logged.
 
 import type { TLSSocket } from "node:tls";
-
+import { commonNameIn, readCertificates } from "../../client/connection/pem-certificates.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
-import { commonNameIn, readCertificates } from "./pem-certificates.ts";
 
 /** OpenSSL's errors for a certificate of an unknown authority. */
 const OTHER_AUTHORITY: ReadonlySet<string> = new Set([

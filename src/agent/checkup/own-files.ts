@@ -6,7 +6,7 @@ import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import type { Users } from "../../adapters/kafka/users.ts";
 import { readObjectKeys } from "../../adapters/object-store/open.ts";
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { describeError, Failure } from "../../core/base/failure.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
 import type { AgentConfig } from "../config/config.ts";

@@ -1,7 +1,7 @@
 // Finds the settings with which an agent starts, but from which its clients or its data will suffer. The
 // start logs them, `cairn agent --check` prints them, and the checkup reports them to the doctor.
 
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
 import { timeText } from "../../terminal/notation/topic-settings.ts";
 import type { AgentConfig } from "../config/config.ts";

@@ -1,7 +1,7 @@
 // An agent's certificates, for clients and for peers, and its access rules. They are checked at the
 // start, and reloaded when their files change.
 
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";

@@ -1,7 +1,7 @@
 // Decides which certificates have expired or expire soon, and says how to renew them.
 
 import type { X509Certificate } from "node:crypto";
-import { commonNameIn, readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { commonNameIn, readCertificates } from "../../client/connection/pem-certificates.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import { RENEW_NODE } from "../../core/base/problems.ts";

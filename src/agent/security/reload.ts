@@ -3,7 +3,7 @@
 // expire soon.
 
 import { FileWatch } from "../../adapters/disk/file-watch.ts";
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { DAY_MS } from "../../core/base/encoding/utc.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
 import { describeError } from "../../terminal/exit.ts";

@@ -4,11 +4,11 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import {
-  pemText,
+  DAMAGED,
+  findPemParts,
   readCertificates,
   writeCertificates,
-} from "../../adapters/tls/pem-certificates.ts";
-import { describeOthers, partsOfPem } from "../../core/base/encoding/pem.ts";
+} from "../../client/connection/pem-certificates.ts";
 import { peerIdentity } from "../../core/entries/cluster-members.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { readBytes } from "../../terminal/text-file.ts";
@@ -108,17 +108,14 @@ function readAuthorities(pem: Buffer): readonly X509Certificate[] {
 
 /** Throws an Error that says why there is no key that can be used. */
 export function readKey(pem: Buffer): KeyObject {
-  const parts = partsOfPem(pemText(pem));
-  // OpenSSL writes the parameters of an elliptic curve in front of its key.
-  const key = parts.find(({ label }) => label.endsWith("PRIVATE KEY"));
-  if (key === undefined) throw new Error(`not a PEM private key${describeOthers(parts)}`);
-  if (key.label.startsWith("ENCRYPTED") || key.text.includes("ENCRYPTED")) {
+  const [key] = findPemParts(pem, "PRIVATE KEY");
+  if (key.label.startsWith("ENCRYPTED") || key.text.includes("Proc-Type: 4,ENCRYPTED")) {
     const how = "write it without one: openssl pkey -in FILE -out NEW";
     throw new Error(`has a passphrase, which nobody can type at the start: ${how}`);
   }
   try {
     return createPrivateKey(key.text);
   } catch {
-    throw new Error(`the private key on line ${key.line} is damaged: copy the file again`);
+    throw new Error(`the private key on line ${key.line} ${DAMAGED}`);
   }
 }

@@ -3,10 +3,11 @@
 // configured addresses are gone. The format is described in docs/internals/formats.md;
 // src/adapters/gossip/gossip-file.ts writes the file.
 
-import { describeAddress, parseIp, splitHostPort } from "../../core/base/address.ts";
+import { describeAddress, splitHostPort } from "../../core/base/address.ts";
 import { crc32c } from "../../core/base/encoding/crc32c.ts";
 import { decodeUtf8, encodeUtf8 } from "../../core/base/encoding/utf8.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { parseIp } from "../../core/base/parse-ip.ts";
 import type { Incarnation } from "../../core/gossip/messages.ts";
 import type { GossipStatus, RememberedMember } from "../../core/gossip/protocol.ts";
 import { INCARNATION_FIRST_MAX } from "../../core/gossip/swim/claims.ts";

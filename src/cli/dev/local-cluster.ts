@@ -6,7 +6,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { findFreePorts } from "../../adapters/sockets/free-ports.ts";
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import type { AgentReady } from "../../agent/agent.ts";
 import { expiryOf } from "../../agent/security/certificate-expiry.ts";
 import {
@@ -14,6 +13,7 @@ import {
   certificateFiles,
   clientBase,
 } from "../../agent/security/certificate-files.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import type { Profile } from "../../client/profile.ts";
 import type { SettingChanges } from "../../core/entries/cluster-settings.ts";
 import { CommandError } from "../../terminal/exit.ts";

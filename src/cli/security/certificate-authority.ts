@@ -12,7 +12,6 @@ import { isIP } from "node:net";
 import path from "node:path";
 import * as x509 from "@peculiar/x509";
 import { makeDirectory, replaceFiles } from "../../adapters/disk/durable-files.ts";
-import { readCertificates } from "../../adapters/tls/pem-certificates.ts";
 import { REPLACE_AUTHORITY } from "../../agent/security/certificate-expiry.ts";
 import {
   AUTHORITY_BASE,
@@ -23,6 +22,7 @@ import {
   serverBase,
 } from "../../agent/security/certificate-files.ts";
 import { readKey } from "../../agent/security/tls-files.ts";
+import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { keepOutOfGit } from "./git-ignore.ts";

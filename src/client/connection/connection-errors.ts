@@ -6,7 +6,7 @@ import { connect } from "node:tls";
 
 import { splitHostPort } from "../../core/base/address.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
-import { certificatePem } from "../../core/base/encoding/pem.ts";
+import { certificatePem, commonNameIn } from "./pem-certificates.ts";
 
 export const OTHER_AUTHORITY =
   "its certificate is of another authority than ours: is this the cluster's ca.pem?";
@@ -62,7 +62,7 @@ export function compareAuthorities(address: string, { ca, cert, key }: Pems): Pr
   const place = splitHostPort(address, 0);
   if (place === null) return Promise.resolve("");
   const pems = {
-    ca: certificatePem(Buffer.from(ca).toString("latin1")),
+    ca: certificatePem(ca),
     cert: cert && Buffer.from(cert),
     key: key && Buffer.from(key),
   };
@@ -87,10 +87,6 @@ export function compareAuthorities(address: string, { ca, cert, key }: Pems): Pr
 
 /** The first authority of a PEM text. */
 function describeAuthority(ca: string): string {
-  try {
-    const certificate = new X509Certificate(ca);
-    return authorityOf(/^CN=(.+)$/m.exec(certificate.subject)?.[1] ?? "unnamed", certificate);
-  } catch {
-    return "unreadable";
-  }
+  const certificate = new X509Certificate(ca);
+  return authorityOf(commonNameIn(certificate.subject) ?? "unnamed", certificate);
 }

@@ -1,4 +1,4 @@
-// Access rules as people and spreadsheets save them, and the warnings about rules without effect.
+// Access rules as people save them, and the warnings about rules without effect.
 
 import { expect, test } from "vitest";
 
@@ -25,16 +25,10 @@ test.each([
   ["as it should be", RULES],
   ["with Windows line ends", RULES.replaceAll("\n", "\r\n")],
   ["with old Mac line ends", RULES.replaceAll("\n", "\r")],
-  ["with semicolons", RULES.replaceAll(",", ";")],
-  ["with tabs", RULES.replaceAll(", ", "\t")],
-  ["with empty cells around the rules", RULES.replace(/^[pg].*$/gm, ",$&,,")],
-  ["with lines of empty cells", RULES.replaceAll("\n", "\n,,,\n")],
   ["with comments behind the rules", RULES.replace(/^[pg].*$/gm, "$&  # the boss")],
-  ["with comments in a cell", RULES.replace(/^[pg].*$/gm, '$&,"# the boss, too"')],
-  ["with quotes around the cells", RULES.replace(/[^,\n]+/g, (cell) => `"${cell.trim()}"`)],
+  ["with quotes around the cells", RULES.replace(/(?<!# .*)\b[^,\n]+|\*/g, '"$&"')],
   ["with spaces within the quotes", RULES.replace(/(?<=, )[^,\n]+/g, (cell) => `" ${cell} "`)],
   ["with spaces that do not break", RULES.replaceAll(", ", ",\u00a0 ")],
-  ["with each rule in one cell", RULES.replace(/^.+$/gm, '"$&"')],
 ])("a policy %s has the same rules", async (_form, text) => {
   const authorizer = await open(text);
   expect(authorizer.ruleCount).toBe(3);
@@ -45,9 +39,22 @@ test.each([
   expect([may("bob", "*", "consume"), may("ann", "*", "consume")]).toEqual([false, false]);
 });
 
+test.each([
+  ["with semicolons", RULES.replaceAll(",", ";")],
+  ["with tabs", RULES.replaceAll(", ", "\t")],
+  ["with empty cells around the rules", RULES.replace(/^[pg].*$/gm, ",$&,,")],
+  ["with lines of empty cells", RULES.replaceAll("\n", "\n,,,\n")],
+  ["with comments in a cell", RULES.replace(/^[pg].*$/gm, '$&,"# the boss, too"')],
+  ["with each rule in one cell", RULES.replace(/^.+$/gm, '"$&"')],
+])("a policy %s is refused with the line", async (_form, text) => {
+  await expect(open(text)).rejects.toThrow(/^policy\.csv:2: /m);
+});
+
 test("subjects keep their letters, number signs and semicolons", async () => {
   const authorizer = await open("p, Ann#2;x, *, produce\n");
   expect(authorizer.allows("Ann#2;x", "*", "produce")).toBe(true);
+  const quoted = await open('p, "Ann #2", *, produce # she said "yes"\n');
+  expect(quoted.allows("Ann #2", "*", "produce")).toBe(true);
 });
 
 test("a letter with an accent is the same in both of its forms", async () => {

@@ -6,10 +6,11 @@ import {
   GossipSockets,
   type GossipSocketsOptions,
 } from "../../../src/adapters/gossip/gossip-sockets.ts";
-import { type Address, parseIp } from "../../../src/core/base/address.ts";
+import type { Address } from "../../../src/core/base/address.ts";
 import { EMPTY_BYTES, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import type { StreamId } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
+import { parseIp } from "../../../src/core/base/parse-ip.ts";
 import type { GossipInbox } from "../../../src/core/ports/gossip.ts";
 import { naming } from "../../naming.ts";
 import { nextRound, until } from "../peers/peer-end.ts";

@@ -5,11 +5,11 @@ import {
   canonicalIp,
   describeAddress,
   describeIp,
-  parseIp,
   sameAddress,
   splitHostPort,
 } from "../../../src/core/base/address.ts";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
+import { parseIp } from "../../../src/core/base/parse-ip.ts";
 
 const hexOf = (bytes: Uint8Array | null): string | null =>
   bytes === null ? null : [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -45,6 +45,7 @@ describe("an address", () => {
     "12345::",
     "1.2.3.4::",
     "g::",
+    "fe80::1%2",
   ])("in the form %j is refused", (text) => {
     expect(parseIp(text)).toBeNull();
   });

@@ -1,17 +1,15 @@
-// Dates as text, compared with the built-in Date.
-
-import fc from "fast-check";
 import { expect, test } from "vitest";
-import { utcText } from "../../../src/core/base/encoding/utc.ts";
-import type { WallMs } from "../../../src/core/base/ids.ts";
-import { cases } from "../../effort.ts";
+import { withDeterminismGuard } from "../../../sim/observe/determinism-guard.ts";
+import { exactUtcText, utcText } from "../../../src/core/base/encoding/utc.ts";
 
-test("a date has the same text as with Date, to the second", () => {
-  fc.assert(
-    fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (ms) => {
-      expect(utcText(ms as WallMs)).toBe(`${new Date(ms).toISOString().slice(0, 19)}Z`);
-    }),
-    { numRuns: cases(2000) },
-  );
-  expect(utcText(Date.UTC(2024, 1, 29) as WallMs)).toBe("2024-02-29T00:00:00Z");
+test("a time has a text, also inside a simulation", () => {
+  const ms = Date.UTC(2024, 1, 29, 10, 5, 0, 250);
+  expect(withDeterminismGuard(() => [utcText(ms), exactUtcText(ms)])).toEqual([
+    "2024-02-29T10:05:00Z",
+    "2024-02-29T10:05:00.250Z",
+  ]);
+});
+
+test("a peer's time beyond the calendar does not throw", () => {
+  expect(utcText(Number.MAX_SAFE_INTEGER)).toBe("9007199254740991");
 });

@@ -51,3 +51,11 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
     return null;
   }
 }
+
+/** What to say of a file for which `decodeTextFile` returns null. */
+export const NOT_UTF8 = "is not text in UTF-8: save it in that encoding";
+
+/** The text without a byte order mark. Null unless it is UTF-8 without zero bytes. */
+export function decodeTextFile(bytes: Uint8Array): string | null {
+  return bytes.includes(0) ? null : (decodeUtf8(bytes)?.replace(/^\ufeff/, "") ?? null);
+}
