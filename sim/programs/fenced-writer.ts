@@ -1,5 +1,5 @@
 // A writer with Cairn's client, on a topic that the nodes declare in their settings. In each round it
-// fences the topic with a new token, appends, and moves its cursor. A zombie keeps the earlier token.
+// fences the topic with a new token, appends, and moves its cursor. A zombie has the earlier token, or none.
 // Nobody else touches the topic or the cursor, so the writer knows what each answer must be.
 
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
@@ -65,8 +65,8 @@ export class FencedWriter {
 
   /** The log shows whether the record was stored. */
   async #haunt(client: CairnClient): Promise<void> {
-    const fencingToken = tokenOf(this.#fenced - 1);
-    await outcomeOf(client.topic(FENCED_TOPIC).append([{ value: ZOMBIE }], { fencingToken }));
+    const options = this.#fenced % 2 === 0 ? { fencingToken: tokenOf(this.#fenced - 1) } : {};
+    await outcomeOf(client.topic(FENCED_TOPIC).append([{ value: ZOMBIE }], options));
   }
 
   /** Null deletes it. sim/checks/history/cursors.ts compares each attempt with the log. */
@@ -141,7 +141,7 @@ export class FencedWriter {
       this.#report(
         "fence-holds",
         `${FENCED_TOPIC} has ${values}`,
-        `record ${late} had an old token`,
+        `record ${late} had an old token, or none`,
       );
     const topics = await outcomeOf(client.listTopics({ sizes: true }));
     if (topics instanceof CairnError) return;

@@ -230,3 +230,62 @@ test("a key with half of a surrogate pair is refused", async () => {
     "surrogate",
   );
 });
+
+// ---- acknowledgements ----
+
+test("a used sequence is acknowledged only for the same keys and values", async () => {
+  await client.createTopic("imports", { partitions: 2 });
+  const position = { id: 42, epoch: 0, sequence: 0 };
+  const records = [{ value: "a" }, { key: "k", value: "b" }];
+  const appendAs = (given: RecordInput[]) =>
+    client.topic("imports").appendAs(position, given, { partition: 1 });
+  await client.topic("imports").append([{ value: "earlier" }], { partition: 1 });
+  await appendAs(records);
+  await client.topic("imports").append([{ value: "later" }], { partition: 1 });
+  for (const other of [{ key: "k", value: "c" }, { key: "l", value: "b" }, { value: "b" }]) {
+    await expect(appendAs([{ value: "a" }, other])).rejects.toMatchObject({
+      code: "malformed",
+      message: expect.stringContaining("sequence 0 was used for other records, at offset 1"),
+      isOutcomeUnknown: false,
+    });
+  }
+  const traced = records.map((record) => ({ ...record, headers: { traceparent: "new" } }));
+  expect(await appendAs(traced)).toMatchObject({ offset: 1 });
+  await client.topic("imports").trim(3, { partition: 1 });
+  expect(await appendAs(records)).toMatchObject({ offset: 1 });
+  expect(await client.topic("imports").checkTail({ partition: 1 })).toBe(4);
+});
+
+test("a repeat in the topic default may not turn an empty value into null", async () => {
+  const position = { id: 43, epoch: 0, sequence: 0 };
+  const { offset } = await client.appendAs(position, [{ key: "k", value: "" }]);
+  expect(await client.appendAs(position, [{ key: "k", value: "" }])).toMatchObject({ offset });
+  await expect(client.appendAs(position, [{ key: "k", value: null }])).rejects.toMatchObject({
+    code: "malformed",
+  });
+});
+
+test("a fence refuses appends without a token, until it is removed", async () => {
+  await client.createTopic("ledger");
+  const [ledger, records] = [client.topic("ledger"), [{ value: "x" }]];
+  const position = { id: 7, epoch: 0, sequence: 0 };
+  await ledger.fence("mine");
+  for (const append of [
+    () => ledger.append(records),
+    () => ledger.appendAs(position, records),
+    () => client.transaction((tx) => tx.topic("ledger").append(records)),
+  ])
+    await expect(append()).rejects.toMatchObject({ code: "fenced-off" });
+  const pipelined: Promise<unknown>[] = [];
+  for (let nth = 0; nth < 5; nth++) {
+    pipelined.push(ledger.append(records).catch(({ code }) => code));
+    await new Promise(setImmediate);
+  }
+  expect(await Promise.all(pipelined)).toEqual(Array(5).fill("fenced-off"));
+  expect(await ledger.checkTail()).toBe(0);
+  await ledger.appendAs(position, records, { fencingToken: "mine" });
+  await client.transaction((tx) => tx.topic("ledger").append(records, { fencingToken: "mine" }));
+  await ledger.fence("");
+  await ledger.append(records);
+  expect(await all(ledger.read())).toHaveLength(3);
+});

@@ -155,15 +155,14 @@ export class NodeRequests {
       respond({ kind: "fault", requestId, fault: draft });
       return;
     }
-    const anywhere = { kind: "append", requestId, draft, expectedEndOffset: null } as const;
-    const request: ClientRequest = Object.assign(anywhere, conditions);
+    const request: ClientRequest = Object.assign(plainAppend(requestId, draft), conditions);
     this.#send(caller, request, after(this.#clock.now(), this.timeout), respond);
   }
 
   /** Appends an entry with one record for each of several requests. */
   appendForMany(draft: Draft, respond: Respond): void {
     const requestId = this.inFlight.nextId();
-    const request: ClientRequest = { kind: "append", requestId, draft, expectedEndOffset: null };
+    const request = plainAppend(requestId, draft);
     this.inFlight.ask(request, after(this.#clock.now(), this.timeout), respond, draft.count);
   }
 
@@ -421,4 +420,11 @@ export function notLeaderOf({ name, leader, members }: NodeStatus): Fault {
   const known = leader === name ? null : leader;
   const address = members.find(({ id }) => id === known)?.address ?? null;
   return { code: "not-leader", leader: known, address };
+}
+
+/** Records without a fencing token get the empty one, so that a fence refuses them. */
+function plainAppend(requestId: RequestId, draft: Draft): ClientRequest {
+  return draft.kind === "records"
+    ? { kind: "append", requestId, draft, expectedEndOffset: null, fencingToken: "" }
+    : { kind: "append", requestId, draft, expectedEndOffset: null };
 }

@@ -66,8 +66,8 @@ export interface AppendOptions {
    */
   readonly expectedEndOffset?: number;
   /**
-   * Rejects with "fenced-off" if the partition is fenced with another token. Such an append is sent
-   * in a batch of its own.
+   * The token of the partition's fence. With another one, or none, an append to a fenced partition
+   * rejects with "fenced-off". An append with a token is sent in a batch of its own.
    */
   readonly fencingToken?: string;
   /** Stops waiting. Records that were sent may be in the log: see `isOutcomeUnknown`. */

@@ -126,14 +126,22 @@ test("a refused time is logged with its topic and the settings that would allow 
   });
 });
 
-test("the cluster's cleanup applies to the topics that Kafka's clients create from then on", async () => {
+test("a fenced partition refuses a batch with an error that clients do not retry", async () => {
+  await create("fenced");
+  await cluster.client.topic("fenced").fence("mine");
+  expect(await produce("fenced", 1)).toMatchObject({ errorCode: ERROR.policyViolation });
+  await cluster.client.topic("fenced").fence("");
+  expect(await produce("fenced", 1)).toMatchObject({ errorCode: ERROR.none, baseOffset: 0 });
+});
+
+test("the cluster's cleanup applies to the topics that any client creates from then on", async () => {
   await create("older");
   await set("", { "log.cleanup.policy": "compact" });
   await create("newer");
   await create("own", { "cleanup.policy": "delete" });
   await client.send(Metadata, { topics: [{ name: "on-first-use" }] });
-  await cluster.client.createTopic("dead-letters");
-  const cleanups = { older: "delete", newer: "compact", own: "delete", "dead-letters": "delete" };
+  await cluster.client.createTopic("of-library");
+  const cleanups = { older: "delete", newer: "compact", own: "delete", "of-library": "compact" };
   for (const [name, cleanup] of Object.entries({ ...cleanups, "on-first-use": "compact" })) {
     expect((await inCairn(name)).cleanup, name).toBe(cleanup);
     // A tool that writes back only the topic's own values must not change the cleanup.

@@ -97,7 +97,7 @@ const METHODS: Readonly<Record<string, readonly [request: object, row: Row]>> = 
   "/cairn.v1.Log/FetchCursor": [{ name: "mailer" }, TO_CONSUME],
   "/cairn.v1.Log/ListCursors": [{}, TO_DESCRIBE],
   "/cairn.v1.Log/DeleteCursor": [{ name: "mailer" }, TO_CONSUME],
-  "/cairn.v1.Log/Fence": [{ token: "w" }, TO_PRODUCE],
+  "/cairn.v1.Log/Fence": [{ token: "" }, TO_PRODUCE],
   "/cairn.v1.Log/CheckTail": [{}, TO_DESCRIBE],
   "/cairn.v1.Topics/CreateTopic": [{ name: "orders" }, TO_ADMINISTRATE],
   "/cairn.v1.Topics/ConfigureTopic": [{ name: "orders" }, TO_ADMINISTRATE],
