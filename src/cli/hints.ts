@@ -47,6 +47,12 @@ export function placeFlagsOf({ topic, partition }: PlaceFlags): {
   throw new CommandError(what, EXIT.usage);
 }
 
+export function wholeNumber(flag: string, text: string): number {
+  const value = Number(text);
+  if (/^\d+$/.test(text) && Number.isSafeInteger(value)) return value;
+  throw new CommandError(`${flag}: expected a whole number, got "${text}"`, EXIT.usage);
+}
+
 const INSTALLED_NAMES = ["cairn", "cairnlog"];
 
 /** The name as it was called, or `npx cairn` in a checkout of the repository. */

@@ -28,7 +28,9 @@ test("JSON carries any key, value and headers there and back", () => {
   );
   fc.assert(
     fc.property(records, (record) => {
-      expect(parsed({ fromJson: true }, written({ json: true }, [record]))).toEqual([record]);
+      expect(parsed({ fromJson: true }, written({ json: true }, [record]))).toEqual([
+        { ...record, createdMs: 9 },
+      ]);
     }),
   );
 });
@@ -40,6 +42,9 @@ test.each([
   '{"base64":"?"}',
   '{"value":"","id":1}',
   '{"value":"","key":1}',
+  '{"value":"","time":"1"}',
+  '{"value":"","time":"2026-01-31T12:00:00"}',
+  '{"value":"","partition":-1}',
   '{"value":"","headers":{"a":1}}',
 ])("%s is no record", (line) => {
   expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.any(String)]);
@@ -58,7 +63,7 @@ test("JSON may have an object as its value, a map of headers, or the form of kca
   const key = Buffer.from("value");
   expect(parsed({ fromJson: true }, `${lines.join("\n")}\n`)).toEqual([
     { key, value: Buffer.from(value), headers },
-    { key, value: Buffer.from(""), isNull: true, createdMs: 17, headers },
+    { key, value: Buffer.from(""), isNull: true, createdMs: 17, headers, partition: 0 },
   ]);
   for (const line of ["[", '[{"value":"a"}]'])
     expect(parsed({ fromJson: true }, `${line}\n`)).toEqual([expect.stringContaining("jq -c")]);

@@ -19,7 +19,7 @@ export function addProduce(root: Command): void {
         ]),
       )
       .option("--key-separator <TEXT>", "lines are KEY, this text and VALUE: `:`, `\\t`")
-      .option("-Z, --empty-as-null", "an empty value is null, which deletes its key if compacted")
+      .option("-Z, --empty-as-null", "an empty value is null, which deletes its key")
       .option(
         "-H, --header <K=V>",
         "a header of all records; may be repeated",
@@ -30,6 +30,12 @@ export function addProduce(root: Command): void {
           "keySeparator",
         ),
       )
+      .addOption(
+        rare("--partition-by <WHAT>", "`line` or `key`, if a line of JSON names a partition [line]")
+          .choices(["line", "key"])
+          .conflicts("partition"),
+      )
+      .addOption(rare("--from-line <N>", "resume at this line of the input, from 1"))
       .option("--json", "print one JSON object at the end"),
   )
     .notes(`Unusual line ends are kept in a header, so \`cairn consume\` writes them back.

@@ -1,5 +1,8 @@
 // `cairn consume` and `cairn tail`: write records to standard output, as text or JSON.
 
+import { fstatSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { stopperOf } from "../../client/abort-signals.ts";
 import {
   type CairnClient,
@@ -16,7 +19,7 @@ import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { type Place, placeOf } from "../../terminal/notation/place.ts";
 import { grouped, Output, Progress, printNote, Rate } from "../../terminal/terminal.ts";
 import { findTarget, type Target, withClient } from "../connect.ts";
-import { type ClusterFlags, type PlaceFlags, placeFlagsOf } from "../hints.ts";
+import { type ClusterFlags, type PlaceFlags, placeFlagsOf, wholeNumber } from "../hints.ts";
 import { type FormatFlags, type Formatter, formatterOf } from "./record-output.ts";
 
 export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
@@ -32,6 +35,9 @@ export interface ConsumeFlags extends ClusterFlags, PlaceFlags, FormatFlags {
 const ANSWER_MS = 5_000;
 /** Collects this many bytes before a write. Received records never wait for later ones. */
 const CHUNK_BYTES = 64 * 1024;
+/** The time for the reader of a pipe to leave during a batch. At the first one, it may still be starting. */
+const FIRST_LEAVE_MS = 500;
+const LEAVE_MS = 10;
 
 export async function runConsume(flags: ConsumeFlags): Promise<void> {
   const last = flags.last === undefined ? null : wholeNumber("--last", flags.last);
@@ -80,12 +86,6 @@ async function checkReachable(target: Target): Promise<void> {
       if (!(error instanceof CairnError) || error.code !== "permission-denied") throw error;
     }
   });
-}
-
-function wholeNumber(flag: string, text: string): number {
-  const value = Number(text);
-  if (/^\d+$/.test(text) && Number.isSafeInteger(value)) return value;
-  throw new CommandError(`${flag}: expected a whole number, got "${text}"`, EXIT.usage);
 }
 
 interface Wanted {
@@ -223,7 +223,10 @@ async function copy(
   await output.flush();
 }
 
-/** A batch is committed once it has been written. */
+/**
+ * Commits a batch once it has been written. A pipe takes more than a reader such as `head` wants, and
+ * only a later write shows that the reader has gone. So the last byte of a batch follows after a pause.
+ */
 async function copyAsMember(
   group: ConsumerGroup,
   topic: string,
@@ -238,19 +241,28 @@ async function copyAsMember(
   const signal = AbortSignal.any([interrupted, enough.signal]);
   // With a count, no batch may end after the last record that is written.
   const size = count === null ? {} : { batchRecordsMax: 1 };
+  const mayLeave = count === null && isPipe(process.stdout.fd);
   let done = 0;
   try {
     for await (const { records } of group.consume([topic], { signal, ...size })) {
       for (const record of records) format(record, chunk);
-      await chunk.write();
+      const bytes = chunk.take();
+      await output.write(bytes.subarray(0, -1));
       await output.flush();
-      output.closed.throwIfAborted();
+      if (mayLeave) await sleep(done === 0 ? FIRST_LEAVE_MS : LEAVE_MS);
+      await output.write(bytes.subarray(-1));
+      await output.flush();
       done += records.length;
       if (done === count) enough.abort();
     }
   } catch (error) {
     if (!(error instanceof CairnError && error.code === "cancelled")) throw error;
   }
+}
+
+function isPipe(fd: number): boolean {
+  const stats = fstatSync(fd);
+  return stats.isFIFO() || stats.isSocket();
 }
 
 /** Collects pieces for standard output. */
@@ -274,12 +286,16 @@ class Chunk {
     this.#bytes += piece.length;
   }
 
-  async write(): Promise<void> {
-    if (this.#bytes === 0) return;
+  /** Returns the joined pieces, and forgets them. */
+  take(): Buffer {
     const joined = Buffer.concat(this.#pieces);
     this.#pieces = [];
     this.#bytes = 0;
-    await this.#output.write(joined);
+    return joined;
+  }
+
+  async write(): Promise<void> {
+    if (this.#bytes > 0) await this.#output.write(this.take());
   }
 
   /** Writes in the next round of the event loop, with all that arrives in this one. */

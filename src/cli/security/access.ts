@@ -104,9 +104,9 @@ export async function runRemoveUser(name: string, flags: OutputFlags): Promise<v
     if (users.includes(name) || rules.some(isOwn)) return { removeUsers: [name] };
     throw new CommandError(fileUsers.includes(name) ? inFile(name) : `the log has no user ${name}`);
   });
-  if (before.fileUsers.includes(name)) printNote(`warning: ${inFile(name)}`);
   const rules = before.rules.filter(isOwn);
   await printResult(flags, { user: name, rules }, [`removed ${name}`, ...rules.map(removed)]);
+  if (before.fileUsers.includes(name)) throw new CommandError(inFile(name));
 }
 
 const removed = (rule: AccessRule): string => `removed: ${describeRule(rule)}`;

@@ -41,7 +41,12 @@ export function textOrBase64(name: string, bytes: Uint8Array): Record<string, st
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The log gives a record a new place and time. Any other field would be lost, so it is refused. */
+/** A record to append, and the partition that its line names. */
+export type PlacedRecord = RecordToAppend & { readonly partition?: number };
+
+const ISO_TIME = /^[+\d][\d-]+T[\d:.]+(Z|[+-]\d\d:\d\d)$/;
+
+/** The log gives a record a new offset. Any other field would be lost, so it is refused. */
 const KNOWN = [
   "partition",
   "offset",
@@ -56,7 +61,7 @@ const KNOWN = [
 ];
 
 /** Returns what is wrong with the line if it is no record. */
-export function recordOfJson(line: Uint8Array): RecordToAppend | string {
+export function recordOfJson(line: Uint8Array): PlacedRecord | string {
   let fields = fieldsOf(line);
   if (typeof fields === "string") return fields;
   if (fields["value"] === null && fields["base64"] == null)
@@ -72,10 +77,15 @@ export function recordOfJson(line: Uint8Array): RecordToAppend | string {
       return 'has a header without "name" or "value"';
     headers.push({ name, value: content, ...(header["isNull"] === true && { isNull: true }) });
   }
-  const { isNull, createdMs } = fields;
+  const { isNull, time, partition } = fields;
+  const timeMs = ISO_TIME.test(String(time)) ? Date.parse(String(time)) : undefined;
+  if (time !== undefined && !isCount(timeMs)) return 'needs "time" like 2026-01-31T12:00:00Z';
+  if (partition !== undefined && !isCount(partition)) return 'needs a whole number as "partition"';
+  const { createdMs = timeMs } = fields;
   if (isNull !== undefined && typeof isNull !== "boolean") return 'needs true or false as "isNull"';
   if (createdMs !== undefined && !isCount(createdMs)) return 'needs a whole number as "createdMs"';
-  const record = withExtras({ value, headers }, isNull, createdMs);
+  const place = partition === undefined ? {} : { partition };
+  const record = withExtras({ value, headers, ...place }, isNull, createdMs);
   if ((fields["key"] ?? fields["keyBase64"]) == null) return record;
   const key = bytesIn(fields, "key", "keyBase64");
   return key === null ? 'needs a text as "key", or bytes as "keyBase64"' : { key, ...record };

@@ -1,0 +1,64 @@
+// `cairn produce` and `cairn consume` in pipes: exports, interruptions, and readers that leave.
+
+import { beforeAll, expect, test } from "vitest";
+import { cairn, jsonLines, mainFile, shell, start, useFolder, useProgram } from "./program.ts";
+
+useProgram();
+const cwd = useFolder(true);
+const run = (line: string, input = "") => cairn(line.split(" "), { cwd, input });
+const numbers = (count: number) => Array.from({ length: count }, (_, n) => `${n}\n`).join("");
+
+async function exported(topic: string) {
+  const records = jsonLines((await run(`consume --json --topic ${topic}`)).stdout);
+  return records
+    .map(({ value, partition, time }) => ({ value, partition, time }))
+    .sort((a, b) => a.value - b.value);
+}
+
+beforeAll(async () => {
+  await start(["dev"], { cwd }).says(/empty log/);
+});
+
+test("an import keeps times and partitions, or refuses and names the way on", async () => {
+  for (const topic of ["meters --partitions 3", "copy --partitions 3", "small --partitions 2"])
+    await run(`topics create ${topic}`);
+  await run("topics create table --partitions 3 --cleanup compact");
+  for (const partition of [0, 1, 2])
+    await run(`produce --topic meters --key k --partition ${partition}`, `${partition}\n`);
+  const { stdout } = await run("consume --json --topic meters");
+  const importTo = (flags: string) => run(`produce --from-json --topic ${flags}`, stdout);
+  expect(await importTo("copy")).toMatchObject({ code: 0 });
+  expect(await exported("copy")).toEqual(await exported("meters"));
+
+  for (const topic of ["small", "table"]) {
+    const { code, stderr } = await importTo(topic);
+    expect([code, stderr]).toEqual([1, expect.stringContaining("--partition-by key")]);
+    const line = /line (\d+) names/.exec(stderr)?.[1];
+    const rest = await importTo(`${topic} --partition-by key --from-line ${line}`);
+    expect(rest).toMatchObject({ code: 0 });
+  }
+  expect((await exported("small")).map(({ value }) => value)).toEqual(["0", "1", "2"]);
+  expect(new Set((await exported("table")).map(({ partition }) => partition)).size).toBe(1);
+});
+
+test.each(["SIGINT", "SIGTERM"] as const)("produce resumes after %s", async (signal) => {
+  await run(`topics create ${signal}`);
+  const producing = start(["produce", "--topic", signal], { cwd, openInput: "a\nb\nhalf of" });
+  await run(`consume --topic ${signal} --count 2`);
+  producing.child.kill(signal);
+  const { code, stderr } = await producing.ended;
+  expect([code, stderr]).toEqual([130, expect.stringContaining("--from-line 3")]);
+  const input = "a\nb\nhalf of c\nd\n";
+  expect(await run(`produce --topic ${signal} --from-line 3`, input)).toMatchObject({ code: 0 });
+  expect(await run(`produce --topic ${signal} --from-line 9`, input)).toMatchObject({ code: 1 });
+  expect((await run(`consume --topic ${signal}`)).stdout).toBe(input);
+});
+
+test("a group commits no batch that the reader of its pipe has left", async () => {
+  await run("topics create jobs");
+  await run("produce --topic jobs", numbers(500));
+  const consume = `"${process.execPath}" "${mainFile}" consume --topic jobs --group peek`;
+  expect((await shell(`${consume} | head -5`, { cwd })).stdout).toBe(numbers(5));
+  expect((await run("consume --topic jobs --group peek --count 2")).stdout).toBe(numbers(2));
+  expect((await run("consume --topic jobs --group peek --count 1")).stdout).toBe("2\n");
+});
