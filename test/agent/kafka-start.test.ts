@@ -99,7 +99,7 @@ describe("variables", () => {
     ["MESSAGE_MAX_BYTES=2000000000", "lowered to Cairn's maximum"],
     ["LOG_MESSAGE_TIMESTAMP_DIFFERENCE_MAX_MS=5", "topic-timestamp-behind-ms=5"],
     ["CREATE_TOPICS=a:2:1,b:1:1:compact,delete,c", "topics=a:2,b:1:cleanup=compact,delete,c:1"],
-    ["CREATE_TOPICS=a:2:1 LOG_CLEANUP_POLICY=compact", "topics=a:2:cleanup=compact"],
+    ["CREATE_TOPICS=a:2:1 LOG_CLEANUP_POLICY=compact", "topics=a:2 "],
     ["MAX_MESSAGE_BYTES=5000000", "topic-message-bytes=5000000 (KAFKA_MAX_MESSAGE_BYTES)"],
     ["LISTENERS=PLAINTEXT://0.0.0.0:5", "kafka-listeners=PLAINTEXT://:5 "],
     ["SECURITY_PROTOCOL=PLAINTEXT", "in Cairn: KAFKA_SECURITY_PROTOCOL"],

@@ -12,6 +12,7 @@ import type { LogIndex, NodeId } from "../../../src/core/base/ids.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import {
   type AbortList,
+  abortedRangeIn,
   decodeAbortList,
   findRange,
 } from "../../../src/core/entries/abort-list.ts";
@@ -25,7 +26,6 @@ import {
   spanOf,
 } from "../../../src/core/entries/entry.ts";
 import {
-  abortedRangeIn,
   type BlockRecords,
   type Directory,
   decodeBlock,

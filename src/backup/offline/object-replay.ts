@@ -3,13 +3,9 @@
 
 import { equalBytes } from "../../core/base/encoding/bytes.ts";
 import { Failure } from "../../core/base/failure.ts";
+import { abortedRangeIn } from "../../core/entries/abort-list.ts";
 import { type Entry, isMarker, type PartitionSpan } from "../../core/entries/entry.ts";
-import {
-  abortedRangeIn,
-  type Block,
-  type BlockRecords,
-  decodeBlock,
-} from "../../core/offload/object-format.ts";
+import { type Block, type BlockRecords, decodeBlock } from "../../core/offload/object-format.ts";
 import type { FoundObject } from "./newer-objects.ts";
 import { finish } from "./procedure.ts";
 import { type ObjectStore, readRange } from "./stored-objects.ts";

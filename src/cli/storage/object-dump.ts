@@ -7,12 +7,9 @@ import type { OffloadStore } from "../../adapters/object-store/offload-store.ts"
 import { awaited, finish } from "../../backup/offline/procedure.ts";
 import { readBlocks, readDirectory } from "../../backup/offline/stored-objects.ts";
 import type { TransactionLabel } from "../../backup/offline/transaction-outcomes.ts";
+import { abortedRangeIn } from "../../core/entries/abort-list.ts";
 import { bodyOf, type Entry } from "../../core/entries/entry.ts";
-import {
-  abortedRangeIn,
-  type BlockRecords,
-  type Directory,
-} from "../../core/offload/object-format.ts";
+import type { BlockRecords, Directory } from "../../core/offload/object-format.ts";
 import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { CommandError, EXIT } from "../../terminal/exit.ts";
 import { Output } from "../../terminal/terminal.ts";

@@ -9,7 +9,7 @@ import { crc32c } from "../base/encoding/crc32c.ts";
 import { count, decode, encode, list, record, text } from "../base/encoding/layout.ts";
 import { encodeUtf8 } from "../base/encoding/utf8.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
-import { byProducerAndOffset, findRange } from "../entries/abort-list.ts";
+import { byProducerAndOffset } from "../entries/abort-list.ts";
 import type { Entry } from "../entries/entry.ts";
 import { joined, REACH_FIELDS, type Reach, type StoredObject } from "../entries/offload.ts";
 import type { AbortedRange } from "../entries/transactions.ts";
@@ -68,16 +68,6 @@ export interface BlockRecords {
   readonly entries: readonly Entry[];
   /** Sorted by producer and offset. */
   readonly aborted: readonly AbortedRange[];
-}
-
-/** Null unless the entry has records of an aborted transaction. */
-export function abortedRangeIn(
-  { aborted }: Pick<BlockRecords, "aborted">,
-  entry: Entry,
-): AbortedRange | null {
-  const { transaction, partition, producerId } = entry;
-  if (transaction !== "records" || partition === undefined) return null;
-  return findRange(aborted, producerId, partition.offset);
 }
 
 const BLOCK = record<BlockRow>({

@@ -5,10 +5,11 @@
 import { assertAtMost } from "../../base/assert.ts";
 import { equalBytes } from "../../base/encoding/bytes.ts";
 import type { Instant, MemberId, Offset, PartitionId, WallMs } from "../../base/ids.ts";
+import { abortedRangeIn } from "../../entries/abort-list.ts";
 import { MEMBERS_MAX, nameOf } from "../../entries/cluster-members.ts";
 import type { Entry, PartitionSpan } from "../../entries/entry.ts";
 import type { StoredObject } from "../../entries/offload.ts";
-import { abortedRangeIn, type BlockRecords } from "../../offload/object-format.ts";
+import type { BlockRecords } from "../../offload/object-format.ts";
 import type { Links } from "../links/links.ts";
 import type { Live } from "../live.ts";
 import { pause, resultWithin, type Task, TaskRunner } from "../task.ts";

@@ -4,6 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import type { PartitionId, WallMs } from "../../base/ids.ts";
 import { type Instant, type LogIndex, NEVER, type Offset } from "../../base/ids.ts";
+import { abortedRangeIn } from "../../entries/abort-list.ts";
 import { controlDraft, trimOf } from "../../entries/control.ts";
 import type { Draft, PartitionSpan } from "../../entries/entry.ts";
 import { KAFKA_CODEC } from "../../entries/entry.ts";
@@ -13,7 +14,6 @@ import { isUploadPaused } from "../../entries/offload-settings.ts";
 import { StepReads } from "../../entries/step-reads.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import { type BuiltObject, ObjectBuilder } from "../../offload/object-builder.ts";
-import { abortedRangeIn } from "../../offload/object-format.ts";
 import { LATEST } from "../../state/history.ts";
 import { OBJECTS_MAX } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";

@@ -11,7 +11,7 @@ import {
   type Offset,
   type PartitionId,
 } from "../../base/ids.ts";
-import { byProducerAndOffset } from "../../entries/abort-list.ts";
+import { abortedRangeIn, byProducerAndOffset } from "../../entries/abort-list.ts";
 import {
   type Entry,
   isMarker,
@@ -28,7 +28,6 @@ import {
 } from "../../entries/joining/joined-batch.ts";
 import type { AbortedRange } from "../../entries/transactions.ts";
 import type { LogRead, ReadFrom } from "../../log/protocol.ts";
-import { abortedRangeIn } from "../../offload/object-format.ts";
 import type { Demand, FoundBlock, ObjectReader } from "../../offload/object-reader.ts";
 import type { FetchPart, PartitionEntries } from "../../ports/client-requests.ts";
 import type { FoundPartition, TopicState } from "../../state/topic-state.ts";

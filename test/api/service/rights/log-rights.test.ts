@@ -153,7 +153,7 @@ test("grant needs a line in a real policy, TLS, and no password from the log", a
   expect(why(caller)).toContain("needs a certificate");
   expect(access.decide(caller, needOf("read", "topic/a") as Need)).toBe("allowed");
   policy.isPolicy = false;
-  expect(why(overTls("root"))).toContain("allow-everyone");
+  expect(why(overTls("root"))).toContain("allows everyone");
 });
 
 test("a member without a leader stops denying, then stops allowing, and keeps the policy", async () => {

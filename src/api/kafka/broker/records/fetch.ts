@@ -4,6 +4,7 @@
 
 import type { Fault } from "../../../../core/base/faults.ts";
 import type { Offset, PartitionId } from "../../../../core/base/ids.ts";
+import { abortedRangeIn } from "../../../../core/entries/abort-list.ts";
 import { type Entry, KAFKA_CODEC, spanOf } from "../../../../core/entries/entry.ts";
 import {
   concatKafkaBatches,
@@ -19,7 +20,6 @@ import {
 } from "../../../../core/entries/kafka-batch.ts";
 import type { TopicPlace } from "../../../../core/entries/topics.ts";
 import { encodeMarker } from "../../../../core/entries/transaction-marker.ts";
-import { abortedRangeIn } from "../../../../core/offload/object-format.ts";
 import type {
   Answer,
   FetchPart,
