@@ -14,40 +14,39 @@ const CODECS: ReadonlyMap<string, typeof gunzip> = new Map([
 export type Decompressed = Buffer | SentStatus | null;
 
 export class Decompressor {
-  readonly #bytesMax: number;
   #last: Promise<void> = Promise.resolve();
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
   /** `take` is called when it is the message's turn, so the queue itself holds no bytes. */
-  decompress(encoding: string, take: () => Buffer | null): Promise<Decompressed> {
+  decompress(encoding: string, bytesMax: number, take: () => Buffer | null): Promise<Decompressed> {
     const result = this.#last.then(() => {
       const message = take();
-      return message === null ? null : this.#run(encoding, message);
+      return message === null ? null : decompressOne(encoding, message, bytesMax);
     });
     this.#last = result.then(() => undefined);
     return result;
   }
+}
 
-  #run(encoding: string, message: Buffer): Promise<Buffer | SentStatus> | SentStatus {
-    const codec = CODECS.get(encoding);
-    if (codec === undefined) {
-      const details = `Received message compressed with unsupported encoding "${encoding}"`;
-      return { code: Status.UNIMPLEMENTED, details };
-    }
-    return new Promise((resolve) => {
-      codec(message, { maxOutputLength: this.#bytesMax }, (error, bytes) => {
-        resolve(error === null ? bytes : this.#statusOf(error));
-      });
+function decompressOne(
+  encoding: string,
+  message: Buffer,
+  bytesMax: number,
+): Promise<Buffer | SentStatus> | SentStatus {
+  const codec = CODECS.get(encoding);
+  if (codec === undefined) {
+    const details = `Received message compressed with unsupported encoding "${encoding}"`;
+    return { code: Status.UNIMPLEMENTED, details };
+  }
+  return new Promise((resolve) => {
+    codec(message, { maxOutputLength: bytesMax }, (error, bytes) => {
+      resolve(error === null ? bytes : describeFailure(error, bytesMax));
     });
-  }
+  });
+}
 
-  #statusOf({ code }: NodeJS.ErrnoException): SentStatus {
-    if (code !== "ERR_BUFFER_TOO_LARGE")
-      return { code: Status.INTERNAL, details: "Failed to decompress message" };
-    const details = `Received message that decompresses to a size larger than ${this.#bytesMax}`;
-    return { code: Status.RESOURCE_EXHAUSTED, details };
-  }
+function describeFailure({ code }: NodeJS.ErrnoException, bytesMax: number): SentStatus {
+  if (code !== "ERR_BUFFER_TOO_LARGE")
+    return { code: Status.INTERNAL, details: "Failed to decompress message" };
+  const details = `Received message that decompresses to a size larger than ${bytesMax}`;
+  return { code: Status.RESOURCE_EXHAUSTED, details };
 }

@@ -18,10 +18,13 @@ export const LEADER_TRAILER = "cairn-leader";
 /** The id of a call, from the client, and in the answers to refused calls. */
 export const REQUEST_ID = "x-request-id";
 
+const TEXT_BYTES_MAX = 1000;
+
 /** Not an Error, because the stack of an expected failure is useless. */
 export function grpcStatusOf(fault: Fault, requestId: string | null = null): StatusObject {
   const answer = statusOf(fault);
-  const { code, message } = answer;
+  const { code } = answer;
+  const message = shorten(answer.message);
   const metadata = new Metadata();
   const details = rpcStatus.encode({ code, message, details: detailsOf(answer) });
   metadata.set(STATUS_DETAILS_TRAILER, details);
@@ -68,11 +71,19 @@ function detailsOf(answer: StatusAnswer): StatusDetail[] {
   const details: StatusDetail[] = [];
   // It must be first: some clients of log.v1 show the first detail to the user.
   if (localized !== null) {
-    details.push({ kind: "localized-message", locale: "en-US", message: localized });
+    details.push({ kind: "localized-message", locale: "en-US", message: shorten(localized) });
   }
-  details.push({ kind: "error-info", reason, domain: ERROR_DOMAIN, metadata: facts });
+  const shortFacts = Object.entries(facts).map(([name, text]) => [name, shorten(text)]);
+  const metadata = Object.fromEntries(shortFacts);
+  details.push({ kind: "error-info", reason, domain: ERROR_DOMAIN, metadata });
   if (retryAfterMs !== null) details.push({ kind: "retry-info", retryDelayMs: retryAfterMs });
   return details;
+}
+
+/** A text may quote a name of any length, and most clients refuse trailers above 8 KiB. */
+function shorten(text: string): string {
+  if (Buffer.byteLength(text) <= TEXT_BYTES_MAX) return text;
+  return `${Buffer.from(text).toString("utf8", 0, TEXT_BYTES_MAX)}...`;
 }
 
 function isHeaderText(text: string): boolean {

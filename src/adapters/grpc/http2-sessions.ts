@@ -1,64 +1,83 @@
-// The HTTP/2 sessions below grpc-js, which has no options for their windows or sockets. This uses
-// private members of its server (library-check.ts).
+// The HTTP/2 sessions of the gRPC server: their settings and windows.
 
-import type { Http2Server, Http2Session, ServerHttp2Session } from "node:http2";
+import {
+  type Http2Session,
+  type IncomingHttpHeaders,
+  performServerHandshake,
+  type ServerHttp2Stream,
+} from "node:http2";
 import type { Socket } from "node:net";
+import { watchSession } from "../sockets/dead-sockets.ts";
+import { type SessionTimes, startSessionTimers } from "./session-timers.ts";
+
+export interface SessionLimits extends SessionTimes {
+  /** Concurrent calls of one connection. */
+  readonly callsMax: number;
+  /** The requests of all calls that have not begun yet. */
+  readonly arrivingBytesMax: number;
+}
+
+export type StreamHandler = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
 /** What HTTP/2 allows without a setting. */
 const WINDOW_BYTES_MIN = 65_535;
 /** A new connection gets this part of what is left. */
 const SHARES = 32;
 
-/**
- * Lets clients send more before they must wait for the server. The connections share a budget, so a
- * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
- */
-export function widenWindows(server: object, bytesMax: number): void {
-  let given = 0;
-  onHttp2Server(server, (made) => {
-    made.prependListener("session", (session: ServerHttp2Session) => {
-      const bytes = Math.floor((bytesMax - given) / SHARES);
-      if (bytes <= WINDOW_BYTES_MIN) return;
-      given += bytes;
-      session.once("close", () => {
-        given -= bytes;
-      });
-      session.settings({ initialWindowSize: bytes });
-      session.setLocalWindowSize(bytes);
+const SESSION_OPTIONS = {
+  // Node.js would refuse streams at 10 MB. Cairn's own pools bound the memory.
+  maxSessionMemory: Number.MAX_SAFE_INTEGER,
+  // Node.js would drop a connection at 33 resets a second, which a client reaches if it leaves its
+  // reads early. Node.js 20 ignores these two.
+  streamResetBurst: 10_000,
+  streamResetRate: 1000,
+};
+
+export class Http2Sessions {
+  readonly #limits: SessionLimits;
+  readonly #serveStream: StreamHandler;
+  readonly #sessions = new Set<Http2Session>();
+  /** The sum of the widened windows. */
+  #windowBytes = 0;
+
+  constructor(limits: SessionLimits, serveStream: StreamHandler) {
+    this.#limits = limits;
+    this.#serveStream = serveStream;
+  }
+
+  /** Serves a connection that is plain, or has finished its TLS handshake. */
+  open(socket: Socket): void {
+    const settings = { maxConcurrentStreams: this.#limits.callsMax };
+    const session = performServerHandshake(socket, { ...SESSION_OPTIONS, settings });
+    this.#sessions.add(session);
+    // "close" follows every error.
+    session.on("error", () => undefined);
+    session.once("close", () => this.#sessions.delete(session));
+    this.#widenWindows(session);
+    watchSession(socket, session);
+    startSessionTimers(session, this.#limits);
+    session.on("stream", this.#serveStream);
+  }
+
+  /** Tells the clients to begin no more calls. Each session ends with its last call. */
+  close(): void {
+    for (const session of this.#sessions) session.close();
+  }
+
+  /**
+   * Lets the client send more before it must wait for the server. The connections share a budget, so a
+   * thousand clients need hardly more memory than a hundred. Each has WINDOW_BYTES_MIN in any case.
+   */
+  #widenWindows(session: Http2Session): void {
+    const bytes = Math.floor((this.#limits.arrivingBytesMax - this.#windowBytes) / SHARES);
+    if (bytes <= WINDOW_BYTES_MIN) return;
+    this.#windowBytes += bytes;
+    session.once("close", () => {
+      this.#windowBytes -= bytes;
     });
-  });
-}
-
-/**
- * Lets a connection cancel a thousand calls a second. Node.js would drop it at 33, which a gRPC client
- * reaches if it leaves its reads early. Node.js 20 has no such option.
- */
-export function allowResets(server: object): void {
-  const { commonServerOptions = {} } = server as { readonly commonServerOptions?: object };
-  Object.assign(commonServerOptions, { streamResetBurst: 10_000, streamResetRate: 1000 });
-}
-
-/** Calls `opened` with each new session and its socket. `session.socket` could not be destroyed. */
-export function onSession(
-  server: object,
-  opened: (socket: Socket, session: Http2Session) => void,
-): void {
-  onHttp2Server(server, (made) => {
-    // Node.js emits "session" from its own listener of "connection".
-    made.prependListener("connection", (socket: Socket) => {
-      made.once("session", (session) => opened(socket, session));
-    });
-  });
-}
-
-function onHttp2Server(server: object, created: (made: Http2Server) => void): void {
-  const holder = server as { createHttp2Server: (...args: unknown[]) => Http2Server };
-  const make = holder.createHttp2Server;
-  holder.createHttp2Server = function (...args) {
-    const made = make.apply(this, args);
-    created(made);
-    return made;
-  };
+    session.settings({ initialWindowSize: bytes });
+    session.setLocalWindowSize(bytes);
+  }
 }
 
 const PROGRESS_EVERY_MS = 200;

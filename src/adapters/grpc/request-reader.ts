@@ -13,6 +13,8 @@ import { MessageDecoder } from "./message-decoder.ts";
 
 /** The methods whose messages may be as large as a topic allows. */
 const APPENDS = /\.Log\/(Append|Produce)/;
+const CUT_SHORT = { code: Status.INTERNAL, details: "The stream ended within a message" };
+const NO_ENCODING = { code: Status.INTERNAL, details: "A compressed message needs grpc-encoding" };
 
 export interface ReaderParts {
   readonly service: LogService;
@@ -46,7 +48,8 @@ export class RequestReader implements ArrivingCall {
   #request: Buffer | null = null;
   #room = 0;
   #keptBytes = 0;
-  #raisedBytesMax = 0;
+  /** The longest message of this call, as of the last `#refreshBytesMax`. */
+  #bytesMax: number;
   #isPaused = false;
   #isDecompressing = false;
   #isDiscarding = false;
@@ -62,6 +65,7 @@ export class RequestReader implements ArrivingCall {
     this.#parts = parts;
     this.#call = call;
     this.#isStream = isStream;
+    this.#bytesMax = parts.messageBytesMax;
     this.#encoding = String(headers["grpc-encoding"] ?? "identity");
   }
 
@@ -154,7 +158,7 @@ export class RequestReader implements ArrivingCall {
         this.#call.stream.resume();
         if (this.#isEndDue) this.#ended();
         return;
-      } else if (decoder.isCompressed && this.mayBeCompressed) this.#decompressNext();
+      } else if (decoder.isCompressed) this.#decompressNext();
       else {
         this.#request = decoder.next();
         this.#room = decoder.room;
@@ -171,28 +175,31 @@ export class RequestReader implements ArrivingCall {
   #ended(): void {
     const call = this.#call;
     this.#isEndDue = false;
-    if (this.#isStream) call.requestsEnded?.();
+    if (this.#decoder.length !== null || this.#decoder.bytes > 0) call.finish(CUT_SHORT);
+    else if (this.#isStream) call.requestsEnded?.();
     else if (this.#request !== null) this.#passOn(this.#request);
     else call.finish({ code: Status.UNIMPLEMENTED, details: `${call.path} needs a request` });
   }
 
-  /** Refuses a message that is one too many or too large, before its bytes have arrived. */
+  /** Refuses a message that is one too many, too large or unreadable, before its bytes have arrived. */
   #refusalOfNext(): SentStatus | null {
     const { path } = this.#call;
-    const { length, bytes } = this.#decoder;
+    const { length, bytes, isCompressed } = this.#decoder;
     if (this.#request !== null && (length !== null || bytes > 0))
       return { code: Status.UNIMPLEMENTED, details: `${path} takes only one request` };
-    let { messageBytesMax } = this.#parts;
-    if (length === null || length <= messageBytesMax) return null;
-    if (APPENDS.test(path)) {
-      // PERF: this runs for each chunk of the message.
-      if (length > this.#raisedBytesMax)
-        this.#raisedBytesMax = this.#parts.service.limits.largestBatch();
-      messageBytesMax = Math.max(messageBytesMax, this.#raisedBytesMax);
-    }
-    if (length <= messageBytesMax) return null;
-    const details = `Received message larger than max (${length} vs ${messageBytesMax})`;
+    if (length === null) return null;
+    if (isCompressed && !this.mayBeCompressed) return NO_ENCODING;
+    // PERF: this runs for each chunk of the message.
+    if (length <= this.#bytesMax || length <= this.#refreshBytesMax()) return null;
+    const details = `Received message larger than max (${length} vs ${this.#bytesMax})`;
     return { code: Status.RESOURCE_EXHAUSTED, details };
+  }
+
+  #refreshBytesMax(): number {
+    const { messageBytesMax, service } = this.#parts;
+    if (APPENDS.test(this.#call.path))
+      this.#bytesMax = Math.max(messageBytesMax, service.limits.largestBatch());
+    return this.#bytesMax;
   }
 
   /** Later requests and the end wait for this one. It stays in the decoder until its turn. */
@@ -200,7 +207,7 @@ export class RequestReader implements ArrivingCall {
     this.#isDecompressing = true;
     this.#call.stream.pause();
     void this.#parts.decompressor
-      .decompress(this.#encoding, () => this.#decoder.next())
+      .decompress(this.#encoding, this.#refreshBytesMax(), () => this.#decoder.next())
       .then((result) => this.#decompressed(result));
   }
 

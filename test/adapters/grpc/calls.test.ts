@@ -115,8 +115,8 @@ describe.each(WAYS)("a unary call with a %s request", (_, way, frame) => {
 
   test.each([
     ["no request", [], "12"],
-    ["half a header", [produce("a").subarray(0, 3)], "12"],
-    ["half a request", [produce("abc").subarray(0, -1)], "12"],
+    ["half a header", [produce("a").subarray(0, 3)], "13"],
+    ["half a request", [produce("abc").subarray(0, -1)], "13"],
     ["two requests", [produce("a"), produce("b")], "12"],
     ["a request that is too large", [produce("a".repeat(MESSAGE_BYTES_MAX))], "8"],
     ["a malformed request", [frame(Buffer.of(0xff))], "3"],
@@ -181,6 +181,10 @@ describe.each(WAYS)("a stream of %s appends", (_, encoding, frame) => {
     const answer = await call(way, Buffer.concat(requests));
     expect(answer).toMatchObject({ status: "0", body: offsets(3000) });
     expect(cluster.texts).toEqual(requests.map((_, at) => `${at}`));
+  });
+
+  test.each([3, 5, -1])("fails if it ends at the byte %i of a request", async (end) => {
+    expect(await call(way, produce("abc").subarray(0, end))).toMatchObject({ status: "13" });
   });
 
   test("ends when a request is too large, before all of it has arrived", async () => {
@@ -346,6 +350,15 @@ describe.each([
     expect(cluster.texts).toEqual(["b"]);
   });
 
+  test("has the same raised limit as a plain append", async () => {
+    vi.spyOn(server.service.limits, "largestBatch").mockReturnValue(3 * MESSAGE_BYTES_MAX);
+    const [fits, tooLong] = ["a".repeat(2 * MESSAGE_BYTES_MAX), "a".repeat(3 * MESSAGE_BYTES_MAX)];
+    for (const frame of [compressed, produce]) {
+      expect(await call(way, frame(fits))).toMatchObject({ status: "0" });
+      expect(await call(way, frame(tooLong))).toMatchObject({ status: "8" });
+    }
+  });
+
   test("may decompress to exactly the limit", async () => {
     const overhead = requestOf("a".repeat(MESSAGE_BYTES_MAX)).length - MESSAGE_BYTES_MAX;
     const longest = "a".repeat(MESSAGE_BYTES_MAX - overhead);
@@ -386,9 +399,30 @@ test.each(["10 S", "9000ms", "100000000u"])("the timeout %s is accepted", async 
   expect(await call({ "grpc-timeout": timeout }, produce("a"))).toMatchObject({ status: "0" });
 });
 
-test("a request that is not gRPC is refused", async () => {
-  const { head } = await call({ "content-type": "application/json" });
-  expect(head[":status"]).toBe(415);
+test.each(["Produce", "ProduceStream"])(
+  "%s refuses the compressed flag without an encoding",
+  async (name) => {
+    const answer = await call({ ":path": `/log.v1.Log/${name}` }, framed(requestOf("a"), true));
+    expect(answer).toMatchObject({ status: "13" });
+    expect(cluster.texts).toEqual([]);
+  },
+);
+
+test.each([
+  [{ "content-type": "application/json" }, 415],
+  [{ "content-type": "application/grpc-web" }, 415],
+  [{ ":method": "PUT" }, 405],
+])("a request with %j is not gRPC", async (headers, status) => {
+  const { head } = await call(headers, produce("a"));
+  expect(head[":status"]).toBe(status);
+  expect(cluster.texts).toEqual([]);
+});
+
+test("an unknown method is refused, and its stream closes although the client goes on", async () => {
+  const { stream, answer } = open({ ":path": "/log.v1.Log/Nothing" });
+  stream.write(produce("a"));
+  expect(await answer).toMatchObject({ status: "12", head: { ":status": 200 } });
+  await until(() => stream.closed);
 });
 
 describe("a standard service", () => {

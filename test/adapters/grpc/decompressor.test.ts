@@ -5,11 +5,11 @@ import { expect, test } from "vitest";
 import { Decompressor } from "../../../src/adapters/grpc/decompressor.ts";
 
 test("a message is taken only when those before it are done, however they ended", async () => {
-  const decompressor = new Decompressor(100_000);
+  const decompressor = new Decompressor();
   const messages = [gzipSync(Buffer.alloc(100_001)), null, Buffer.from("no gzip"), gzipSync("a")];
   let taken = 0;
   const results = messages.map((message) =>
-    decompressor.decompress("gzip", () => {
+    decompressor.decompress("gzip", 100_000, () => {
       taken++;
       return message;
     }),

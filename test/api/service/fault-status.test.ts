@@ -234,3 +234,10 @@ describe("an offset outside of the log", () => {
     expect(codesFor("/log.v1.Log/Consume", "grpc-python/1.62.1")).toEqual([404, 404]);
   });
 });
+
+test.each(["a", "😀"])("the trailers about a long name of %s fit into 8 KiB", (letter) => {
+  const { details, metadata } = grpcStatusOf({ code: "unknown-topic", topic: letter.repeat(3000) });
+  const trailers = encodeURI(details) + JSON.stringify(metadata.toHttp2Headers());
+  expect(details).toContain(`no topic is named ${letter}`);
+  expect(trailers.length).toBeLessThan(7000);
+});
