@@ -4,11 +4,11 @@ import type { GroupDescription, GroupPosition, TopicDescription } from "../clien
 import { CairnError } from "../client/errors.ts";
 import { ownerOf } from "../client/workers/retry-topics.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
-import { visible } from "../core/base/encoding/visible-text.ts";
 import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
-import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
+import { drawTable } from "../terminal/table.ts";
+import { grouped, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import {
@@ -101,16 +101,13 @@ function placeText(place: Place): string {
 }
 
 export function drawGroups(groups: readonly GroupDescription[]): readonly string[] {
-  const width = groups.reduce((most, { name }) => Math.max(most, visible(name).length), 5);
-  const head = `${"group".padEnd(width)}  members  partitions  behind`;
   const rows = groups.map(({ name, members, positions }) => {
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
-    const counts = `${`${members.length}`.padEnd(7)}  ${`${positions.length}`.padEnd(10)}`;
     const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
     const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
-    return `${visible(name).padEnd(width)}  ${counts}  ${grouped(behind)}${ending}`;
+    return [name, members.length, positions.length, `${grouped(behind)}${ending}`];
   });
-  return [paint("bold", head, process.stdout), ...rows];
+  return drawTable(["group", "members", "partitions", "behind"], rows);
 }
 
 export function drawGroup(
@@ -118,15 +115,11 @@ export function drawGroup(
   flags: ClusterFlags = {},
 ): readonly string[] {
   const count = members.length === 1 ? "1 member" : `${members.length} members`;
-  const width = Math.max(5, ...positions.map(({ topic }) => topic.length));
-  const head = `${"topic".padEnd(width)}  partition  next offset  behind  member`;
   const names = new Map(members.map(({ id, instance }) => [id, instance || id]));
   const rows = positions.map((position) => {
     const { topic, partition, offset, member } = position;
-    const next = `${offset ?? "none"}`.padEnd(11);
-    const behind = grouped(behindOf(position)).padEnd(6);
-    const line = `${topic.padEnd(width)}  ${`${partition}`.padEnd(9)}  ${next}  ${behind}`;
-    return `${line}  ${names.get(member ?? "") ?? member ?? "none"}`;
+    const reader = names.get(member ?? "") ?? member ?? "none";
+    return [topic, partition, offset ?? "none", grouped(behindOf(position)), reader];
   });
   const warnings = positions.filter(expiredOf).map((position) => {
     const { topic, partition, offset, startOffset } = position;
@@ -134,7 +127,11 @@ export function drawGroup(
     const place = `--topic ${quoted(topic)} --partition ${partition} --to begin`;
     return `${what}; to go on, run \`${hintWithName("groups reset", name, place, flags)}\``;
   });
-  return [`${name}: ${count}`, paint("bold", head, process.stdout), ...rows, ...warnings];
+  return [
+    `${name}: ${count}`,
+    ...drawTable(["topic", "partition", "next offset", "behind", "member"], rows),
+    ...warnings,
+  ];
 }
 
 /** The offsets that were deleted before the group had passed them. */

@@ -11,7 +11,8 @@ import {
 import { type ConfirmFlags, warnAndAsk } from "../terminal/confirm.ts";
 import { predictSettings } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
-import { paint, printResult } from "../terminal/terminal.ts";
+import { drawTable } from "../terminal/table.ts";
+import { printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
 
@@ -46,15 +47,12 @@ export async function runSettings(
 }
 
 function drawSettings(settings: readonly Setting[]): string[] {
-  const width = Math.max(...settings.map(({ name }) => name.length));
-  const line = (name: string, value: string, help: string) =>
-    `${name.padEnd(width)}  ${value.padEnd(19)}  ${help}`.trimEnd();
   const rows = settings.map(({ name, value, isSet }) => {
     // A newer server has settings that this release does not know.
     const isKnown = isClusterSetting(name);
     const text = isKnown ? formatSetting(name, value) : `${value}`;
     const help = isKnown ? CLUSTER_SETTINGS[name].help : "";
-    return line(name, isSet ? text : `${text} (default)`, help);
+    return [name, isSet ? text : `${text} (default)`, help];
   });
-  return [paint("bold", line("setting", "value", "meaning"), process.stdout), ...rows];
+  return drawTable(["setting", "value", "meaning"], rows);
 }

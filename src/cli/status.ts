@@ -3,6 +3,7 @@
 
 import { CairnError, type ServerStatus } from "../client/client.ts";
 import { EXIT } from "../terminal/exit.ts";
+import { drawTable } from "../terminal/table.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { connectTo, describeCairnError, findTarget, type Target } from "./connect.ts";
 import { type Answer, findingsOf, foldFindings, statusesIn } from "./findings.ts";
@@ -163,21 +164,17 @@ async function print(
   if (asJson) return printResult({ json: true }, answers, []);
   const rows = seen.map((one) => ({ cells: cellsOf(one), isServing: isServing(one.status) }));
   rows.sort((a, b) => ((a.cells[0] ?? "") < (b.cells[0] ?? "") ? -1 : 1));
-  const widths = COLUMNS.map((title, at) =>
-    Math.max(title.length, ...rows.map(({ cells }) => (cells[at] ?? "").length)),
+  const [head = "", ...lines] = drawTable(
+    COLUMNS,
+    rows.map(({ cells }) => cells),
   );
-  const lineOf = (cells: readonly string[]) =>
-    cells
-      .map((cell, at) => cell.padEnd(widths[at] ?? 0))
-      .join("  ")
-      .trimEnd();
   const statuses = statusesIn(seen);
   const findings = foldFindings(findingsOf(seen, target.addresses));
   const faults = findings.filter(({ level }) => level === "fault");
   const red = (line: string): string => paint("red", line, process.stdout);
   await printResult({}, answers, [
-    paint("bold", lineOf(COLUMNS), process.stdout),
-    ...rows.map(({ cells, isServing }) => (isServing ? lineOf(cells) : red(lineOf(cells)))),
+    head,
+    ...lines.map((line, at) => (rows[at]?.isServing ? line : red(line))),
     ...offloadOf(statuses),
     ...limitsOf(statuses, hasAllLimits),
     ...faults.map(({ code, what, remedy }) => red(`${what}; ${remedy} [${code}]`)),

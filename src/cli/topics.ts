@@ -13,6 +13,7 @@ import {
   sizeText,
   timeText,
 } from "../terminal/notation/topic-settings.ts";
+import { drawTable } from "../terminal/table.ts";
 import { grouped, paint, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
@@ -115,26 +116,16 @@ function usesStore({ settings, partitions }: TopicDescription): boolean {
   return settings.offload === true || partitions.some((each) => "localStartOffset" in each);
 }
 
-function lineOf(cells: readonly string[], widths: readonly number[]): string {
-  return cells
-    .map((cell, at) => cell.padEnd(widths[at] ?? 0))
-    .join("  ")
-    .trimEnd();
-}
-
 export function drawTopics(topics: readonly TopicDescription[], sizes = false): readonly string[] {
-  const width = Math.max(5, ...topics.map(({ name }) => name.length));
   const hasStore = topics.some(({ offloadSizes }) => offloadSizes !== undefined);
   const sized = hasStore ? ["local bytes", "offloaded", "waiting"] : ["bytes"];
   const head = ["topic", "partitions", "offsets", ...(sizes ? sized : [])];
-  const line = (cells: readonly string[]) =>
-    lineOf(cells.slice(0, head.length), [width, 10, 14, 17, 19]);
   const rows = topics.map((topic) => {
     const { name, partitions, offloadSizes: stored } = topic;
     const rest = stored ? [stored.offloadedBytes, stored.waitingBytes].map(grouped) : [];
-    return line([name, `${partitions.length}`, grouped(offsetsIn(topic)), spaceOf(topic), ...rest]);
+    return [name, partitions.length, grouped(offsetsIn(topic)), spaceOf(topic), ...rest];
   });
-  return [paint("bold", line(head), process.stdout), ...rows];
+  return drawTable(head, rows);
 }
 
 function sizesOf(topic: TopicDescription): string[] {
@@ -186,24 +177,19 @@ export function drawTopic(topic: TopicDescription): readonly string[] {
     ...(hasStore ? ["first local"] : []),
     ...(sizes.length > 0 ? ["record bytes", "bytes on disk"] : []),
   ];
-  const line = (cells: readonly unknown[]) =>
-    lineOf(cells.slice(0, head.length).map(String), [9, 12, 10, 14, 15, 15]);
-  const rows = topic.partitions.map((each, partition) =>
-    line([
-      partition,
-      each.startOffset,
-      each.endOffset,
-      grouped(each.endOffset - each.startOffset),
-      ...(hasStore ? [each.localStartOffset ?? each.startOffset] : []),
-      grouped(recordBytesOf(each) ?? 0),
-      grouped(each.sizeBytes ?? 0),
-    ]),
-  );
+  const rows = topic.partitions.map((each, partition) => [
+    partition,
+    each.startOffset,
+    each.endOffset,
+    grouped(each.endOffset - each.startOffset),
+    ...(hasStore ? [each.localStartOffset ?? each.startOffset] : []),
+    grouped(recordBytesOf(each) ?? 0),
+    grouped(each.sizeBytes ?? 0),
+  ]);
   return [
     `${topic.name}: ${settings.join(", ")}; created ${created}`,
     ...sizes,
     ...offloadingOf(topic),
-    paint("bold", line(head), process.stdout),
-    ...rows,
+    ...drawTable(head, rows),
   ];
 }

@@ -1,6 +1,7 @@
 // `--help` fits on one screen and leaves out rare flags; `--help-all` shows all.
 
 import { Option, Command as PlainCommand } from "commander";
+import { alignColumns } from "./table.ts";
 
 /** A command with notes and examples below the flags in its help. */
 export class Command extends PlainCommand {
@@ -48,11 +49,8 @@ export function addHelpByTask(root: PlainCommand, tasks: Tasks): PlainCommand {
 }
 
 function listCommands(tasks: Tasks): string[] {
-  const width = Math.max(...Object.keys(tasks).map((task) => task.length));
-  const rows = Object.entries(tasks).map(
-    ([task, names]) => `  ${task.padEnd(width)}  ${names.join(", ")}`,
-  );
-  return ["", "Commands (--help-all explains each):", ...rows];
+  const rows = Object.entries(tasks).map(([task, names]) => [`  ${task}`, names.join(", ")]);
+  return ["", "Commands (--help-all explains each):", ...alignColumns(rows)];
 }
 
 function explainCommands({ commands }: PlainCommand, tasks: Tasks): string[] {

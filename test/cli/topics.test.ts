@@ -67,8 +67,8 @@ test("a topic shows its bytes on disk beside those of its records", () => {
   expect(drawTopic({ name: "orders", id: 3, createdMs: 0, settings, partitions })).toEqual([
     "orders: cleanup delete, compression gzip; created 1970-01-01T00:00:00.000Z",
     "4.5 KiB of records take 1.5 KiB on disk",
-    "partition  first offset  end offset  offsets         record bytes     bytes on disk",
-    "0          0             9           9               4,096            1,024",
-    "1          0             1           1               512              512",
+    "partition  first offset  end offset  offsets  record bytes  bytes on disk",
+    "0          0             9           9        4,096         1,024",
+    "1          0             1           1        512           512",
   ]);
 });

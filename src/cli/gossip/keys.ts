@@ -5,7 +5,8 @@ import { generateGossipKey } from "../../adapters/gossip/gossip-keyring.ts";
 import { CairnError } from "../../client/client.ts";
 import { EXIT } from "../../terminal/exit.ts";
 import { readSecret } from "../../terminal/secret-input.ts";
-import { paint, printNote, printResult } from "../../terminal/terminal.ts";
+import { drawTable } from "../../terminal/table.ts";
+import { printNote, printResult } from "../../terminal/terminal.ts";
 import { connectTo, findTarget, type Target, withClient } from "../connect.ts";
 import type { OutputFlags } from "../hints.ts";
 
@@ -62,12 +63,10 @@ export function drawKeys(answers: readonly Answer[]): readonly string[] {
   const answered = answers.filter(({ trouble }) => trouble === null);
   if (answered.length === 0) return [];
   const keys = [...new Set(answered.flatMap((one) => one.keys))].sort();
-  const width = Math.max(3, ...keys.map(({ length }) => length));
-  const head = `${"key".padEnd(width)}  installed  in use`;
   const rows = keys.map((key) => {
     const installed = answered.filter((one) => one.keys.includes(key)).length;
     const inUse = answered.filter((one) => one.keys[0] === key).length;
-    return `${key.padEnd(width)}  ${`${installed}/${answers.length}`.padEnd(9)}  ${inUse}/${answers.length}`;
+    return [key, `${installed}/${answers.length}`, `${inUse}/${answers.length}`];
   });
-  return [paint("bold", head, process.stdout), ...rows];
+  return drawTable(["key", "installed", "in use"], rows);
 }

@@ -24,6 +24,7 @@ import type { SegmentHeader } from "../../core/log/format/segment-header.ts";
 import { startOffsetIn } from "../../core/state/checkpoint.ts";
 import { describeOffsets } from "../../core/state/placed-spans.ts";
 import { CommandError } from "../../terminal/exit.ts";
+import { alignColumns } from "../../terminal/table.ts";
 import { grouped, printResult } from "../../terminal/terminal.ts";
 
 /** The number of producers that are counted one by one. */
@@ -272,6 +273,5 @@ function linesOf(stats: Stats): string[] {
       return [`  batches <= ${size}`, grouped(count)];
     }),
   ];
-  const width = Math.max(...rows.map(([name]) => name.length)) + 2;
-  return rows.map(([name, value]) => name.padEnd(width) + value);
+  return alignColumns(rows);
 }

@@ -4,7 +4,8 @@ import { untilOf } from "../../backup/bucket/source.ts";
 import { type CairnClient, CairnError, type TopicDescription } from "../../client/client.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { roundedSize } from "../../terminal/notation/topic-settings.ts";
-import { grouped, Progress, paint, printResult } from "../../terminal/terminal.ts";
+import { drawTable } from "../../terminal/table.ts";
+import { grouped, Progress, printResult } from "../../terminal/terminal.ts";
 import { backupOf, withConfigFile } from "../storage/config-flags.ts";
 import { warnOf } from "../storage/restore.ts";
 import { remindOfLosses, shortfallOf } from "../storage/shortfalls.ts";
@@ -109,15 +110,11 @@ async function readTopic(client: CairnClient, found: TopicFound, read: () => voi
 
 function drawTopics(topics: readonly TopicFound[]): string[] {
   if (topics.length === 0) return [];
-  const widths = [Math.max(5, ...topics.map(({ name }) => name.length)), 10, 13, 10];
-  const line = (...cells: string[]): string =>
-    cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("  ");
   const rows = topics.map(({ name, partitions, records, bytes, newestMs }) => {
     const newest = newestMs === null ? "-" : new Date(newestMs).toISOString();
-    return line(name, `${partitions}`, grouped(records), roundedSize(bytes), newest);
+    return [name, partitions, grouped(records), roundedSize(bytes), newest];
   });
-  const head = line("topic", "partitions", "records", "size", "newest record");
-  return [paint("bold", head, process.stdout), ...rows];
+  return drawTable(["topic", "partitions", "records", "size", "newest record"], rows);
 }
 
 function ageText(time: string): string {
