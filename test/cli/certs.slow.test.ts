@@ -346,7 +346,7 @@ describe("wrong files", () => {
 
   test("forms that TLS cannot use are refused with the cause", () => {
     const escaped = saved(files.key, (text) => JSON.stringify(text));
-    expect(reported({ key: escaped })).toMatch(/private key on line 1 .* indented or joined/);
+    expect(reported({ key: escaped })).toMatch(/private key on line 1 .* indented, joined/);
     expect(reported({ ca: saved(ca, () => "\n") })).toMatch(/saved\.pem: is empty$/);
     const cut = saved(ca, (text) => text + text.slice(0, 100));
     expect(reported({ ca: cut })).toMatch(/certificate on line \d+ .* cut short/);

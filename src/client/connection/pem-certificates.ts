@@ -17,7 +17,7 @@ const HOW_TO_CONVERT =
   "save a text as UTF-8, or convert a binary file with `openssl x509`, `pkey` or `pkcs12`";
 /** What to say of a part that OpenSSL cannot read. */
 export const DAMAGED =
-  "is damaged or cut short, or its lines are indented or joined: copy the file again";
+  "is damaged or cut short, or its lines are indented, joined or end with CR: copy the file again";
 
 /** The parts whose label ends with `kind`. Throws an Error that says why there is none. */
 export function findPemParts(
