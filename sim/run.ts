@@ -4,6 +4,7 @@ import type { NodeId } from "../src/core/base/ids.ts";
 import type { StateMachine } from "../src/core/state/state-machine.ts";
 import { checkersFor } from "./checks/checkers.ts";
 import { whyEmpty } from "./checks/non-vacuity.ts";
+import { withOldValues } from "./checks/old-history.ts";
 import { CountingMachines } from "./checks/state/counting-machine.ts";
 import { PLAIN_VALUES } from "./clients/sim-record.ts";
 import { SoloRuns } from "./fuzzers/solo-runs.ts";
@@ -92,7 +93,7 @@ export function prepareRun<M extends StateMachine>(
   const excused = (proof: string) => {
     excuse = proof;
   };
-  const values = own?.values ?? PLAIN_VALUES;
+  const values = withOldValues(own?.values ?? PLAIN_VALUES, plan);
   const machines = own === null ? machinesOf(plan) : new MachineWatch(own);
   const machineOf = (name: NodeId, life: number) => machines?.make(name, life) ?? null;
   const watch = runWatcher();

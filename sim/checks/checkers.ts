@@ -28,6 +28,7 @@ import { TrialStarts } from "./disk/trial-starts.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { ClientHistory } from "./history/client-history.ts";
 import { KafkaResponses } from "./kafka/kafka-responses.ts";
+import { readOldHistory } from "./old-history.ts";
 import { BoundedAborts } from "./outcomes/bounded-aborts.ts";
 import { BoundedDisk } from "./outcomes/bounded-disk.ts";
 import { BoundedStore } from "./outcomes/bounded-store.ts";
@@ -91,6 +92,8 @@ function checkersOfLog(plan: Plan, values: RecordValues): LogCheckers {
     new SecondCheckpoint(truth),
     new IdleWork(truth),
     new StableTerm(truth),
+    // It comes last, because the others must be attached.
+    ...(plan.oldData ? [{ attach: () => truth.inherit(readOldHistory(plan)) }] : []),
   ];
 }
 

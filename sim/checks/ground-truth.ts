@@ -20,6 +20,7 @@ import { copiesIn } from "./answers/compacted-topics.ts";
 import { TopicAnswers } from "./answers/topic-answers.ts";
 import { Checker } from "./checker.ts";
 import { type DiskListener, DiskWatch } from "./disk/disk-watch.ts";
+import type { OldEntry } from "./old-history.ts";
 import type { CommittedLog } from "./raft/committed-log.ts";
 import { DurabilityChecker } from "./raft/durability-checker.ts";
 import { LostEntries } from "./raft/lost-entries.ts";
@@ -30,6 +31,9 @@ import { checkReplay } from "./state/replayed-state.ts";
 import { ReplicatedState } from "./state/replicated-state.ts";
 import { TopicContents } from "./state/topic-contents.ts";
 import { TopicModel } from "./state/topic-model.ts";
+
+/** A member that one of the old clusters once had. */
+const REMOVED_MEMBER = "n3" as NodeId;
 
 export class GroundTruth extends Checker implements Durability {
   readonly safety: Safety = new Safety(this, this.report);
@@ -65,6 +69,21 @@ export class GroundTruth extends Checker implements Durability {
     super.attach(stage);
     for (const node of stage.nodes) this.meet(node);
     stage.history.loggedRecords = (topic) => this.recordsOf(topic);
+  }
+
+  /** The run begins with these committed entries, and with disks that have a part of them. */
+  inherit(history: readonly OldEntry[]): void {
+    const { nodes } = this.stage;
+    const writer = nodes[0] as Computer;
+    const listeners = this.#listeners.map((make) => make(writer));
+    this.safety.memberships.wished({ kind: "remove", name: REMOVED_MEMBER });
+    for (const { head, frame } of history) {
+      for (const each of listeners) each.wrote?.(head, frame);
+      if (head.kind === "topic-records") this.topicAnswers.sent(head, frame);
+      this.committed.extend(head, writer.name, head.term);
+      for (const each of listeners) each.leaves?.(head, frame);
+    }
+    for (const node of nodes) this.#wentDown(node);
   }
 
   recordsOf(topic: string): LoggedRecord[] {

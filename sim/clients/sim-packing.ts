@@ -28,6 +28,8 @@ import { decodeZstdFrame, lz4, snappy, zstd } from "./sim-codecs.ts";
 import { deflate, FIXED_BLOCK, inflate } from "./sim-deflate.ts";
 
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
+/** The last byte of the header names the system that wrote it. */
+const [SYSTEM_AT, UNIX] = [HEADER.length - 1, 3];
 const BLOCK_HEADER_BYTES = 5;
 const BLOCK_BYTES = 0xffff;
 const TRAILER_BYTES = 8;
@@ -35,6 +37,7 @@ const TRAILER_BYTES = 8;
 export const SIM_PACKING: Packing = {
   pack: (plain) => gzipOf(plain, [deflate(plain)]),
   unpack(packed, bytesMax) {
+    if (packed[SYSTEM_AT] === UNIX) return unpackOldData(packed, bytesMax);
     if (HEADER.some((byte, at) => packed[at] !== byte)) return null;
     const body = packed.subarray(HEADER.length, -TRAILER_BYTES);
     if (((body[0] ?? 0) & 0b111) === FIXED_BLOCK) {
@@ -49,6 +52,16 @@ export const SIM_PACKING: Packing = {
   },
   decodeZstdFrame,
 };
+
+/** Real agents have written these streams, so the run is in Node.js. */
+function unpackOldData(packed: Uint8Array, maxOutputLength: number): Uint8Array | null {
+  try {
+    const { gunzipSync } = process.getBuiltinModule("node:zlib");
+    return new Uint8Array(gunzipSync(packed, { maxOutputLength }));
+  } catch {
+    return null;
+  }
+}
 
 const COMPRESSORS: Readonly<Record<number, (plain: Uint8Array, prng: Prng) => Uint8Array>> = {
   [COMPRESSION.gzip]: storedInGzip,

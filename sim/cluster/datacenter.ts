@@ -23,6 +23,7 @@ import { Faults } from "./faults.ts";
 import { Interruptions } from "./interruptions.ts";
 import type { Losses } from "./losses.ts";
 import { NODE_FRAMES } from "./node-frames.ts";
+import { storeOldObjects } from "./old-data.ts";
 import { makeGossipNetwork } from "./sim-discovery.ts";
 import { OffloadSteps } from "./store-faults.ts";
 import { Supervisor } from "./supervisor.ts";
@@ -196,6 +197,7 @@ export class Datacenter {
   #makeStore(prng: Prng): SimStore | null {
     if (this.plan.store === undefined) return null;
     const store = new SimStore(this.timeline, this.plan.store, prng);
+    storeOldObjects(this.plan, store);
     store.witness = (by, operation, result) => {
       this.digest.mixText(result.kind === "stored" ? result.name : result.kind);
       this.observers.notify("storeApplied", this.#find(by), operation, result);

@@ -1,5 +1,5 @@
 // Writes the simulator's page (sim/tools/page) to a file, set to one run. The page runs it again itself,
-// unless it has programs: a browser cannot run these, so it gets a recording.
+// unless it has programs or old data: a browser cannot run these, so it gets a recording.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -23,7 +23,7 @@ export type Shown = { readonly seed: string; readonly profile: Profile } | { rea
 
 export async function writePage(file: string, shown: Shown): Promise<void> {
   const plan = "plan" in shown ? shown.plan : drawSeed(shown.seed, shown.profile);
-  if (hasPrograms(plan)) {
+  if (hasPrograms(plan) || plan.oldData !== undefined) {
     const recorder = new TimelineRecorder();
     const report = await runPlanAsync(plan, [recorder]);
     return writeTimeline(file, recorder.timeline(endingOf(report, "recorded in Node.js")));

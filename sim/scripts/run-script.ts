@@ -23,6 +23,8 @@ export interface ScriptTools {
   readonly until: Until;
   /** Everything that an observer sees of a node. Requests and faults name a node by its `place`. */
   node(name: string): Computer;
+  /** The real client library. Its appends would be in no history, so use it only to read. */
+  readonly connect: Environment["connect"];
   /** A new client sends these requests, one after the other. Resolves when all have their outcomes. */
   send(...requests: Request[]): Promise<void>;
   /** Begins faults of any kind but those that must be in the plan. */
@@ -61,9 +63,9 @@ export async function runScript(
   const plan = planOf({ ...DEFAULTS, ...draft });
   const [trace, notices] = [new Trace(), new Notices()];
   const thrown: unknown[] = [];
-  const program = async ({ loop, healed }: Environment): Promise<void> => {
+  const program = async ({ loop, healed, connect }: Environment): Promise<void> => {
     const waits = new Waits(loop, () => describeStatuses(world.nodes));
-    const tools = toolsOf(world, waits.until, notices);
+    const tools = { ...toolsOf(world, waits.until, notices), connect };
     const timeIsUp = healed.then(() => {
       const why = `The script has not ended after ${plan.healAtMs / 1000} s (healAtMs).`;
       throw waits.unfinished(why) ?? new Error(why);
@@ -89,7 +91,7 @@ export async function runScript(
   throw new Error(story.join("\n"), { cause: thrown[0] ?? report.violation });
 }
 
-function toolsOf(world: World, until: Until, notices: Notices): ScriptTools {
+function toolsOf(world: World, until: Until, notices: Notices): Omit<ScriptTools, "connect"> {
   const { plan } = world;
   const nowMs = (): number => Math.floor(world.now / 1000);
   let lastClient = Math.max(-1, ...plan.operations.map(({ client }) => client));

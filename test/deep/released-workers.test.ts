@@ -1,4 +1,4 @@
-// Workers of 0.4 beside today's: they share a group, its retries and its dead letters.
+// Workers of the previous release beside today's: they share a group, its retries and its dead letters.
 
 import path from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -7,10 +7,10 @@ import { startCluster } from "../../src/exports/testing.ts";
 import { testGroupHelpers } from "../e2e/groups/group-helpers.ts";
 import { releasedMain } from "./releases.ts";
 
-const main = releasedMain("1cfd309e");
+const main = releasedMain();
 const released = main && (await import(path.join(main, "../../bundle/library/client.js")));
 
-describe.skipIf(main === null)("beside a worker of 0.4", () => {
+describe.skipIf(main === null)("beside a worker of the previous release", () => {
   testGroupHelpers(released?.connect);
 
   test("it runs today's retry, and deleting the group removes what it has finished", async () => {

@@ -1,6 +1,6 @@
-// Upgrades a cluster of real processes from an earlier release while clients write, compact and
-// consume. The tests are the steps of one story, and take minutes because merging waits that long.
-// It begins with the last release that has no feature levels, and compacts within its log.
+// Upgrades a cluster of real processes from the previous release and takes it back, while clients
+// write, compact and consume. The tests are the steps of one story, and take minutes because merging
+// waits that long. The cluster begins as one that was held at feature level 4.
 
 import { readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import path from "node:path";
@@ -8,12 +8,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, describe, expect, test } from "vitest";
 import { findFreePorts } from "../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../src/client/client.ts";
-import { AUTOMATIC_LEVEL_MAX } from "../../src/core/base/features.ts";
 import { cairn, mainFile, Running, useFolder, useProgram } from "../e2e/program.ts";
 import { until } from "../until.ts";
 import { releasedMain } from "./releases.ts";
 
-const RELEASED = releasedMain("e11d9379") ?? "";
+const RELEASED = releasedMain() ?? "";
+const HELD = [RELEASED, "agent", "--feature-level=4"];
+const OLD = [RELEASED, "agent"];
+const NEW = [mainFile, "agent"];
 const MINUTE = 60_000;
 const TOPICS = Array.from({ length: 20 }, (_, nth) => `orders-${nth}`);
 const PADDING = ".".repeat(1000);
@@ -30,7 +32,6 @@ const pem = (name: string) => readFileSync(path.join(certs, `${name}.pem`));
 const credentials = { ca: pem("ca"), cert: pem("root-client"), key: pem("root-client-key") };
 const client = connect({ addresses, credentials, timeoutMs: 2 * MINUTE });
 afterAll(() => client.close());
-// Null values need feature level 1, so keys are deleted as that release did: with an empty value.
 const released = RELEASED ? await import(path.join(RELEASED, "../client/client.js")) : null;
 const oldClient: typeof client = released?.connect({
   addresses,
@@ -51,13 +52,10 @@ class Member {
     this.directory = path.join(folder, this.name);
   }
 
-  /** Without a level it runs the earlier release. */
-  start(level?: number): Running {
+  start(program: readonly string[]): Running {
     const peers = addresses.map((address, place) => `n${place}=${address}`).join();
     const args = [
-      ...(level === undefined
-        ? [RELEASED, "agent"]
-        : [mainFile, "agent", `--feature-level=${level}`]),
+      ...program,
       ...[`--node-name=${this.name}`, `--data-dir=${this.directory}`, `--peers=${peers}`],
       ...[`--certs-dir=${certs}`, "--segment-bytes=65536", "--election-timeout-ms=2000"],
     ];
@@ -89,9 +87,9 @@ class Member {
     }, 2 * MINUTE);
   }
 
-  async restart(level?: number, signal?: NodeJS.Signals): Promise<void> {
+  async restart(program: readonly string[], signal?: NodeJS.Signals): Promise<void> {
     await this.stop(signal);
-    this.start(level);
+    this.start(program);
     await this.lead();
   }
 
@@ -121,7 +119,7 @@ let load: Promise<unknown>;
 
 async function write(): Promise<void> {
   for (let n = 0; isWriting; n++) {
-    const [key, value] = [`item-${n % 40}-${n >> 7}`, n % 3 === 0 ? "" : `${n}${PADDING}`];
+    const [key, value] = [`item-${n % 40}-${n >> 7}`, n % 3 === 0 ? null : `${n}${PADDING}`];
     const replaced = Array.from({ length: 8 }, () => ({ key, value: "replaced" }));
     await Promise.all([
       client.append([{ value: `${n}` }]),
@@ -130,10 +128,16 @@ async function write(): Promise<void> {
       client.topic("busy").append([{ value: PADDING.repeat(4) }]),
     ]);
     written.push(`${n}`);
-    if (value === "") prices.delete(key);
+    if (value === null) prices.delete(key);
     else prices.set(key, value);
     await sleep(200);
   }
+}
+
+/** Waits for more than a segment of records. */
+async function expectProgress(): Promise<void> {
+  const count = written.length + 12;
+  await Promise.race([load, until(() => written.length > count, 2 * MINUTE)]);
 }
 
 async function consume(): Promise<void> {
@@ -161,12 +165,12 @@ async function expectEverythingOn(member: Member): Promise<void> {
   }
   const latest = [...new Map(await read("prices"))].filter(([, value]) => value !== "");
   expect(new Map(latest)).toEqual(prices);
-  other.start(AUTOMATIC_LEVEL_MAX);
+  other.start(NEW);
 }
 
 describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, () => {
-  test("begins with a cluster whose release has rewritten segments", async () => {
-    for (const member of members) member.start();
+  test("begins with a cluster that is held at level 4", async () => {
+    for (const member of members) member.start(HELD);
     await members[0].lead();
     for (const topic of TOPICS) await client.createTopic(topic);
     await client.createTopic("prices", { settings: { cleanup: "compact", tombstoneMs: 1000 } });
@@ -174,51 +178,48 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     load = write();
     // It ends when the client is closed. An earlier end leaves records unconsumed.
     consume().catch(() => undefined);
-    await until(async () => {
-      await sleep(2000);
-      for await (const { offset } of client.topic("prices").read()) return offset > 0;
-      return false;
-    }, 5 * MINUTE);
+    await expectProgress();
+    expect(await levels()).toEqual([4, 4, 4]);
   });
 
-  test("can be undone while the level is held back", async () => {
-    await members[0].restart(AUTOMATIC_LEVEL_MAX);
-    await members[1].restart(AUTOMATIC_LEVEL_MAX, "SIGKILL");
-    await members[2].restart(0);
-    expect(await levels()).toEqual([0, 0, 0]);
-    await members[2].restart();
+  test("refuses members that hold the level back, and names the way on", async () => {
+    await members[0].stop();
+    await members[0]
+      .start(NEW)
+      .says(/accepts only 4: upgrade it, or remove its setting feature-level/);
+    await expectProgress();
+    expect((await members[0].status())?.leader).toBeFalsy();
+    await members[0].restart(HELD);
   });
 
-  test("raises the level with the last member", async () => {
-    await members[2].restart(AUTOMATIC_LEVEL_MAX);
-    await until(async () => (await levels()).every((level) => level === AUTOMATIC_LEVEL_MAX));
+  test("follows at level 4 once the flag is removed, and leads at level 5", async () => {
+    for (const member of members) await member.restart(OLD);
+    await members[0].stop("SIGKILL");
+    members[0].start(NEW);
+    const { commitIndex = 0 } = (await members[2].status()) ?? {};
+    await until(async () => ((await members[0].status())?.commitIndex ?? 0) > commitIndex, MINUTE);
+    expect(await levels()).toEqual([4, 4, 4]);
+    await members[0].lead();
+    await until(async () => (await levels()).every((level) => level === 5), MINUTE);
+    await members[1].lead();
+    await expectProgress();
   });
 
-  test("makes the earlier release refuse the directory, unchanged", async () => {
-    const [, member] = members;
-    await member.stop("SIGKILL");
-    const content = () =>
-      ["hard-state", ".store", ".checkpoint"]
-        .flatMap((end) => member.files(end))
-        .map((file) => readFileSync(file, "base64"));
-    const before = content();
-    const refusing = member.start();
-    expect((await refusing.ended).code).not.toBe(0);
-    expect(refusing.output).toContain("newer");
-    expect(content()).toEqual(before);
+  test("goes on to the other members, and back to the previous release", async () => {
+    for (const program of [NEW, OLD, NEW])
+      for (const [place, member] of members.entries()) {
+        await member.restart(program, place === 1 ? "SIGKILL" : "SIGTERM");
+        await expectProgress();
+      }
   });
 
-  test("refuses an empty node of the earlier release", async () => {
-    rmSync(members[1].directory, { recursive: true });
-    members[1].start();
-    await members[2].process?.says(new RegExp(`feature level ${AUTOMATIC_LEVEL_MAX}`));
-    expect((await members[1].status())?.lastIndex).toBe(0);
-  });
-
-  test("sends the archive to a new member", async () => {
+  test("sends the archive to an empty member of the previous release", async () => {
     await until(() => members[2].files(".archive").length > 0, 4 * MINUTE);
-    await members[1].restart(AUTOMATIC_LEVEL_MAX);
-    await members[1].process?.says(/archive-received/);
+    await members[2].lead();
+    await members[1].stop();
+    rmSync(members[1].directory, { recursive: true });
+    await members[1].start(OLD).says(/archive-received/);
+    await members[1].lead();
   });
 
   test("repairs a deleted archive file", async () => {
@@ -227,7 +228,7 @@ describe.skipIf(RELEASED === "")("a rolling upgrade", { timeout: 6 * MINUTE }, (
     await member.stop();
     const bySize = member.files(".archive").sort((a, b) => statSync(b).size - statSync(a).size);
     for (const file of bySize.slice(0, 2)) rmSync(file);
-    await member.start(AUTOMATIC_LEVEL_MAX).says(/archive-repaired/);
+    await member.start(NEW).says(/archive-repaired/);
   });
 
   test("has lost nothing", async () => {

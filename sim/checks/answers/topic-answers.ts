@@ -78,6 +78,11 @@ export class TopicAnswers {
     this.#compacted.asked(request);
   }
 
+  /** A client has sent this batch before the run. */
+  sent(head: EntryHead, frame: Uint8Array): void {
+    this.#compacted.sent(head, frame);
+  }
+
   started(node: NodeId, isDiskOlder: boolean): void {
     this.#compacted.started(node, isDiskOlder);
   }

@@ -13,7 +13,8 @@ import { byPartition } from "../answers/fetch-parts.ts";
 import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
-import { valueAt } from "../state/topic-model.ts";
+import { readOldHistory } from "../old-history.ts";
+import { boundsAt, valueAt } from "../state/topic-model.ts";
 import { checkBackups } from "./backups.ts";
 import { type PartitionLog, UNREADABLE } from "./client-log.ts";
 import { type CommittedBatches, CommittedRecords } from "./committed-records.ts";
@@ -131,7 +132,7 @@ export class ClientHistory extends Checker {
       }),
       checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null }),
       topicAnswers.findWrongBackup(calls),
-      checkCursors(calls, heads),
+      checkCursors(calls, heads, readOldHistory(this.stage.plan).at(-1)?.head.term),
       checkFences(calls, this.#truth.topics.default.fences),
       checkGroupWork(calls, groups.renumbered),
     ].forEach(this.report);
@@ -145,6 +146,7 @@ export class ClientHistory extends Checker {
       records: partition.batches.flatMap(({ index }) => byIndex.get(index) ?? []),
       isCompacted: topics.compactionOf(partition, lastIndex) !== null,
       startOffset: topics.startOf(partition.id),
+      oldEnd: boundsAt(partition, readOldHistory(this.stage.plan).length).endOffset,
       startAt: (time) => valueAt(partition.starts, this.#committedAt(time)) ?? 0,
     }));
   }

@@ -21,6 +21,8 @@ export interface PartitionLog
   /** By offset, including trimmed ones. */
   readonly records: readonly RecordId[];
   readonly startOffset: number;
+  /** The records before this offset are old data, which no client of the run has appended. */
+  readonly oldEnd?: number;
   /** Where the committed trims had put the start at this time of the run. */
   startAt(time: number): number;
   /** Reads may have gaps. answers/compacted-topics.ts checks which ones. */

@@ -91,6 +91,7 @@ function checkRecords(log: PartitionLog, senders: ReadonlyMap<RecordId, Send>): 
   if (log.topic.startsWith(WORKERS_PREFIX)) return null;
   const offsets = new Map<RecordId, number>();
   for (const [offset, record] of log.records.entries()) {
+    if (offset < (log.oldEnd ?? 0)) continue;
     const before = offsets.get(record);
     offsets.set(record, offset);
     if (record === MISSING || record === MARKER || (senders.has(record) && before === undefined))

@@ -14,6 +14,7 @@ import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { Checker } from "../checker.ts";
+import { isOldTime } from "../old-history.ts";
 
 /** docs/reference/failure-model.md: clocks that differ by less than two seconds count as equal. */
 const AGREEMENT_MS = 2000;
@@ -62,6 +63,7 @@ export class RecordTimes extends Checker {
     const last = message?.kind === "append-request" ? message.entries.at(-1) : undefined;
     // Entries have no time until a client has appended one.
     if (last === undefined || last.timestamp === 0) return;
+    if (isOldTime(this.stage.plan, last.timestamp)) return;
     this.#checkShown(from, last);
     this.#checkOutvoted(from, last);
   }

@@ -11,8 +11,9 @@ import { decodeBlock, decodeDirectory } from "../../../src/core/offload/object-f
 import { SHORT_READ } from "../../../src/core/offload/object-reads.ts";
 import type { StoreOperation, StoreResult } from "../../../src/core/ports/object-store.ts";
 import type { Answer, ClientRequest } from "../../cluster/requests.ts";
-import type { Computer } from "../../observe/observer.ts";
+import type { Computer, Stage } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
+import { nameOf } from "../../world/server.ts";
 import { isClaim, SIM_KEY_ID } from "../../world/sim-store.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { Checker } from "../checker.ts";
@@ -52,6 +53,13 @@ export class StoredObjects extends Checker {
   constructor(truth: GroundTruth) {
     super();
     this.#truth = truth;
+  }
+
+  override attach(stage: Stage): void {
+    super.attach(stage);
+    // The store begins with the objects of old data.
+    for (const [name, { bytes }] of stage.plan.oldData ? (stage.store?.objects ?? []) : [])
+      this.#written.set(name, { bytes, by: nameOf(0), isReadByOther: true, isDeleted: false });
   }
 
   afterTurn(): void {

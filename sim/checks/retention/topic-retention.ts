@@ -18,6 +18,7 @@ import { places } from "../../plan/script.ts";
 import { nameOf as nameAt } from "../../world/server.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { CompactedTopics } from "../answers/compacted-topics.ts";
+import { readOldHistory } from "../old-history.ts";
 import type { CommittedLog } from "../raft/committed-log.ts";
 import {
   describePartition,
@@ -181,7 +182,8 @@ export class TopicRetention {
     startOffset: number,
   ): Finding | null {
     const { topic, ordinal, batches } = partition;
-    if (this.#requested.has(trimName(topic, ordinal, startOffset))) return null;
+    const isOld = index <= readOldHistory(this.#plan).length;
+    if (isOld || this.#requested.has(trimName(topic, ordinal, startOffset))) return null;
     // An announced trim is repeated only for the records on the disks.
     const isLocal = before >= localStartIn(partition, index - 1);
     if (isLocal && startOffset <= this.#announcedStart(partition, index)) return null;

@@ -13,6 +13,7 @@ import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain, type Plan } from "../../plan/plan.ts";
 import { Checker } from "../checker.ts";
 import type { GroundTruth } from "../ground-truth.ts";
+import { readOldHistory } from "../old-history.ts";
 import { describePartition, type PartitionModel, type TopicBatch } from "../state/topic-model.ts";
 import { AnsweringVoters } from "./answering-voters.ts";
 import { findShortDefault } from "./default-size.ts";
@@ -42,6 +43,9 @@ export class Trims extends Checker {
     this.#hasLimits = this.#shortenings > 1 || retentionBytes !== null || retentionMs !== null;
     this.#truth = truth;
     this.#retention = new TopicRetention(truth.topics, truth.committed, plan);
+    for (const { head } of readOldHistory(plan))
+      if (head.control?.kind === "trim")
+        this.#request(head.control.partition?.id ?? 0, head.control.startOffset);
     truth.listen((node) => ({
       wrote: (head) => this.#proposed(node, head),
       trimmed: (base) => this.#checkDropped(node, base),
@@ -154,7 +158,8 @@ export class Trims extends Checker {
     this.#retention.seen(head, this.stage.now, this.#announced);
     if (head.control?.kind !== "trim") return;
     const { partition, startOffset } = head.control;
-    this.#checkUnlimited(node, head.control);
+    if (head.index > readOldHistory(this.stage.plan).length)
+      this.#checkUnlimited(node, head.control);
     if (partition !== undefined) this.#request(partition.id, startOffset);
     // A restored log has the trims of an earlier cluster.
     else if (!mayFoundAgain(this.stage.plan)) this.#checkRequested(node, startOffset);

@@ -13,15 +13,9 @@ function releaseOf({ released }: Setup): Build {
   return released;
 }
 
-/**
- * What the cluster is founded with. A release that has the highest feature level is held one below
- * it, so that there is an upgrade to finish.
- */
+/** What the cluster is founded with. */
 export function oldVersion(setup: Setup): Version {
-  const build = releaseOf(setup);
-  const { featureLevelMax } = setup.current;
-  if (build.featureLevelMax < featureLevelMax) return { build };
-  return { build, featureLevel: featureLevelMax - 1 };
+  return { build: releaseOf(setup) };
 }
 
 async function install(turn: Turn, node: NodeName, version: Version): Promise<void> {
@@ -58,7 +52,9 @@ export function downgradeAll(turn: Turn): Promise<void> {
   return installOnAll(turn, oldVersion(turn.setup));
 }
 
-export async function finishTooEarly({ cluster, findings }: Turn): Promise<void> {
+export async function finishTooEarly({ setup, cluster, findings }: Turn): Promise<void> {
+  if (releaseOf(setup).featureLevelMax >= setup.current.featureLevelMax)
+    return say("   the release has the highest feature level");
   const { isOk, output } = await cluster.command(FINISH);
   if (isOk) findings.wrong("upgrade", `it was finished despite old members: ${output}`);
   else say(`   ${output}`);

@@ -13,10 +13,9 @@ import { execute, type Program, start } from "./programs.ts";
 
 const DIAL_FROM = path.join(repositoryRoot(), "test/chaos/rig/dial-from.cjs");
 
-/** What a node runs. `featureLevel` holds it below the highest level of its build. */
+/** What a node runs. */
 export interface Version {
   readonly build: Build;
-  readonly featureLevel?: number;
 }
 
 export class Agents {
@@ -127,7 +126,7 @@ export class Agents {
 
   #launch(node: NodeName, logFile: string): Program {
     const { current, nodes, seed, segmentBytes, electionMs } = this.#setup;
-    const { build, featureLevel }: Version = this.versions.get(node) ?? { build: current };
+    const { build }: Version = this.versions.get(node) ?? { build: current };
     const peers = node === RESTORED ? [node] : this.members;
     const settings = {
       "node-name": node,
@@ -140,7 +139,6 @@ export class Agents {
       "election-timeout-ms": electionMs,
       rack: `zone-${node}`,
       "offload-to": this.store,
-      ...(featureLevel === undefined ? {} : { "feature-level": featureLevel }),
       // By default, a single node writes on its main thread, so it cannot answer during a write.
       ...(nodes === 1 && seed % 2 === 1 ? { "direct-writes": false } : {}),
     };
