@@ -3,7 +3,7 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -35,11 +35,9 @@ export async function runStartBench(
   }
 }
 
-/** Returns the variables of the build's image. If that has a compile cache, this fills one in `cache`. */
+/** Returns the variables of the build's image. This fills its compile cache in `cache`. */
 function imageOf(build: string, cache: string): NodeJS.ProcessEnv {
   const fill = path.join(build, "deploy/image/fill-compile-cache.mjs");
-  // COMPAT 0.6: its image has no cache.
-  if (!existsSync(fill)) return {};
   const env = { NODE_COMPILE_CACHE: cache };
   execFileSync(process.execPath, [fill, commandOf(build)], { env: { ...process.env, ...env } });
   return env;
@@ -47,11 +45,6 @@ function imageOf(build: string, cache: string): NodeJS.ProcessEnv {
 
 /** With `image`, the agent has these variables, and serves metrics. */
 async function loneAgentMs(build: string, image?: NodeJS.ProcessEnv): Promise<number> {
-  // Up to 0.5, the settings are on one page with the rest of the reference.
-  const pages = ["reference/settings.md", "reference.md"].map((page) =>
-    path.join(build, "docs", page),
-  );
-  const reference = readFileSync(pages.find((page) => existsSync(page)) ?? "", "utf8");
   const folder = mkdtempSync(path.join(tmpdir(), "cairn-bench-"));
   const [port, kafkaPort, metricsPort] = await findFreePorts(3);
   const words = [
@@ -59,8 +52,7 @@ async function loneAgentMs(build: string, image?: NodeJS.ProcessEnv): Promise<nu
     ...["--data-dir", folder, "--rpc-port", `${port}`],
     ...["--kafka-addr", `127.0.0.1:${kafkaPort}`, "--kafka-plaintext"],
     ...(image === undefined ? [] : ["--metrics-addr", `127.0.0.1:${metricsPort}`]),
-    // COMPAT 0.2: it always waits.
-    ...(reference.includes("bootstrap-wait-ms") ? ["--bootstrap-wait-ms=0"] : []),
+    "--bootstrap-wait-ms=0",
   ];
   const began = performance.now();
   const agent = spawn(process.execPath, words, {

@@ -89,7 +89,6 @@ describe("the manual", () => {
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
     .filter((folder) => pages.some((page) => page.startsWith(`docs/${folder}/`)));
-  // Beside the index, the top of docs has only stubs for links that installed alerts print.
   const manual = pages.filter((page) => /^docs\/.+\//.test(page));
 
   test("the index leads to every page, under the heading of its folder", () => {

@@ -1,5 +1,5 @@
-// The chart, the changelog and the manual name the package's version, and compatibility markers name
-// a build that is still supported.
+// The chart, the changelog and the manual name the package's version, and marks for old code and data
+// name the right builds.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -26,9 +26,12 @@ test("all files name the package's version", () => {
   expect(found(inCommands, ...filesIn("docs", /\.md$/))).toEqual([version]);
 });
 
-test("each compatibility marker names a build in the manual's table", () => {
+test("code for old programs serves only the last release, and readers of old data name their build", () => {
   const builds = found(/^\| (\d\S+) \| `[0-9a-f]{7,}` \|/gm, "docs/reference/versions.md");
-  const marked = found(/\bCOMPAT (\S*\w)/g, ...filesIn("src", /\.(ts|md)$/));
-  expect(marked).not.toEqual([]);
-  expect(marked.filter((build) => !builds.includes(build))).toEqual([]);
+  const files = ["src", "sim", "bench"].flatMap((folder) => filesIn(folder, /\.(tsx?|md)$/));
+  const others = found(/\bCOMPAT (\S*\w)/g, ...files).filter((build) => build !== builds.at(-1));
+  expect(others).toEqual([]);
+  const readers = found(/\bOLD DATA (\S*\w)/g, ...files);
+  expect(readers).not.toEqual([]);
+  expect(readers.filter((build) => !builds.includes(build))).toEqual([]);
 });

@@ -186,12 +186,6 @@ export class SimCluster {
     });
   }
 
-  /** The node stays outside until an operator empties its directory. */
-  #hasOldLog(computer: SimComputer): boolean {
-    const isRefused = this.computers.some((each) => each.refusedOldLogs.has(computer.member));
-    return isRefused && (computer.raft?.lastIndex ?? 0) > 0 && this.#isNoMember(computer);
-  }
-
   /** Too few nodes know the members to elect a leader. */
   get isUnfounded(): boolean {
     const knowing = this.computers.filter(({ raft }) => (raft?.lastIndex ?? 0) > 0);
@@ -231,8 +225,7 @@ export class SimCluster {
     const isGossiping = this.#parts.plan.discovery !== null;
     const isNobody = (computer: SimComputer) => {
       if (!isGossiping) return this.#isNoMember(computer);
-      const isRemoved = this.#isNoMember(computer) && this.#isLeftToOperator(computer);
-      return isRemoved || this.#hasOldLog(computer);
+      return this.#isNoMember(computer) && this.#isLeftToOperator(computer);
     };
     const core = this.#ours.filter((computer) => {
       return !computer.isLost && !computer.isOutside && !isNobody(computer);

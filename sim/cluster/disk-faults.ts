@@ -327,7 +327,7 @@ function leastDiskBytes(options: Plan["options"], checkpointBytes: number): numb
   // The entries of `workBytes` may begin several small segments, each with a checkpoint.
   const checkpoints = 2 + Math.floor((workBytes ?? 0) / segmentBytesMax);
   const headroomBytes =
-    workBytes === undefined
+    workBytes === null
       ? 0
       : segmentBytes + preallocateBytes + workBytes + checkpoints * checkpointBytes;
   const filesBytes = 2 * segmentBytes + 2 * checkpointBytes + SMALL_FILES_BYTES;

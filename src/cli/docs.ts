@@ -15,13 +15,6 @@ const MANUAL = fileURLToPath(new URL("../../../docs", import.meta.url));
 const INDEX = "README";
 const SUGGESTIONS_MAX = 3;
 
-/** The pages of 0.5 that did not just move into a folder or lose their "-details". */
-const RENAMED: ReadonlyMap<string, string> = new Map([
-  ["upgrading-details", "versions"],
-  ["performance-details", "benchmarks"],
-  ["simulator-faults", "testing"],
-]);
-
 export interface Excerpt {
   readonly text: string;
   /** Why the text is not what was asked for. */
@@ -48,7 +41,7 @@ export function lookUp(link: string, manual: string): Excerpt {
   return { text, warning: `docs/${page}.md has no section #${anchor}, so this is the whole page` };
 }
 
-/** The pages, such as `operate/backups`. Those in folders come before the stubs of the same name. */
+/** The pages, such as `operate/backups`. */
 function pagesIn(manual: string): string[] {
   if (!existsSync(manual))
     throw new CommandError(`the manual is not installed: ${manual} is missing`);
@@ -66,10 +59,9 @@ function pagesIn(manual: string): string[] {
 
 const nameOf = (page: string): string => path.posix.basename(page).toLowerCase();
 
-/** Finds a page by its file's name alone, so that links between pages and older paths work, too. */
+/** Finds a page by its file's name alone, so that links between pages work, too. */
 function findPage(target: string, pages: readonly string[]): string {
-  const typed = nameOf(target).replace(/\.md$/, "");
-  const name = RENAMED.get(typed) ?? typed.replace(/-details$/, "");
+  const name = nameOf(target).replace(/\.md$/, "");
   // Other folders have a README too, which is not the index.
   const isOtherReadme = name === nameOf(INDEX) && !/^(docs\/|\.\.?\/)?[^/]+$/.test(target);
   const page = pages.find((each) => nameOf(each) === name);

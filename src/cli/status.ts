@@ -80,20 +80,11 @@ const COLUMNS = [
   "version",
 ] as const;
 
-/** The offsets of all partitions added up. COMPAT 0.1b: it reports only those of `default`. */
-export function totalsOf(status: ServerStatus): { startOffset: number; endOffset: number } {
-  return {
-    startOffset: status.recordsTrimmed || status.startOffset,
-    endOffset: status.recordsAppended || status.endOffset,
-  };
-}
-
 function cellsOf({ address, status }: Answer): string[] {
   if (status instanceof CairnError)
     return [address, status.code, ...Array(COLUMNS.length - 2).fill("-")];
   const { name, state, role, term, commitIndex, durableIndex } = status;
-  const { startOffset, endOffset } = totalsOf(status);
-  const log = `${startOffset}..${endOffset}`;
+  const log = `${status.recordsTrimmed}..${status.recordsAppended}`;
   const cells = [name, state, role, `${term}`, log, `${commitIndex}`, `${durableIndex}`];
   const index = status.disk?.index || "-";
   const { featureLevel, featureLevelMax } = status;

@@ -11,7 +11,6 @@ import { CommandError, EXIT } from "../terminal/exit.ts";
 import { Output, renderLine } from "../terminal/terminal.ts";
 import { describeCairnError, findTarget, type Target } from "./connect.ts";
 import type { OutputFlags } from "./hints.ts";
-import { totalsOf } from "./status.ts";
 import { drawTop, type Top, type TopMember } from "./top-view.ts";
 
 const POLL_INTERVAL_MS = 1_000;
@@ -175,7 +174,7 @@ class Sampler {
 
   #memberOf(address: string, status: ServerStatus, ms: number): TopMember {
     const { name, state, role, term, lastIndex, durableIndex } = status;
-    const { startOffset, endOffset } = totalsOf(status);
+    const { recordsTrimmed: startOffset, recordsAppended: endOffset } = status;
     const now = { endOffset, atMs: performance.now() };
     const before = this.#before.get(address) ?? now;
     this.#before.set(address, now);

@@ -3,7 +3,7 @@
 import type { TopicDescription } from "../client/client.ts";
 import { COMPRESSION_NAME, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
-import { predictConfiguring, recordBytesOf } from "../terminal/effects/deletions.ts";
+import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import {
   partitionsOf,
@@ -129,7 +129,7 @@ export function drawTopics(topics: readonly TopicDescription[], sizes = false): 
 }
 
 function sizesOf(topic: TopicDescription): string[] {
-  const sizes = topic.partitions.map(recordBytesOf);
+  const sizes = topic.partitions.map(({ recordBytes }) => recordBytes);
   if (sizes.includes(undefined)) return [];
   const bytes = roundedSize(sizes.reduce((sum: number, each = 0) => sum + each, 0));
   return [
@@ -183,7 +183,7 @@ export function drawTopic(topic: TopicDescription): readonly string[] {
     each.endOffset,
     grouped(each.endOffset - each.startOffset),
     ...(hasStore ? [each.localStartOffset ?? each.startOffset] : []),
-    grouped(recordBytesOf(each) ?? 0),
+    grouped(each.recordBytes ?? 0),
     grouped(each.sizeBytes ?? 0),
   ]);
   return [

@@ -14,7 +14,6 @@ import { Channel } from "../client/connection/channel.ts";
 import { helpersOf, type WaitingTest } from "../client/groups/group-helpers.ts";
 import { kindOfLag } from "../core/base/dead-letters.ts";
 import { type ClusterFinding, mergeFindings } from "../core/base/problems.ts";
-import { recordBytesOf } from "../terminal/effects/deletions.ts";
 import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
   ClusterDetails,
@@ -85,7 +84,7 @@ export class Monitor {
 
   /** From the same measurement: the bytes before packing. */
   recordSizesOf(topicId: number): readonly (number | null)[] {
-    return this.#sized.get(topicId)?.partitions.map((each) => recordBytesOf(each) ?? null) ?? [];
+    return this.#sized.get(topicId)?.partitions.map((each) => each.recordBytes ?? null) ?? [];
   }
 
   /** From the same measurement; null for a topic that does not offload. */

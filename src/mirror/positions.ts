@@ -7,7 +7,7 @@
 //   LOG/after/SEQUENCE      the next source offset, once the target has so many records
 //   LOG/first/HASH          the offset of the first record, which a restored source shares
 //   LOG/last/HASH           the offset of a recent one, which differs in a rolled-back source
-//   LOG/done, LOG/of/CLUSTER    COMPAT 0.1b: what it wrote for `last` and `into`
+//   LOG/done, LOG/of/CLUSTER    OLD DATA 0.1b: what it wrote for `last` and `into`
 //
 // TOPIC is mirror/NAME/topic/orders, and LOG is TOPIC/ID/PARTITION with the id of the source's
 // topic. For the default topic both are mirror/NAME.

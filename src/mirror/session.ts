@@ -52,7 +52,7 @@ export interface Session extends MirrorOptions {
   readonly sourceIds: readonly string[];
   /** The cursors of all mirrors in the target when the session began. */
   readonly known: readonly Cursor[];
-  /** COMPAT 0.1b: cursors that its mirror left in the source when it mirrored the target there. */
+  /** OLD DATA 0.1b: cursors that its mirror left in the source when it mirrored the target there. */
   readonly reverseMirrors: readonly Cursor[];
   readonly canSeeOrigins: boolean;
   readonly slots: Slots;

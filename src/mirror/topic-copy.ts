@@ -99,7 +99,7 @@ export class TopicCopy {
     const { to } = this.#pair;
     if (to.name === DEFAULT_TOPIC) return target.cursors(this.#prefix);
     const cursors = await target.cursors(`${this.#prefix}/`);
-    // COMPAT 0.1b: it did not store the id, but its cursors are younger than their topic.
+    // OLD DATA 0.1b: it did not store the id, but its cursors are younger than their topic.
     const into = cursors.find(({ name }) => name.startsWith(`${this.#prefix}/into/`));
     const proof = into ?? cursors.find(({ timestampMs }) => timestampMs < to.createdMs);
     if (proof === undefined || into?.offset === to.id) return cursors;

@@ -4,11 +4,6 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { SimDisk } from "../../sim/world/sim-disk.ts";
-import {
-  type KnownBackup,
-  NOTHING_KNOWN,
-  UPGRADE_FILE,
-} from "../../src/api/backup-format/files.ts";
 import { loadBackup } from "../../src/backup/bucket/load.ts";
 import { baseOf, encodeObject } from "../../src/backup/bucket/manifest.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
@@ -16,7 +11,7 @@ import { checkLog } from "../../src/backup/offline/log-check.ts";
 import { withLogFiles } from "../../src/backup/offline/log-files.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/restore.ts";
-import type { LogIndex, NodeId, Offset, PartitionId } from "../../src/core/base/ids.ts";
+import type { NodeId, Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { Founding } from "../../src/core/entries/founding.ts";
 import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
@@ -197,20 +192,6 @@ describe("a backup", () => {
       node.churn();
     });
     expect((await restored()).records["orders"]).toEqual([...FIRST.orders, ...MANY]);
-  });
-
-  test("is whole for a client that knows no archive, which cannot continue one", async () => {
-    const old = { ...NOTHING_KNOWN, version: 0 };
-    const namesOf = async (known: KnownBackup) => {
-      const names: string[] = [];
-      for await (const part of node.stream(known))
-        if (part.kind === "file") names.push(part.file.name);
-      return names;
-    };
-    expect(await namesOf(old)).toEqual([UPGRADE_FILE, ...(await namesOf(NOTHING_KNOWN))]);
-    await expect(namesOf({ ...old, lastIndex: 5 as LogIndex })).rejects.toMatchObject({
-      code: "malformed",
-    });
   });
 
   test("that lacks any one file fails its check", async () => {
@@ -396,7 +377,7 @@ describe("a restore to an archived time", () => {
       applied = 0;
       const { host } = runAlone({
         machine,
-        options: { clusterId: identity.clusterId, featureLevelMax: 2 },
+        options: { clusterId: identity.clusterId },
         wrap: (disk) => {
           (disk as SimDisk).replace(image);
           return disk;

@@ -15,7 +15,6 @@ import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
 import { encodeUtf8 } from "../../src/core/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../src/core/base/features.ts";
 import {
   millis,
   type NodeId,
@@ -59,7 +58,6 @@ export class ArchivedNode {
         address,
         members: [{ id: "a" as NodeId, address }],
         cleanAfter: millis(100),
-        featureLevelMax: more.options?.featureLevelMax ?? ARCHIVE_LEVEL,
       },
       wrap: (disk) => {
         this.#disk = disk as SimDisk;
@@ -209,15 +207,10 @@ export class ArchivedNode {
 export const addressOf = async () => `127.0.0.1:${await findFreePorts(1)}`;
 
 /** Runs a node on the directory until the test ends. */
-export async function clientOf(
-  directory: string,
-  address: string,
-  level: number = ARCHIVE_LEVEL,
-): Promise<CairnClient> {
+export async function clientOf(directory: string, address: string): Promise<CairnClient> {
   const settings = {
     "node-name": "a",
     "data-dir": directory,
-    "feature-level": level,
     "election-timeout-ms": 100,
     peers: { a: address },
   };

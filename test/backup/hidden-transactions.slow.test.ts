@@ -5,7 +5,6 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { restore } from "../../src/cli/storage/restore.ts";
-import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { ArchivedNode, addressOf, clientOf, recordsOf } from "./archived-node.ts";
@@ -17,8 +16,7 @@ const newPath = () => path.join(folder, `d${++serial}`);
 const TOPICS = ["debits", "credits"];
 
 async function bank({ raisesEpoch = false, compacted = TOPICS } = {}) {
-  const options = { featureLevelMax: AGEING_LEVEL };
-  const node = new ArchivedNode(await addressOf(), undefined, { options });
+  const node = new ArchivedNode(await addressOf());
   await serveS3(node.store);
   for (const name of TOPICS)
     node.create(name, compacted.includes(name) ? { cleanup: "compact", compactAfterMs: 0 } : {});
@@ -55,9 +53,7 @@ async function bank({ raisesEpoch = false, compacted = TOPICS } = {}) {
 async function restoredTo(time: number | string, exact = false) {
   const [address, until] = [await addressOf(), new Date(time).toISOString()];
   const result = await restore(BUCKET, newPath(), { address, until, exact });
-  const { debits = [], credits = [] } = await recordsOf(
-    await clientOf(result.into, address, AGEING_LEVEL),
-  );
+  const { debits = [], credits = [] } = await recordsOf(await clientOf(result.into, address));
   expect(credits).toEqual(debits);
   return { ...result, names: debits.map((record) => record.split("=")[0]) };
 }

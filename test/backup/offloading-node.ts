@@ -10,7 +10,6 @@ import { Timeline } from "../../sim/world/timeline.ts";
 import { chunksOf, type ObjectKey } from "../../src/adapters/object-store/object-cipher.ts";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { concat, freeze } from "../../src/core/base/encoding/bytes.ts";
-import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { bodyOf, isMarker } from "../../src/core/entries/entry.ts";
@@ -78,7 +77,7 @@ export const ADDRESS = "127.0.0.1:1";
 export class OffloadingNode extends ArchivedNode {
   constructor(world: ObjectWorld, made?: { readonly into: string; readonly identity: Identity }) {
     const logSizes = { objectBlockBytes: 500, objectBytesMin: 1, objectBytesMax: 100_000 };
-    const options = { featureLevelMax: AGEING_LEVEL, offloadTo: world.folder, logSizes };
+    const options = { offloadTo: world.folder, logSizes };
     const more: LoneNode = { timeline: world.timeline, store: world.port, options };
     if (made === undefined) {
       super(ADDRESS, undefined, more);

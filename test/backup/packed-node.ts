@@ -5,7 +5,6 @@ import path from "node:path";
 import { expect } from "vitest";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
 import { concat, readU32 } from "../../src/core/base/encoding/bytes.ts";
-import { PACKS_LEVEL } from "../../src/core/base/features.ts";
 import type { Position } from "../../src/core/base/ids.ts";
 import { type Entry, type PartitionSpan, spanOf } from "../../src/core/entries/entry.ts";
 import { kafkaDraft } from "../../src/core/entries/entry-records.ts";
@@ -32,7 +31,7 @@ const COLD_ROUNDS = 300;
 export class PackedNode extends ArchivedNode {
   constructor(address: string, more: LoneNode = {}) {
     const logSizes = { coldRounds: COLD_ROUNDS, readBytesMax: 1e6, ...more.options?.logSizes };
-    const usual = { featureLevelMax: PACKS_LEVEL, segmentBytesMax: SEGMENT_BYTES };
+    const usual = { segmentBytesMax: SEGMENT_BYTES };
     const options = { ...usual, ...more.options, logSizes };
     super(address, undefined, { ...more, packing: REAL_PACKING, options });
     // Its large frames fill segments, and keep their files from being merged before they are cold.

@@ -8,7 +8,6 @@ import { checkLog } from "../../src/backup/offline/log-check.ts";
 import { withLogFiles } from "../../src/backup/offline/log-files.ts";
 import { runRecover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore } from "../../src/cli/storage/restore.ts";
-import { PACKS_LEVEL } from "../../src/core/base/features.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { ObjectWorld, printedBy } from "./offloading-node.ts";
@@ -51,9 +50,7 @@ beforeEach(async () => {
 
 /** What a node on a real disk serves. */
 async function servedFrom(directory: string, address = home) {
-  const { ballast: _, ...records } = await recordsOf(
-    await clientOf(directory, address, PACKS_LEVEL),
-  );
+  const { ballast: _, ...records } = await recordsOf(await clientOf(directory, address));
   return records;
 }
 

@@ -7,7 +7,6 @@ import { describe, expect, test, vi } from "vitest";
 import { runDump } from "../../src/cli/storage/log-dump.ts";
 import { recover } from "../../src/cli/storage/recover.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
-import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import type { Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { Outcome } from "../../src/core/entries/transactions.ts";
 import { Output } from "../../src/terminal/terminal.ts";
@@ -32,7 +31,7 @@ const STEPS = [
 /** The aborted range is in the state, or moves into an abort list at once. */
 const PLACES = {
   "the state": {},
-  "an abort list": { featureLevelMax: AGEING_LEVEL, logSizes: { abortedRangesMax: 0 } },
+  "an abort list": { logSizes: { abortedRangesMax: 0 } },
 };
 
 async function story(between: (node: ArchivedNode, step: number) => unknown, options = {}) {
@@ -105,7 +104,7 @@ async function expectOnly(committed: readonly string[], directory: string, addre
     const kept = (await outcomesIn(directory, topic)).filter((each) => !each.endsWith("aborted"));
     expect(kept.sort()).toEqual(committed.map((name) => `${name} committed`));
   }
-  const client = await clientOf(directory, address, AGEING_LEVEL);
+  const client = await clientOf(directory, address);
   // A transaction that stayed open would hide these records.
   for (const topic of ["left", "right"])
     await client.topic(topic).append([{ key: "z", value: "1" }]);

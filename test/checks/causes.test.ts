@@ -11,7 +11,6 @@ const PLAN = planOf({
   format: 1,
   seed: "causes",
   nodes: 3,
-  options: { featureLevelMax: 5 },
   operations: [],
   mishaps: [],
   healAtMs: 0,

@@ -23,6 +23,8 @@ export const PLAN: Plan = planOf({
     scrubBytesPerSecond: 16_000,
     scrubEveryMs: 400,
     clockPatienceMs: 100,
+    // The cases need the first segments, so nothing is archived.
+    cleanAfterMs: 60_000,
   },
   operations: [
     { kind: "append", client: 0, atMs: 500, times: 6, everyMs: 20, bytes: 1000 },

@@ -437,7 +437,12 @@ mustFail(() => new ReportedProgress(), {
 });
 
 mustFail((truth) => new FeatureLevels(truth), {
-  "level-agreed": (r) => r.event("operationSubmitted", { kind: "rename", to: "1.archive" }),
+  "level-agreed": (r) => {
+    r.set(r.truth, { diskOf: () => ({ noted: { featureLevel: 1 } }) });
+    r.set(r.leader.disk, { writtenImage: () => new Map() });
+    r.event("operationSubmitted", { kind: "rename", to: "1.archive" });
+    Reflect.deleteProperty(r.truth, "diskOf");
+  },
 });
 
 // With nothing uncommitted, a tiny limit is no reason to send no digest.
@@ -563,7 +568,7 @@ mustFail((truth) => new KafkaResponses(truth), {
   "response-true": (r) => {
     listOffsets(r, { errorCode: ERROR.none, timestamp: 5, offset: 0 });
     expect(r.found).toEqual([]);
-    listOffsets(r, { errorCode: ERROR.none, timestamp: 5, offset: 1 });
+    listOffsets(r, { errorCode: ERROR.none, timestamp: 5, offset: 13 });
   },
 });
 

@@ -17,7 +17,6 @@ import {
 } from "../../src/client/client.ts";
 import { ConsumerGroup } from "../../src/client/groups/group-calls.ts";
 import { Topic } from "../../src/client/topics.ts";
-import { ACCESS_LEVEL, FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
 
 const { append, read } = CairnClient.prototype;
 const { consume, work } = ConsumerGroup.prototype;
@@ -93,17 +92,6 @@ test.each([
   expect((await runPlanAsync({ ...PLAN, settleMs: 5000 })).verdict).toBe(verdict);
 });
 
-test("a consumer that is refused as the first group after it has worked fails the run", async () => {
-  let batches = 0;
-  distortBatches((batch) => {
-    if (batches++ === 0) return [batch];
-    throw new CairnError("topics-unsupported", "start n1");
-  });
-  const later = { ...PLAN.operations[0], atMs: 1200 } as (typeof PLAN.operations)[number];
-  const report = await runPlanAsync({ ...PLAN, operations: [...PLAN.operations, later] });
-  expect(report.verdict).toBe("crash");
-});
-
 test("a member must honour the log's rights in the end, and a spare node need not", async () => {
   const plan = planOf({
     format: 1,
@@ -114,7 +102,6 @@ test("a member must honour the log's rights in the end, and a spare node need no
     mishaps: [],
     healAtMs: 1500,
     settleMs: 3000,
-    options: { featureLevelMax: ACCESS_LEVEL },
     programs: [{ kind: "rights", atMs: 600, times: 3, everyMs: 400 }],
   });
   expect((await runPlanAsync(plan)).verdict).toBe("pass");
@@ -136,7 +123,6 @@ const WORKERS = planOf({
   operations: [],
   mishaps: [],
   healAtMs: 1500,
-  options: { featureLevelMax: FEATURE_LEVEL_DEFAULT },
   programs: [{ kind: "workers", atMs: 600, ways: ["throws", "commits"], retries: 0 }],
 });
 

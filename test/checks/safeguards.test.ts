@@ -99,7 +99,7 @@ mustFail((truth) => new GivenSettings(truth), {
 
 mustFail((truth) => new GivenSettings(truth), {
   "settings-agreed": (r) => {
-    const options = { ...PLAN.options, featureLevelMax: 5 };
+    const options = { ...PLAN.options };
     r.set(r.stage, { plan: { ...PLAN, options, givenMs: [DAYS, DAYS, DAYS] } });
   },
 });

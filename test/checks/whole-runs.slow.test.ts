@@ -10,7 +10,6 @@ import { type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlanAsync } from "../../sim/run-async.ts";
 import { SimStore } from "../../sim/world/sim-store.ts";
 import { Budget } from "../../src/api/service/memory/budget.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../src/core/base/features.ts";
 import { NEVER } from "../../src/core/base/ids.ts";
 import { Discovery } from "../../src/core/node/membership/discovery.ts";
 import { ObjectSweep } from "../../src/core/node/offload/sweep.ts";
@@ -31,7 +30,6 @@ const PLAN = {
 const OFFLOADING = {
   store: {},
   options: {
-    featureLevelMax: FEATURE_LEVEL_DEFAULT,
     segmentBytesMax: 3072,
     logSizes: { objectBytesMin: 1 },
   },

@@ -8,19 +8,6 @@ import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { lookUp } from "../../src/cli/docs.ts";
 
-const PAGES_OF_0_5 = `
-  backups-details backups book client-api client-details client comparison concepts
-  configuration-details configuration console-details console crash-testing-details
-  crash-testing deploy-details deploy disks-details disks embedding evidence failure-model
-  getting-started gossip guarantees internals/design internals/formats internals/simulation
-  kafka-differences kafka members-details members mirror monitoring-details monitoring moving
-  offloading-details offloading performance-details performance policy-files production
-  reference rest-grpc runbooks security-details security simulate-your-own simulator-faults
-  testing-details testing-examples testing transactions upgrading-details upgrading
-  workers-details workers`
-  .trim()
-  .split(/\s+/);
-
 /** A page's path as messages print it. */
 const printed = (page: string): string => `docs/${page}.md`;
 
@@ -33,7 +20,6 @@ describe("in a small manual", () => {
   const BACKUPS = `# Backups\n\n${RESTORE}\n## Recover\n\nB.\n`;
   mkdirSync(path.join(manual, "operate"), { recursive: true });
   writeFileSync(path.join(manual, "README.md"), "# Index\n");
-  writeFileSync(path.join(manual, "backups.md"), "This page has moved.\n");
   writeFileSync(path.join(manual, "operate", "backups.md"), BACKUPS);
   writeFileSync(path.join(manual, "operate", "disks.md"), "<!-- Generated. -->\n# Disks\n");
   writeFileSync(path.join(root, "outside.md"), "Not a page.\n");
@@ -48,8 +34,7 @@ describe("in a small manual", () => {
     printed("operate/backups"),
     `(${printed("operate/backups")}).`,
     printed("backups"),
-    printed("backups-details"),
-  ])("%s is the whole page, and not its stub", (link) => {
+  ])("%s is the whole page", (link) => {
     expect(lookUp(link, manual)).toEqual({ text: BACKUPS });
   });
 
@@ -95,10 +80,6 @@ describe("in a small manual", () => {
 });
 
 describe("in the real manual", () => {
-  test("every page of 0.5 leads to a page", () => {
-    for (const page of PAGES_OF_0_5) expect(lookUp(printed(page), "docs").text).toMatch(/^# /);
-  });
-
   test.each([
     ["configuration", "memory"],
     ["disks", "disk-damage"],

@@ -49,7 +49,7 @@ test("flags in front of a subcommand must be its own", async () => {
 test.each(["s3-endpoint", "s3-credentials-dir", "advertise-addr"])(
   "an agent refuses an unused %s",
   (key) => {
-    const flags = { "node-name": "n1", peers: "n1=a:1", "warm-up": "true" };
+    const flags = { "node-name": "n1", peers: "n1=a:1" };
     expect(loadAgentConfig(flags, {}).address).toBe("a:1");
     expect(() => loadAgentConfig({ ...flags, [key]: "b" }, {})).toThrow(`${key}: `);
   },

@@ -62,8 +62,7 @@ test("tables show each topic, and each partition of one", () => {
 test("a topic shows its bytes on disk beside those of its records", () => {
   const settings = settingsOf({ compression: "gzip" });
   const packed = { startOffset: 0, endOffset: 9, recordBytes: 4096, sizeBytes: 1024 };
-  // A member without packs reports only one size.
-  const partitions = [packed, { startOffset: 0, endOffset: 1, sizeBytes: 512 }];
+  const partitions = [packed, { startOffset: 0, endOffset: 1, recordBytes: 512, sizeBytes: 512 }];
   expect(drawTopic({ name: "orders", id: 3, createdMs: 0, settings, partitions })).toEqual([
     "orders: cleanup delete, compression gzip; created 1970-01-01T00:00:00.000Z",
     "4.5 KiB of records take 1.5 KiB on disk",

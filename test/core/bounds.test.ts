@@ -18,7 +18,7 @@ const NEED_NO_BOUND: Record<string, string> = {
   "The one method that adds to it also cuts it to its size.": `Cache Vivaldi Member Suspicion Bounds
     Catalogue PackPlan`,
   "It is a list from the options or the state, or a part of one.": `AntiEntropy UserMachine Bootstrap
-    FirstSettings OperatorChanges.#before ObjectTotals ObjectUploads`,
+    FirstSettings ObjectTotals ObjectUploads`,
   "It keeps one nonce for each leadership. To forget one too early would stop deletions.":
     "ObjectSweep.#own",
 };

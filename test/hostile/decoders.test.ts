@@ -4,7 +4,6 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-
 import { LinkDecoder } from "../../src/adapters/peers/link-decoder.ts";
 import { consumeBodyOf, produceBodyOf } from "../../src/adapters/rest/rest-json.ts";
 import { routeOf } from "../../src/adapters/rest/rest-requests.ts";
@@ -29,6 +28,7 @@ import { decodeMessage, encodeHello } from "../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../src/core/raft/protocol.ts";
 import { DECODERS, randomMessage } from "../api/proto/messages.ts";
 import { bytesOf, vectors } from "../core/gossip/vectors.ts";
+import { emptyNodeOf } from "../core/node/wire/empty-node.ts";
 import { cases } from "../effort.ts";
 import { Mutator } from "./mutations.ts";
 
@@ -102,7 +102,7 @@ function peerFrames(): Uint8Array[] {
     address: "10.0.0.1:8400",
     lane: "control" as const,
     awaits: true,
-    givesEntries: true,
+    clusterInfo: emptyNodeOf(route.route.clusterId),
   };
   const name = { at: { ...LOG_START, index: index(9), term: term(2) }, length: 500, crc: 7 };
   const part = { kind: "snapshot-part" as const, term: term(7), round: 1, name, position: 0 };

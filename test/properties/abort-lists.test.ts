@@ -10,7 +10,6 @@ import { FrameRuns } from "../../src/backup/offline/base-records.ts";
 import { LogFiles } from "../../src/backup/offline/log-files.ts";
 import { newestState } from "../../src/backup/offline/partition-names.ts";
 import { restore } from "../../src/cli/storage/restore.ts";
-import { AGEING_LEVEL } from "../../src/core/base/features.ts";
 import { Prng } from "../../src/core/base/prng.ts";
 import { listedSpanOf } from "../../src/core/entries/abort-list.ts";
 import type { EntryHead } from "../../src/core/entries/entry.ts";
@@ -50,7 +49,7 @@ class Story {
 
   constructor(address: string, prng: Prng) {
     const logSizes = { abortedRangesMax: prng.pick([0, 3]), listRangesMax: prng.pick([1, 9]) };
-    const options = { featureLevelMax: AGEING_LEVEL, logSizes };
+    const options = { logSizes };
     this.#prng = prng;
     this.node = new ArchivedNode(address, undefined, { options });
     this.node.create("padding");
@@ -151,7 +150,7 @@ async function expectRestored({ committed, everCommitted, until }: Moment): Prom
     address,
     ...(until && { until }),
   });
-  const client = await clientOf(into, address, AGEING_LEVEL);
+  const client = await clientOf(into, address);
   const aborting = client.transaction(async (transaction) => {
     for (const topic of ["plain", "compacted"])
       await transaction.topic(topic).append([{ key: "r0", value: "1" }]);

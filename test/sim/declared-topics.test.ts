@@ -6,12 +6,11 @@ import { runScript } from "../../sim/scripts/run-script.ts";
 import { NEW_TOPIC_SETTINGS as settings } from "../../src/core/entries/topics.ts";
 
 const declaredTopics = ["a", "b", "c"].map((name) => ({ name, partitions: 2, settings }));
-const options = { featureLevelMax: 4 };
 
 test.each([1, 3].flatMap((nodes) => [0, 2, 10, 50].map((ms) => [nodes, ms] as const)))(
   "%i nodes have them all although the leader is killed after %i ms",
   async (nodes, ms) => {
-    await runScript({ seed: `${ms}`, nodes, options }, async ({ cluster, node, until, send }) => {
+    await runScript({ seed: `${ms}`, nodes }, async ({ cluster, node, until, send }) => {
       const names = ["n0", "n1", "n2"].slice(0, nodes);
       for (const name of names) await cluster.kill(name);
       for (const name of names) {
@@ -41,7 +40,7 @@ test.each([1, 3].flatMap((nodes) => [0, 2, 10, 50].map((ms) => [nodes, ms] as co
 /** Raft takes one entry at a time, so the leader pauses between these topics. */
 const oneByOne = {
   declaredTopics: ["topic-0", "b", "c", "d", "e", "f"],
-  options: { ...options, uncommittedBytesMax: 100 },
+  options: { uncommittedBytesMax: 100 },
 };
 
 function topicsOf({ host }: Computer): string {
@@ -67,18 +66,15 @@ test.each([
   });
 });
 
-test.each([0, 4])(
-  "at feature level %i, the next leader creates the rest while the first one is down",
-  async (featureLevelMax) => {
-    const plan = { ...oneByOne, seed: "1", options: { ...oneByOne.options, featureLevelMax } };
-    await runScript(plan, async ({ cluster, node, until, send, logged }) => {
-      await until(() => logged("declared-topic-created").length > 0);
-      const first = await cluster.leader();
-      await cluster.kill(first);
-      await send({ kind: "topic-append", topic: 0 }, { kind: "append", bytes: 16 });
-      const next = await cluster.leader();
-      await until(() => topicsOf(node(next)) === "b,c,d,e,f,topic-0");
-      await cluster.restart(first);
-    });
-  },
-);
+test("the next leader creates the rest while the first one is down", async () => {
+  const plan = { ...oneByOne, seed: "1" };
+  await runScript(plan, async ({ cluster, node, until, send, logged }) => {
+    await until(() => logged("declared-topic-created").length > 0);
+    const first = await cluster.leader();
+    await cluster.kill(first);
+    await send({ kind: "topic-append", topic: 0 }, { kind: "append", bytes: 16 });
+    const next = await cluster.leader();
+    await until(() => topicsOf(node(next)) === "b,c,d,e,f,topic-0");
+    await cluster.restart(first);
+  });
+});

@@ -13,7 +13,7 @@ async function waitsAfter(seed: string, finalFault: Plan["finalFault"]) {
   const observer: Observer = {
     noticed: (_, { what, facts }) => void (what === "election-waits" && waits.push(facts.why)),
   };
-  const plan = { seed, finalFault, options: { featureLevelMax: 4 } };
+  const plan = { seed, finalFault };
   const { marks } = await runScript(
     plan,
     async ({ cluster, send }) => {
@@ -52,7 +52,7 @@ test.each([..."12345678"])(
     const { verdict } = await runScript(
       {
         seed,
-        options: { featureLevelMax: 4, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 450 },
+        options: { electionTimeoutMinMs: 150, electionTimeoutMaxMs: 450 },
         mishaps: [{ kind: "new-address", node: 1, isOldGone: true, atMs: 1000, downMs: 20 }],
         finalFault: { kind: "old-volumes", survivor: 1, isRestarted: false },
       },

@@ -84,7 +84,6 @@ async function run(draft: Partial<PlanDraft>, work: (cluster: Cluster) => Promis
     hasKafka: true,
     racks: RACKS,
     operations: [{ kind: "transfer", client: 0, atMs: 2000, to: LEADER }],
-    options: { featureLevelMax: 3 },
     mishaps: [],
     ...draft,
   });

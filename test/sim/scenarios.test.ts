@@ -704,9 +704,6 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(new Set(archives.requestedAfter).size).toBeGreaterThan(2);
     expect(archives.count("n2 archive-received")).toBeGreaterThan(0);
   },
-  "archive-waits-for-the-last-upgrade": ({ archives }) => {
-    archives.expectInOrder("n2 log-opened", "n2 log-opened");
-  },
   "scrub-finds-a-corrupt-archive": ({ archives }) => {
     expect(archives.count("n2 archive-damaged")).toBeGreaterThan(1);
   },
@@ -921,9 +918,6 @@ const OUTCOMES: Readonly<Record<string, Assertions>> = {
   },
   "kafka-group-stays-through-failovers": ({ library }) => {
     expect(new Set(library.joined).size).toBe(1);
-  },
-  "archive-waits-for-the-last-upgrade": ({ archives: { events } }) => {
-    expect(events.indexOf("n0 adopts")).toBeGreaterThan(events.lastIndexOf("n2 log-opened"));
   },
   "scrub-finds-a-corrupt-archive": ({ archives }) => {
     expect(archives.count("n2 archive-repaired")).toBe(archives.count("n2 archive-damaged"));

@@ -15,7 +15,7 @@ const WORK: PlanDraft["operations"] = [
   { kind: "topic-append", client: 1, ...OFTEN, topic: 0, partition: 0 },
   { kind: "append", client: 2, ...OFTEN },
 ];
-const SMALL = { segmentBytesMax: 3072, preallocateBytes: 0, featureLevelMax: 2 };
+const SMALL = { segmentBytesMax: 3072, preallocateBytes: 0 };
 
 type Given = Pick<PlanDraft, "operations" | "mishaps"> &
   Partial<Pick<PlanDraft, "healAtMs" | "options" | "outside">>;

@@ -81,7 +81,6 @@ test("a cluster that has only topics does not give up its log for another one", 
   const topic = { kind: "create-topic", client: 1, atMs: 600, topic: 0 } as const;
   const draft = planned({
     nodes: 4,
-    options: { featureLevelMax: 1 },
     second: { nodes: 1, sameNames: true, operations: [topic] },
     mishaps: [
       { kind: "crash", node: 0, how: "power", atMs: 1500, downMs: 9000 },

@@ -6,7 +6,7 @@ import { runScript, type ScriptTools } from "../../sim/scripts/run-script.ts";
 import { cases } from "../effort.ts";
 
 const SEEDS = Array.from({ length: cases(1) }, (_, nth) => `${nth + 1}`);
-const options = { featureLevelMax: 4, segmentBytesMax: 4096 };
+const options = { segmentBytesMax: 4096 };
 const HOUR = { "topic-retention-ms": 3_600_000 };
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -16,13 +16,13 @@ import { Outcome } from "./outcome.ts";
 export const FREED_WITHIN_MS = 2400;
 
 export function hasSmallDisks({ disk, options }: Plan): boolean {
-  return disk.capacityBytes > 0 && options.workBytes !== undefined;
+  return disk.capacityBytes > 0 && options.workBytes !== null;
 }
 
 /** Whether a disk with so many free bytes may have no room for a batch beside its headroom. */
 export function isNearlyFull({ options }: Plan, freeBytes: number, batchBytes = 0): boolean {
   const { workBytes, segmentBytesMax, preallocateBytes, indexEntriesMax } = options;
-  if (workBytes === undefined) return false;
+  if (workBytes === null) return false;
   const filesBytes = 3 * segmentBytesMax + preallocateBytes + 16 * indexEntriesMax;
   return freeBytes < filesBytes + 2 * (workBytes + batchBytes) + options.reserveEntriesBytes;
 }

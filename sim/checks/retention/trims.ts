@@ -1,7 +1,8 @@
 // Checks that records are removed only for a reason: a disk drops only what a trim covers or its
 // archive has, also when it installs a snapshot. And a
 // trim was requested by a client or follows from a limit. A leader announces only committed trims to
-// members with full disks. COMPAT 0.6: it announces others, too, so plans that imitate it allow those.
+// members with full disks. A leader of 0.6, which links cannot refuse, announces
+// others too, so plans that imitate it allow those.
 
 import type { FrozenBytes } from "../../../src/core/base/encoding/bytes.ts";
 import { type LogIndex, NO_INDEX, type NodeId, type Offset } from "../../../src/core/base/ids.ts";

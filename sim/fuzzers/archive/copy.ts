@@ -1,7 +1,7 @@
 // One copy of the log in the archive's fuzzer, with the checks of what it serves.
 
 import { EMPTY_BYTES, equalBytes } from "../../../src/core/base/encoding/bytes.ts";
-import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
+import { BASE_LEVEL } from "../../../src/core/base/features.ts";
 import type {
   LogIndex,
   Offset,
@@ -101,7 +101,7 @@ export class Copy {
     const stored = decodeHardState(
       this.host.disk.durableImage().get(HARD_STATE_FILE) ?? EMPTY_BYTES,
     );
-    const isMarked = "state" in stored && stored.state.featureLevel === ARCHIVE_LEVEL;
+    const isMarked = "state" in stored && stored.state.featureLevel === BASE_LEVEL;
     demand(isMarked, "an older release refuses a directory with an archive");
   }
 

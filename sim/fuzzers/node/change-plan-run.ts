@@ -4,6 +4,7 @@
 //   - each step keeps a majority that is up, and touches only the members that the change names;
 //   - a change waits or is refused only for a reason, and otherwise ends with what was asked for.
 
+import { BASE_LEVEL } from "../../../src/core/base/features.ts";
 import type { MemberId, NodeId } from "../../../src/core/base/ids.ts";
 import type { Prng } from "../../../src/core/base/prng.ts";
 import {
@@ -15,11 +16,13 @@ import {
   nameOf,
 } from "../../../src/core/entries/cluster-members.ts";
 import type { Founding } from "../../../src/core/entries/founding.ts";
+import type { Greeting } from "../../../src/core/node/links/links.ts";
 import {
   type Change,
   type ChangeStep,
   planChange,
 } from "../../../src/core/node/membership/change-plan.ts";
+import type { ClusterInfo } from "../../../src/core/node/wire/cluster-info.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { drawWeighted } from "../weights.ts";
 
@@ -46,6 +49,12 @@ interface Node extends Member {
 
 /** "owed": a learner that has replaced a voter, and gets its vote once it has caught up. */
 type Role = "voter" | "learner" | "owed" | "none";
+
+function greetingOf({ id, address, state }: Node): Greeting {
+  const levels = { committed: state === "old-log" ? 0 : BASE_LEVEL, accepted: BASE_LEVEL };
+  const clusterInfo = { hasLog: true, levels } as ClusterInfo;
+  return { member: id, address, awaits: false, clusterInfo };
+}
 
 export class ChangePlanRun {
   readonly #prng: Prng;
@@ -147,13 +156,10 @@ export class ChangePlanRun {
     const view = {
       self,
       membership: this.#membership,
-      greetings: others.map(({ id, address }) => ({ member: id, address, awaits: false })),
+      greetings: others.map(greetingOf),
       refusalAt: () => null,
       startOf: (id: MemberId) => this.#startOf(id),
       isFull: () => false,
-      hindranceOf: (id: MemberId): ChangeStep | null => {
-        return this.#node(nameOf(id)).state === "up" ? null : { kind: "waits", what: "its log" };
-      },
     };
     return planChange(change, view, isBegun);
   }
@@ -208,6 +214,7 @@ export class ChangePlanRun {
   #mayRefuse(change: Change): boolean {
     const membership = this.#membership;
     const { voters } = membership;
+    if (namesIn(change).some((name) => this.#node(name).state === "old-log")) return true;
     if (change.kind === "set" || change.kind === "identify") {
       return change.kind === "set" && change.voters.length === 0;
     }

@@ -59,7 +59,6 @@ export class TransactionsRun {
     this.#prng = prng;
     this.#source = { state, read, isBehind: false, log: { origin: LOG_START } };
     this.#outcomes = new Outcomes(this.#source);
-    this.#log.append(controlDraft({ kind: "feature-level", level: 3 }, this.#log.time));
     this.#log.changeTopic(TOPIC.name, 1, {});
     this.#commit(this.#log.entries.length);
   }

@@ -15,6 +15,7 @@ import { Node } from "../../../src/core/node/node.ts";
 import type { NodeEvent, NodeOutput } from "../../../src/core/node/protocol.ts";
 import { decodeMessage } from "../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../src/core/raft/protocol.ts";
+import { SIM_PACKING } from "../../clients/sim-packing.ts";
 import { plural } from "../../observe/format.ts";
 import type { Ending, Request, Timeline } from "./timeline.ts";
 import { type ShownNode, TimelineRecorder } from "./timeline-recorder.ts";
@@ -85,7 +86,7 @@ function livesOf(files: readonly RecordingFile[]): Life[] {
     starts.set(name, life);
     return {
       shown: { name, place: names.indexOf(name), life, isPaused: false },
-      node: new Node(recording.options, new Prng(recording.seed)),
+      node: new Node(recording.options, new Prng(recording.seed), null, null, SIM_PACKING),
       recording,
       offset,
       requests: new Map(),

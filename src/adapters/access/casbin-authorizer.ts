@@ -51,7 +51,7 @@ export const DEFAULT_POLICY = `# Access rules: p, SUBJECT, OBJECT, ACTION.
 p, root, *, produce
 p, root, *, consume
 p, root, *, admin
-# For cairn access. Cairn 0.2 refuses this line, so leave it out until an upgrade is finished.
+# For cairn access.
 p, root, *, grant
 
 # A service that reads one topic in a group. The first rule lets it find the members.
@@ -277,7 +277,7 @@ class Meaning {
   }
 }
 
-/** How the default model compares objects, and how it did in earlier builds. */
+/** How the default model compares objects, and OLD DATA 0.2: how its model did. */
 const DEFAULT_OBJECTS =
   /starMatch\(r_obj, *p_obj\)|\(p_obj *== *"\*" *\|\| *keyMatch\(r_obj, *p_obj\)\)/;
 

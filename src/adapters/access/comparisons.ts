@@ -15,7 +15,7 @@ export interface Comparisons {
 
 const STAR_OR_KEY_MATCH = '(p_obj=="*"||keyMatch(r_obj,p_obj))';
 
-/** COMPAT 0.2: its `acl init` wrote this matcher, and such files stay in use. */
+/** OLD DATA 0.2: its `acl init` wrote this matcher, and such files stay in use. */
 const EARLIER_DEFAULT = `g(r_sub,p_sub)&&${STAR_OR_KEY_MATCH}&&r_act==p_act`;
 
 /** A definition of the model without white space outside of quotes. */

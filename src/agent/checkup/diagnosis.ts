@@ -214,7 +214,7 @@ function* ofAddresses({ members }: ClusterView): Findings {
 /** A clock is wrong unless it was set, and most of the set clocks agree with it. */
 function* ofClocks({ setups, nowMs, logTimeMs }: ClusterView): Findings {
   const clocks: ReportedSetup[] = [];
-  // COMPAT 0.2: such members report no clock, so skip them.
+  // A member that has not examined itself yet reports no clock.
   for (const setup of setups.filter(({ startedMs }) => startedMs > 0)) {
     const timeMs = nowMs + setup.clockAheadMs;
     if (timeMs >= SET_SINCE_MS) clocks.push(setup);

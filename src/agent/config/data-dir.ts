@@ -1,5 +1,5 @@
 // Where an agent keeps its log if `data-dir` is not set: in the user's own folder for data.
-// COMPAT 0.1a: it used the system's temporary folder. A log that is still there is opened there.
+// OLD DATA 0.1a: it used the system's temporary folder. A log that is still there is opened there.
 
 import { existsSync, readdirSync, readFileSync, rmdirSync, statSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";

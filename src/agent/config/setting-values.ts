@@ -5,6 +5,7 @@ import path from "node:path";
 import { isBucketAddress } from "../../adapters/object-store/object-store.ts";
 import { splitHostPort } from "../../core/base/address.ts";
 import { parseCount, parseSize, parseTime } from "../../core/base/encoding/units.ts";
+import { BASE_LEVEL, FEATURE_LEVEL_MAX } from "../../core/base/features.ts";
 import { ANY_RACK } from "../../core/base/kafka-addresses.ts";
 import {
   CLUSTER_SETTINGS,
@@ -237,6 +238,14 @@ export function amount(
     return new Refusal(`expected ${UNITS[argument]} from ${low} to ${high}`);
   });
 }
+
+export const FEATURE_LEVEL: Kind<number> = kind("N", (given) => {
+  const level = amount("N", 0, FEATURE_LEVEL_MAX).parse(given);
+  if (typeof level !== "number" || level >= BASE_LEVEL) return level;
+  return new Refusal(
+    `this version runs at no level below ${BASE_LEVEL}: remove the setting from every member`,
+  );
+});
 
 /** Also takes -1, "unlimited" or a huge number, which leave the setting unset. */
 export function orUnlimited({ argument, parse }: Kind<number>): Kind<number | null> {

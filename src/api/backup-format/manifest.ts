@@ -19,7 +19,7 @@ const backup = z.object({
   version: z.literal([1, VERSION]),
   /** Version of the build that made the backup. */
   cairn: z.string(),
-  /** When it began (COMPAT 0.1c: when it ended), by the clock of the machine that made it. */
+  /** When it began (OLD DATA 0.1c: when it ended), by the clock of the machine that made it. */
   time: z.string(),
   clusterId: id,
   nodeName: z.string().min(1),

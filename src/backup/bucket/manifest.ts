@@ -49,7 +49,7 @@ const file = z.object({
   end: point,
   /** A later backup continues after it. The last files of a backup are usually not full (tail.ts). */
   isFull: z.boolean(),
-  /** The backup has records of a topic besides the default one. COMPAT 0.1a: absent before 0.1b. */
+  /** The backup has records of a topic besides the default one. OLD DATA 0.1a: absent before 0.1b. */
   hasTopics: z.boolean().optional(),
   /** The backup has a compacted topic, or an entry that makes one. Absent as `hasTopics` is. */
   compacts: z.boolean().optional(),

@@ -93,7 +93,7 @@ function joined(older: BucketBackup, newer: BucketBackup): ChosenBackup {
   const olderIndex = older.end.index;
   const rest = newer.files.filter(({ end }) => end.index > olderIndex);
   const hasGap = rest.some(({ name }) => name.endsWith(".checkpoint"));
-  // COMPAT 0.1a: a backup without this field may have missed a tombstone, which the newer backup
+  // OLD DATA 0.1a: a backup without this field may have missed a tombstone, which the newer backup
   // corrects.
   const isStale = older.files.some(({ hasTopics }) => hasTopics === undefined);
   if (hasGap && !isStale && newer.version > 1) return { ...newer, earlier: older };

@@ -8,7 +8,7 @@
 // A node with an archive sends its checkpoint, the live frames that the bucket lacks, and the entries
 // after the checkpoint. It sends all frames if the earlier ones cannot be continued (continuedPart).
 //
-// A node without one sends the entries that the bucket lacks. COMPAT 0.1b: that build removed
+// A node without one sends the entries that the bucket lacks. OLD DATA 0.1b: that build removed
 // tombstones from its log, while the bucket may still have the values. So a backup that meets an
 // entry which it has compacted goes back to the first record of a topic.
 
@@ -151,7 +151,7 @@ class BackupRun {
   receivedIndex = 0;
   /** The files up to this entry are not from the current stream. */
   #knownIndex = 0;
-  /** COMPAT 0.1b: the current stream has an entry from which that build removed records. */
+  /** OLD DATA 0.1b: the current stream has an entry from which that build removed records. */
   #isRewritten = false;
   /** The summary of the frames among the files; null without an archive. */
   #summary: ArchiveSummary | null = null;
@@ -213,7 +213,7 @@ class BackupRun {
   #goBack(): void {
     const isStale = this.#mayLackTombstone;
     const first = this.#files.findIndex((file) => {
-      // COMPAT 0.1a: a backup without `hasTopics` may have missed a tombstone.
+      // OLD DATA 0.1a: a backup without `hasTopics` may have missed a tombstone.
       if (!file.isFull || file.hasTopics === undefined) return true;
       return this.#summary === null ? isStale && file.hasTopics : isSegment(file);
     });

@@ -28,8 +28,6 @@ export interface GroupPlace {
 export interface CopiedTopic {
   readonly records: number;
   readonly groups: readonly GroupPlace[];
-  /** The settings that the cluster has not stored, each with its value. */
-  readonly lostSettings: readonly string[];
 }
 
 export function createCopy(
@@ -77,7 +75,8 @@ export async function fillCopy(
   } finally {
     progress.stop();
   }
-  return { records, groups, lostSettings: await configure(target, into, topic.settings) };
+  await configure(target, into, topic.settings);
+  return { records, groups };
 }
 
 async function placesIn(source: CairnClient, name: string): Promise<GroupPlace[]> {
@@ -88,19 +87,14 @@ async function placesIn(source: CairnClient, name: string): Promise<GroupPlace[]
   );
 }
 
-/** Returns the settings that the cluster has dropped. COMPAT 0.6: it drops most of Kafka's. */
 async function configure(
   target: CairnClient,
   into: string,
   old: Partial<TopicSettings>,
-): Promise<string[]> {
+): Promise<void> {
   // The retention of that time becomes the topic's own, because the cluster's may be the mistake.
   const settings: TopicSettings = { ...KEEP_ALL, recordBytesMax: null, ...old } as TopicSettings;
   // A description shows Kafka's limit under both names.
   const limit = kafkaBytesMaxOf(settings) === null ? {} : { recordBytesMax: null };
   await target.configureTopic(into, { settings: { ...settings, ...limit } });
-  const stored: Record<string, unknown> = (await target.describeTopic(into)).settings;
-  return Object.entries(old)
-    .filter(([name, value]) => name.startsWith("kafka.") && stored[name] !== value)
-    .map(([name, value]) => `${name.slice("kafka.".length)}=${value}`);
 }

@@ -9,7 +9,7 @@ import {
 } from "../../api/proto/cairn-append.ts";
 import type { Malformed } from "../../api/proto/fields.ts";
 import { RPC } from "../../api/proto/rpcs.ts";
-import { CairnError, errorOfFailure, isUnimplemented, unsent } from "../errors.ts";
+import { CairnError, errorOfFailure, unsent } from "../errors.ts";
 
 /** One attempt to append a batch. */
 export interface AppendAttempt {
@@ -24,7 +24,6 @@ export interface AppendAttempt {
 
 /** What the calls need of their channel. */
 interface Channel {
-  readonly missingMethods: Set<string>;
   appendOne(attempt: AppendAttempt): Promise<AppendResponse>;
   call<Response>(
     path: string,
@@ -43,13 +42,14 @@ interface Queued {
 const PATH = RPC.AppendBatches.path;
 /** Further batches wait here, where the time of their attempt does not run yet. */
 const CALLS_MAX = 8;
-/** COMPAT 0.1b: the same for a server without AppendBatches, which needs a call for each batch. */
+/** The same behind a proxy that refuses joined calls, where each batch needs a call. */
 const SINGLE_CALLS_MAX = 128;
 
 export class AppendCalls {
   readonly #channel: Channel;
   readonly #queue: Queued[] = [];
   #calls = 0;
+  #mayJoin = true;
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -63,10 +63,15 @@ export class AppendCalls {
     });
   }
 
+  /** A new connection may take another way to the server. */
+  reconnecting(): void {
+    this.#mayJoin = true;
+  }
+
   #flush(): void {
-    const isOld = this.#channel.missingMethods.has(PATH);
-    while (this.#queue.length > 0 && this.#calls < (isOld ? SINGLE_CALLS_MAX : CALLS_MAX)) {
-      void this.#call(this.#queue.splice(0, isOld ? 1 : this.#countJoined()));
+    const callsMax = this.#mayJoin ? CALLS_MAX : SINGLE_CALLS_MAX;
+    while (this.#queue.length > 0 && this.#calls < callsMax) {
+      void this.#call(this.#queue.splice(0, this.#mayJoin ? this.#countJoined() : 1));
     }
   }
 
@@ -121,8 +126,8 @@ export class AppendCalls {
   #failed(batches: readonly Queued[], error: unknown): void {
     const code = error instanceof CairnError ? error.code : null;
     // A proxy may refuse the size of a joined call, and yet accept each batch.
-    if (batches.length > 1 && (isUnimplemented(error) || code === "malformed")) {
-      this.#channel.missingMethods.add(PATH);
+    if (batches.length > 1 && code === "malformed") {
+      this.#mayJoin = false;
       this.#queue.unshift(...batches);
       return;
     }

@@ -29,7 +29,7 @@ const ABORTED: ReadonlySet<string> = new Set([
 export interface Original {
   readonly topic: string;
   readonly partition: number;
-  /** Tells the topic from an earlier one of its name. COMPAT 0.4: its retries and letters have none. */
+  /** Tells the topic from an earlier one of its name. OLD DATA 0.4: its retries and letters have none. */
   readonly partitionId?: number | undefined;
   readonly record: LogRecord;
   readonly attempts: number;
@@ -138,7 +138,7 @@ export async function moveRecord(
         if (await maybeRaiseLimit(topics, name, record, failure)) continue;
       }
       if (failure.code === "record-too-large" && sent !== shorter) {
-        // The letter of a letter has two stacks. COMPAT 0.1c: it counts these headers against the limit.
+        // The letter of a letter has two stacks.
         sent = shorter;
         continue;
       }

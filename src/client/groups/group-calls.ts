@@ -449,13 +449,7 @@ function positionsOf(
   const owners = new Map(
     members.flatMap(({ id, partitions }) => partitions.map((place) => [keyOf(place), id] as const)),
   );
-  // COMPAT 0.1b: it does not send `topics`.
-  const names = new Set([
-    ...topics,
-    ...members.flatMap((member) => member.topics),
-    ...offsets.map(({ partition }) => partition?.topic ?? ""),
-  ]);
-  return [...names].sort().flatMap((topic) =>
+  return topics.toSorted().flatMap((topic) =>
     (bounds.get(topic) ?? []).map(({ startOffset, endOffset }, partition) => {
       const key = keyOf({ topic, partition });
       const [offset, member] = [next.get(key) ?? null, owners.get(key) ?? null];

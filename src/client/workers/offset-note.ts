@@ -5,10 +5,7 @@ import { isCount } from "../../core/base/ids.ts";
 import type { LentBatch } from "../groups/group-member.ts";
 import type { OffsetRange } from "./job-window.ts";
 
-/**
- * A process counts its own crash in advance, and takes that back if it survives.
- * COMPAT 0.3: it discards a note in which one of these is not a number.
- */
+/** A process counts its own crash in advance, and takes that back if it survives. */
 export interface Crashes {
   /** How many processes in a row have begun here and died. */
   readonly starts?: number;

@@ -5,11 +5,11 @@ export interface MemberSetup {
   readonly version: string;
   /** What must be the same on all members that have it, by the code of its finding. */
   readonly digests: Readonly<Record<string, string>>;
-  /** The member's digests after its next start. 0.3 sends neither this nor `problems`. */
+  /** The member's digests after its next start. */
   readonly nextDigests: Readonly<Record<string, string>>;
   /** The problems of this member alone: a detail, or "", by their code. Every client may read it. */
   readonly problems: Readonly<Record<string, string>>;
-  /** The addresses in its setting `peers`, by name. 0.4 sends neither this nor `certified`. */
+  /** The addresses in its setting `peers`, by name. */
   readonly peers: Readonly<Record<string, string>>;
   /** The subjects of rules that have no password, and are known to have a certificate. */
   readonly certified: readonly string[];

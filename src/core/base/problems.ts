@@ -378,8 +378,8 @@ const CLIENT_PROBLEMS = {
     "find out why the bucket is slow, and check the backup with `cairn backup verify`",
   ),
   "not-examined": warning(
-    "it is older than 0.3, or embedded in a program",
-    "upgrade it, or compare its files yourself",
+    "it is embedded in a program, or has not reported yet",
+    "compare its files yourself",
   ),
 };
 

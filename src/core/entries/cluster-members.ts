@@ -50,7 +50,7 @@ export interface Membership {
   readonly learnersNext: readonly MemberId[];
   /** All of the above, each once. */
   readonly members: readonly Member[];
-  /** The cluster's identity. COMPAT 0.1a: a cluster that it created may have none yet. */
+  /** The cluster's identity. OLD DATA 0.1a: its logs have none until a leader names the cluster. */
   readonly founding?: Founding;
   /**
    * Members that an operator removed or demoted. Discovery does not undo that until they are
@@ -72,7 +72,7 @@ export const NO_MEMBERS: Membership = {
 export const MEMBERSHIP_VERSION = 3;
 /** Nothing is left to the operator. */
 const FOUNDED_VERSION = 2;
-/** COMPAT 0.1a: the only version that it reads. It has no identity of the cluster. */
+/** OLD DATA 0.1a: a membership without the cluster's identity. */
 const UNFOUNDED_VERSION = 1;
 /** Members of a cluster, including learners. */
 export const MEMBERS_MAX = 1000;
@@ -125,7 +125,7 @@ export function membershipOf(
 ): Membership {
   return {
     ...(founding === undefined ? {} : { founding }),
-    // COMPAT 0.1a: without an identity, some members may be unable to read this field.
+    // The version without an identity has no place for this field.
     ...(founding === undefined || leftToOperator.length === 0 ? {} : { leftToOperator }),
     voters: sortedIds(voters.map(({ id }) => id)),
     outgoing: [],
@@ -249,7 +249,7 @@ function encodeUncached(membership: Membership): FrozenBytes {
   return freeze(bytes);
 }
 
-/** The lowest version that can express the membership. COMPAT 0.1a: it reads only version 1. */
+/** The version says which of the optional fields follow. */
 function versionOf({ founding, leftToOperator }: Membership): number {
   if (founding === undefined) return UNFOUNDED_VERSION;
   return leftToOperator === undefined ? FOUNDED_VERSION : MEMBERSHIP_VERSION;

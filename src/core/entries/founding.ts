@@ -20,7 +20,7 @@ export interface Founding {
   /** The cluster id in messages between nodes; 32 hex digits. Two clusters may have the same. */
   readonly clusterId: string;
   /**
-   * COMPAT 0.1a: the cluster was created without an identity, and got this one later. Members that
+   * OLD DATA 0.1a: the cluster was created without an identity, and got this one later. Members that
    * do not know it yet are recognized by `clusterId` alone.
    */
   readonly isNamedLater: boolean;
@@ -71,7 +71,7 @@ export function timeOfFirstTerm(term: Term): WallMs {
   return (TERMS_SINCE_MS + 1000 * term) as WallMs;
 }
 
-/** No record of this term or a later one was lost. COMPAT 0.1c: too high after its restores. */
+/** No record of this term or a later one was lost. OLD DATA 0.1c: too high after its restores. */
 export function firstTermOf({ at, madeOf }: Founding): number {
   return madeOf === null ? 0 : Math.ceil((at - TERMS_SINCE_MS) / 1000);
 }
@@ -88,7 +88,7 @@ export function idAfter(former: Founding | null, random: string): string {
   return random.slice(0, -INHERITED_DIGITS) + inherited;
 }
 
-/** Null if the cluster was not restored. COMPAT 0.2: also after its restores, which inherit nothing. */
+/** Null if the cluster was not restored. OLD DATA 0.2: also after its restores, which inherit nothing. */
 export function inheritedDigits({ id, madeOf }: Founding): string | null {
   const digits = id.slice(-INHERITED_DIGITS);
   return madeOf?.startsWith(digits) || madeOf?.endsWith(digits) ? digits : null;

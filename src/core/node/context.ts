@@ -15,8 +15,7 @@ import type { Store } from "./store.ts";
 export interface NodeContext {
   readonly options: NodeOptions;
   readonly prng: Prng;
-  /** Without it, compressed records are not compacted. */
-  readonly packing: Packing | null;
+  readonly packing: Packing;
   /** Distinguishes this process from earlier ones with the same directory. */
   readonly start: number;
   readonly replica: Replica;

@@ -61,13 +61,7 @@ class Host implements NodeHost, ClockInbox, DiskInbox, NetworkInbox, StoreInbox 
   constructor(options: NodeOptions, ports: NodePorts) {
     this.#options = options;
     this.#ports = ports;
-    this.#node = new Node(
-      options,
-      ports.prng,
-      ports.machine,
-      ports.crashPoints,
-      ports.packing ?? null,
-    );
+    this.#node = new Node(options, ports.prng, ports.machine, ports.crashPoints, ports.packing);
     this.#mailbox = new Mailbox(options.mailboxEventsMax);
     ports.clock.attach(this);
     ports.disk.attach(this);

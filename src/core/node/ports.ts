@@ -43,8 +43,7 @@ export interface NodePorts {
   readonly recorder: Recorder | null;
   /** Where the simulator may end the process; null in production. */
   readonly crashPoints: CrashPoints | null;
-  /** Absent: compressed records are not compacted, and the log must have no packs. */
-  readonly packing?: Packing;
+  readonly packing: Packing;
   /** The conditions of the process. The status shows them, and the node does not act on them. */
   readonly conditions?: (() => readonly Condition[]) | undefined;
   /** A user's own state machine; null without one. */
@@ -95,7 +94,7 @@ export interface NodeHost {
   committedState(): EncodedState | null;
   /** The state after all entries, including uncommitted ones. */
   latestState(): EncodedState | null;
-  /** @deprecated Private state, for observers written against the build 0.1b (COMPAT 0.1b). */
+  /** For the simulator: private state, which its checkers and its page read. */
   memory(): NodeMemory | null;
   /** For the simulator: see Node.checkTurn. */
   checkTurn(): void;

@@ -497,7 +497,7 @@ export interface MemberInfo {
   readonly answersAs: string | null;
   /** Where Kafka clients reach it; absent if it has no listener or has been down for a while. */
   readonly kafkaAddress?: string;
-  /** Given with `kafkaAddress`, and empty if it has none. COMPAT 0.1c: absent if only a leader serves. */
+  /** Given with `kafkaAddress`, and empty if it has none. */
   readonly rack?: string;
 }
 

@@ -51,7 +51,7 @@ import {
   type TransactionsCheckpoint,
 } from "./transactions/checkpoint.ts";
 
-/** COMPAT 0.1a: written for a log that has never had a topic, so that this build can read it. */
+/** The core of a log that has never had a topic or a group. */
 const VERSION = 2;
 const VERSION_WITH_TOPICS = 3;
 /**

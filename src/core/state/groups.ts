@@ -24,7 +24,7 @@ import { type History, LATEST, Versioned, VersionedMap } from "./history.ts";
 import type { Steps } from "./steps.ts";
 import { UseOrder } from "./use-order.ts";
 
-/** COMPAT 0.1c: below level 3, a group without members expires when it was idle for this long. */
+/** OLD DATA 0.1c: below level 3, a group without members expires when it was idle for this long. */
 export const GROUP_IDLE_MS = 7 * 24 * 3_600_000;
 
 /** What the table needs to know of the rest of the state. */

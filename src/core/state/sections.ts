@@ -1,4 +1,4 @@
-// Version 4 of the state's checkpoint, written from feature level 1 on. It puts tagged sections
+// Version 4 of the state's checkpoint. It puts tagged sections
 // before the core, which is a checkpoint of version 2 or 3. New state gets a new tag.
 //
 //   u32 version = 4, u32 feature level, u32 number of sections
@@ -32,13 +32,11 @@ export interface SplitCheckpoint {
 
 const UNREADABLE: SplitCheckpoint = { featureLevel: 0, sections: {}, core: EMPTY_BYTES };
 
-/** COMPAT 0.1b: at level 0 only the core is written, because that build reads no sections. */
 export function joinSections(
   featureLevel: number,
   sections: Sections,
   core: readonly Uint8Array[],
 ): FrozenBytes {
-  if (featureLevel === 0) return freeze(concat(core));
   const parts = NAMES.flatMap((name, tag) => {
     const bytes = sections[name];
     return bytes === undefined ? [] : [words(tag, bytes.length), bytes];
@@ -49,6 +47,7 @@ export function joinSections(
 /** The results are views of `bytes`. */
 export function splitSections(bytes: FrozenBytes): SplitCheckpoint {
   const sections: Sections = {};
+  // OLD DATA 0.1b: its checkpoints are only a core.
   if (bytes.length < HEAD_BYTES || readU32(bytes, 0) !== VERSION) {
     return { featureLevel: 0, sections, core: bytes };
   }

@@ -120,7 +120,7 @@ async function effectsOfSettings(client: CairnClient, changes: SettingChanges): 
     }
     const isByAge = name === "topic-retention-ms";
     const all = await client.listTopics({ sizes: true });
-    const topics = all.filter((topic) => follows(topic, isByAge, before) && hasRecords(topic));
+    const topics = all.filter((topic) => follows(topic, isByAge) && hasRecords(topic));
     if (topics.length === 0) continue;
     const limits = isByAge ? { ms: value, bytes: UNLIMITED } : { ms: UNLIMITED, bytes: value };
     effects.push(await describeRetention(client, topics, limits));
@@ -150,13 +150,11 @@ function hasRecords({ partitions }: TopicDescription): boolean {
 }
 
 /** Whether a topic has the cluster's retention by age, or by size. */
-function follows(topic: TopicDescription, isByAge: boolean, ofCluster: number): boolean {
+function follows(topic: TopicDescription, isByAge: boolean): boolean {
   const { name, settings, followsRetentionMs, followsRetentionBytes, offloadSizes } = topic;
   if (name === DEFAULT_TOPIC || settings.cleanup === "compact") return false;
-  const { ms, bytes } = limitsOf(settings);
-  // COMPAT 0.5: it does not say, so a topic with the same value counts.
-  if (isByAge) return followsRetentionMs ?? ms === ofCluster;
-  return offloadSizes === undefined && (followsRetentionBytes ?? bytes === ofCluster);
+  if (isByAge) return followsRetentionMs === true;
+  return offloadSizes === undefined && followsRetentionBytes === true;
 }
 
 async function describeRetention(
@@ -210,11 +208,6 @@ async function excessOf(
   }
 }
 
-/** The bytes that retention counts. COMPAT 0.5: it has no packs, and reports only one size. */
-export function recordBytesOf({ recordBytes, sizeBytes }: Partition): number | undefined {
-  return recordBytes ?? sizeBytes;
-}
-
 /** The records of a partition before an offset, as if all had one size. Offloaded bytes are known by topic. */
 function share(topic: TopicDescription, partition: Partition, before: number): Amount {
   const { startOffset, endOffset } = partition;
@@ -223,8 +216,7 @@ function share(topic: TopicDescription, partition: Partition, before: number): A
   return {
     records,
     bytes:
-      records &&
-      (((recordBytesOf(partition) ?? 0) + offloaded) * records) / (endOffset - startOffset),
+      records && (((partition.recordBytes ?? 0) + offloaded) * records) / (endOffset - startOffset),
   };
 }
 

@@ -5,7 +5,6 @@ import { expect, test } from "vitest";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import * as APIS from "../../../src/api/kafka/protocol/group-apis.ts";
 import { Caller } from "../../../src/api/service/caller.ts";
-import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { decodeTopicLists, encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import {
   decodeGroupChange,
@@ -26,8 +25,8 @@ const TERMS = {
   protocols: [{ name: "range", metadata }],
 };
 
-async function start(level?: number) {
-  const { service, run } = loneService(["group/g", "topic/open"], level);
+async function start() {
+  const { service, run } = loneService(["group/g", "topic/open"]);
   for (const name of ["open", "wages"])
     await run(service.topics.create(root, { name, partitions: 2, settings: {} }));
   const ask = directClient(service, run);
@@ -130,7 +129,7 @@ test("Kafka's tools see the partitions of Cairn's consumers, which Kafka's canno
 });
 
 test("a negative offset is stored for Kafka's clients, and is none for Cairn's", async () => {
-  const { service, run, commit, fetch } = await start(AGEING_LEVEL);
+  const { service, run, commit, fetch } = await start();
   const partitions = [
     { committedOffset: -2, committedMetadata: "reset" },
     { partitionIndex: 1, committedOffset: 4 },
@@ -208,7 +207,7 @@ test("each offset has its own result, and can be deleted unless a member has its
   ]);
   expect(await fetch()).toMatchObject([{ name: "wages", partitions: [stored] }]);
   await commit(me, "wages", [{ committedOffset: -1 }]);
-  expect(await fetch()).toEqual([]);
+  expect(await fetch()).toMatchObject([{ name: "wages", partitions: [{ committedOffset: -1 }] }]);
 });
 
 test("a client needs rights for the group and for each topic", async () => {
@@ -244,12 +243,6 @@ test.each([
     errorCode,
   });
   expect(await enter()).toMatchObject({ generationId: 1 });
-});
-
-test("nothing is stored before all members can read it", async () => {
-  const { ask, commit } = await start(0);
-  expect((await ask(APIS.JoinGroup, TERMS)).errorCode).toBe(ERROR.coordinatorNotAvailable);
-  expect(await commit({}, "open")).toEqual([ERROR.coordinatorNotAvailable]);
 });
 
 test("the entries of feature level 1 are read as they were written, and not if cut off", () => {
@@ -324,7 +317,6 @@ test("the consumer protocol refuses bad terms", async () => {
     [{ memberId: "" }, ERROR.invalidRequest],
   ] as const)
     expect((await beat("a", 0, fields)).errorCode, JSON.stringify(fields)).toBe(code);
-  expect((await (await start(0)).beat("a", 0)).errorCode).toBe(ERROR.coordinatorNotAvailable);
 });
 
 test("a pattern follows topics that come and go, over several pages", async () => {

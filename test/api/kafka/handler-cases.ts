@@ -11,7 +11,6 @@ import {
 import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { AddPartitionsToTxn } from "../../../src/api/kafka/protocol/transaction-apis.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import { encodeTopicLists } from "../../../src/core/entries/consumer-protocol.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
 import { loneService } from "../service/lone-service.ts";
@@ -74,7 +73,7 @@ const adding = (producer: { producerId: number; producerEpoch: number }) => ({
 export async function startWorld() {
   /** What the subject "guest" may do. */
   const rights = new Set<string>();
-  const lone = loneService([], FEATURE_LEVEL_MAX, [], rights);
+  const lone = loneService([], [], rights);
   const ask = directClient(lone.service, lone.run);
   const topicId = (await ask(CreateTopics, newTopic(name))).topics[0]?.topicId;
   await ask(Produce, { acks: 1, topicData }, { version: 9 });

@@ -5,14 +5,13 @@ import { UnstoredBatches } from "../../../src/api/kafka/broker/records/unstored-
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { InitProducerId, Produce } from "../../../src/api/kafka/protocol/record-apis.ts";
 import { CreateTopics } from "../../../src/api/kafka/protocol/topic-apis.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import { encodeKafkaBody } from "../../../src/core/entries/kafka-batch.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 import { batchOf } from "./samples.ts";
 
 test("later batches time out too until the producer retries, and each then gets its offset", async () => {
-  const { service, run } = loneService([], FEATURE_LEVEL_MAX);
+  const { service, run } = loneService();
   const ask = directClient(service, run);
   await ask(CreateTopics, { topics: [{ name: "t", numPartitions: 2, replicationFactor: -1 }] });
   const { producerId } = await ask(InitProducerId, {

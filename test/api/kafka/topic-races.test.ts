@@ -8,7 +8,6 @@ import {
   CreateTopics,
   DeleteTopics,
 } from "../../../src/api/kafka/protocol/topic-apis.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import { loneService } from "../service/lone-service.ts";
 import { directClient } from "./direct-client.ts";
 import { errorsIn } from "./raw-client.ts";
@@ -17,7 +16,7 @@ const name = "orders";
 const NEW_TOPIC = { topics: [{ name, numPartitions: 1, replicationFactor: -1 }] };
 
 async function start() {
-  const { service, run } = loneService([], FEATURE_LEVEL_MAX);
+  const { service, run } = loneService();
   const ask = directClient(service, run);
   const topicId = (await ask(CreateTopics, NEW_TOPIC)).topics[0]?.topicId;
   const beforeNextChange = (overtake: () => Promise<unknown>) =>

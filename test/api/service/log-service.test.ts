@@ -110,6 +110,8 @@ describe("root", () => {
   });
 
   const packed = (records: NewRecord[]) => gzipSync(encodeBatch(records));
+  // The leader confirms its limit with a read before it refuses a record.
+  const appends = () => desk.node.offered.filter(({ kind }) => kind !== "check-tail");
   const zeros = (length: number) => ({ value: new Uint8Array(length) });
   test.each([
     ["bytes that are no gzip stream", bytes("plain"), "malformed"],
@@ -119,7 +121,7 @@ describe("root", () => {
     ["a record above the limit inside", packed([zeros(2_000_000)]), "record-too-large"],
   ])("is refused %s", async (_what, gzip, code) => {
     const fault = faultOf(await desk.service.append(root(), batch([], { gzip })));
-    expect([fault?.code, desk.node.offered.length]).toEqual([code, 0]);
+    expect([fault?.code, appends()]).toEqual([code, []]);
   });
 
   test("is refused a batch that is both plain and compressed", async () => {
@@ -186,15 +188,15 @@ describe("root", () => {
       batch(Array(5).fill("x".repeat(1_000_000))),
       { code: "malformed", what: naming(5000000, 4194304) },
     ],
-  ])("is refused %s before the node is asked", async (_what, request, fault) => {
+  ])("is refused %s before the node gets it", async (_what, request, fault) => {
     expect(faultOf(await desk.service.append(root(), request))).toEqual(fault);
-    expect(desk.node.offered).toEqual([]);
+    expect(appends()).toEqual([]);
   });
 
-  test("is refused a single record above the limit before the node is asked", async () => {
+  test("is refused a single record above the limit before the node gets it", async () => {
     const answer = await desk.service.produce(root(), new Uint8Array(1_048_577));
     expect(faultOf(answer)?.code).toBe("record-too-large");
-    expect(desk.node.offered).toEqual([]);
+    expect(appends()).toEqual([]);
   });
 });
 
@@ -206,7 +208,7 @@ describe("a client without the right", () => {
     object: "*",
   });
 
-  test("is denied every request before the node is asked", async () => {
+  test("is denied every request before the node gets it", async () => {
     const { service } = desk;
     const sink = { write: () => null };
     const produced = { produced: () => true, resume: () => {}, ended: () => {} };

@@ -3,7 +3,6 @@
 import { SIM_PACKING } from "../../../sim/clients/sim-packing.ts";
 import { SERVICE_OPTIONS } from "../../../sim/programs/node-service.ts";
 import { LogService } from "../../../src/api/service/log-service.ts";
-import { KAFKA_LEVEL } from "../../../src/core/base/features.ts";
 import type { WallMs } from "../../../src/core/base/ids.ts";
 import { after, millis } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
@@ -15,12 +14,11 @@ import { runAlone } from "../../core/node/lone-node.ts";
  */
 export function loneService(
   allowed: readonly string[] = [],
-  featureLevelMax: number = KAFKA_LEVEL,
   produced: readonly string[] = [],
   rights: ReadonlySet<string> = new Set(),
 ) {
   const { host, answers, timeline } = runAlone({
-    options: { featureLevelMax, kafkaAddress: "a:9092" },
+    options: { kafkaAddress: "a:9092" },
   });
   const allows = (subject: string, object: string, action: string) =>
     subject === "root" ||

@@ -128,7 +128,7 @@ export class MemoryCluster {
     const { requestId, topic } = request;
     let { draft } = request;
     if (draft.control?.kind === "topic") {
-      const change = withDefaults(draft.control.change, withStandards({}), true);
+      const change = withDefaults(draft.control.change, withStandards({}));
       draft = controlDraft({ kind: "topic", change }, draft.timestamp);
     }
     if (topic !== undefined) {

@@ -2,11 +2,10 @@
 
 import { expect, test, vi } from "vitest";
 import { Caller } from "../../../src/api/service/caller.ts";
-import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { loneService } from "./lone-service.ts";
 
-test("a deposed leader refuses no record for its size, even at an old feature level", async () => {
-  const { service, host, run } = loneService([], AGEING_LEVEL);
+test("a deposed leader refuses no record for its size", async () => {
+  const { service, host, run } = loneService();
   const append = () =>
     run(
       service.append(new Caller("root"), {
@@ -20,7 +19,7 @@ test("a deposed leader refuses no record for its size, even at an old feature le
       }),
     );
   expect(await append()).toMatchObject({ fault: { code: "record-too-large" } });
-  const deposed = { ...host.status(), role: "follower", featureLevel: 1 } as const;
+  const deposed = { ...host.status(), role: "follower" } as const;
   vi.spyOn(host, "status").mockReturnValue(deposed);
   expect(await append()).toMatchObject({ fault: { code: "not-leader" } });
 });

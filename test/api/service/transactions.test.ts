@@ -18,7 +18,7 @@ const BATCH = {
 const DENIED = { fault: { code: "permission-denied" } };
 
 async function start() {
-  const { service, run } = loneService([], undefined, ["topic/t", "transaction/own"]);
+  const { service, run } = loneService([], ["topic/t", "transaction/own"]);
   const { transactions } = service;
   await run(service.topics.create(root, { name: "t", partitions: 1, settings: {} }));
   const begin = async (transactionId: string, caller = root) => {

@@ -10,7 +10,6 @@ import { runRecover } from "../../../src/cli/storage/recover.ts";
 import type { RecoverFlags } from "../../../src/cli/storage/recover-flags.ts";
 import { verifyBackup } from "../../../src/cli/storage/restore.ts";
 import type { CairnClient } from "../../../src/client/client.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import { NO_CHANGE } from "../../../src/core/entries/access.ts";
 import { ArchivedNode, addressOf, clientOf } from "../archived-node.ts";
 import { BUCKET, serveS3 } from "../s3-server.ts";
@@ -36,8 +35,7 @@ afterEach(() => {
 });
 
 const numbers = (count: number) => Array.from({ length: count }, (_, nth) => nth);
-const newNode = () =>
-  new ArchivedNode(address, undefined, { options: { featureLevelMax: FEATURE_LEVEL_MAX } });
+const newNode = () => new ArchivedNode(address);
 
 /** Two topics with 40 records each. The first half is in merged archive files. */
 function filled(): ArchivedNode {
@@ -82,7 +80,7 @@ const zeroHeader = (bytes: Buffer, _: number, frame: number) => bytes.fill(0, fr
 
 async function recovered(directory: string, flags: RecoverFlags = {}): Promise<CairnClient> {
   await runRecover([directory], { inPlace: true, yes: true, ...flags });
-  return clientOf(directory, address, FEATURE_LEVEL_MAX);
+  return clientOf(directory, address);
 }
 
 /** The offsets that are missing among the first `count`. Each record must be at its own. */
@@ -177,7 +175,7 @@ describe("damage in the archive of a running node", () => {
     expect(process.exitCode).toBe(1);
     process.exitCode = 0;
     expect(printed).toMatch(/What may be lost:.*orders, partition 0: offsets? 5\b.*--in-place/s);
-    const client = await clientOf(directory, address, FEATURE_LEVEL_MAX);
+    const client = await clientOf(directory, address);
     await client.listTopics();
     const { message } = await backUp().then(
       () => new Error("it has succeeded"),
@@ -193,7 +191,7 @@ describe("damage in the archive of a running node", () => {
   test("is no longer reported after a trim of those records", async () => {
     const directory = copyOf(filled());
     damage(directory, "orders-5.", flip);
-    const client = await clientOf(directory, address, FEATURE_LEVEL_MAX);
+    const client = await clientOf(directory, address);
     await expect(missingIn(client, "orders")).rejects.toMatchObject({ code: "damaged" });
     expect(await troubleOf(client)).toContain("orders");
     await client.topic("orders").trim(6, { partition: 0 });
@@ -213,7 +211,7 @@ test.each([
   const directory = copyOf(node);
   const deleted = namesIn(directory, /\.store$/).at(position) ?? "";
   fs.rmSync(path.join(directory, deleted));
-  await expect(clientOf(directory, address, FEATURE_LEVEL_MAX)).rejects.toThrow(deleted);
+  await expect(clientOf(directory, address)).rejects.toThrow(deleted);
   await runRecover([directory], { inPlace: true, yes: true });
   expect(printed.match(/^ {2}\d+\.store$/gm)).toEqual([`  ${deleted}`]);
 });
@@ -267,7 +265,7 @@ describe("a backup", () => {
     const into = path.join(folder, "new");
     await runRecover([directory], { yes: true, backup, into });
     expect(printed).toContain("No acknowledged record is lost.");
-    const client = await clientOf(into, address, FEATURE_LEVEL_MAX);
+    const client = await clientOf(into, address);
     expect([await missingIn(client, "orders"), await missingIn(client, "clicks")]).toEqual([
       [],
       [],

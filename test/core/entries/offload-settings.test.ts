@@ -5,7 +5,6 @@ import {
   formatSetting,
   parseSetting,
   withClusterDefaults,
-  withDefaults,
   withStandards,
 } from "../../../src/core/entries/cluster-settings.ts";
 import {
@@ -64,12 +63,11 @@ it("does not apply the cluster's retention by size to offloaded records", () => 
   expect(withClusterDefaults(topic({}), ON, true).retentionBytes).toBeNull();
 });
 
-it("encodes the settings only where they are used, and never for older releases", () => {
+it("encodes the settings only where they are used", () => {
   const settings = topic({ offload: false, localRetentionMs: 5 });
   const change: TopicChange = { kind: "create", name: "a", partitions: 1, settings };
   expect(decodeTopicChange(encodeTopicChange(change))).toEqual(change);
   expect(JSON.stringify(NEW_TOPIC_SETTINGS)).not.toMatch(/offload|local/);
-  expect(JSON.stringify(withDefaults(change, OFF, true))).not.toMatch(/offload|local/);
 });
 
 it("reads and prints a switch", () => {

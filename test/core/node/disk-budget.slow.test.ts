@@ -3,7 +3,6 @@
 import { describe, expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../../sim/world/sim-clock.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
-import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import type { Control, Draft } from "../../../src/core/entries/entry.ts";
@@ -19,9 +18,8 @@ const DISK_BYTES = 256 * 1024;
 /** `small` gets a fifth of every file. */
 const MIX = ["large", "large", "small", "large", "large"];
 
-function start(featureLevelMax = AGEING_LEVEL) {
+function start() {
   const options = {
-    featureLevelMax,
     segmentBytesMax: 32_768,
     indexEntriesMax: 256,
     preallocateBytes: 1024,
@@ -267,10 +265,4 @@ test.each([400, 700, 1000, 1300])("nor does one that begins %i ms after the dele
   expect(node.ask({ kind: "begin-backup" }).kind).toBe("backup-begun");
   node.wait(ROUND_MS);
   expect(node.stored("small")).toBe(0);
-});
-
-test("below feature level 3 records fill the disk, as with earlier releases", () => {
-  const node = start(AGEING_LEVEL - 1);
-  while (node.host.log().room === "plenty") expect(node.put("default", 100)).toBe("ok");
-  expect(node.host.status().disk.freeBytes).toBeLessThan(8192);
 });

@@ -14,7 +14,7 @@ export function gateOf(fake: Fake): Gate {
       return fake.raft;
     },
     get state() {
-      return fake.state;
+      return fake.state ?? {};
     },
     get log() {
       return fake.log ?? {};

@@ -1,9 +1,11 @@
 // A node without other members, on the simulator's clock and disk.
 
+import { gzipSync } from "node:zlib";
 import { shortAnswer } from "../../../sim/cluster/requests.ts";
 import { SimClock, SimWall } from "../../../sim/world/sim-clock.ts";
 import { SimDisk } from "../../../sim/world/sim-disk.ts";
 import { Timeline } from "../../../sim/world/timeline.ts";
+import { REAL_PACKING } from "../../../src/adapters/packing.ts";
 import { millis, type NodeId, type RequestId } from "../../../src/core/base/ids.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
@@ -26,6 +28,12 @@ const OPTIONS: NodeOptions = {
   address: "a:1",
   members: [{ id: self, address: "a:1" }],
   ...SETTINGS,
+};
+
+/** It does not compress, so a test finds a record in the files even when it is in a pack. */
+export const READABLE_PACKING: Packing = {
+  ...REAL_PACKING,
+  pack: (plain) => gzipSync(plain, { level: 0 }),
 };
 
 export interface LoneNode {
@@ -76,7 +84,7 @@ export function runAlone(node: LoneNode) {
         recorder: recorder ?? null,
         crashPoints: null,
         machine,
-        ...(node.packing && { packing: node.packing }),
+        packing: node.packing ?? READABLE_PACKING,
         stopped: () => undefined,
       },
     );

@@ -10,7 +10,7 @@ import { SIM_STORE_ADDRESS, SimStore, type StoreSettings } from "../../../sim/wo
 import { Timeline } from "../../../sim/world/timeline.ts";
 import { concat, freeze } from "../../../src/core/base/encoding/bytes.ts";
 import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
-import { AGEING_LEVEL } from "../../../src/core/base/features.ts";
+import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import {
   type LinkId,
   millis,
@@ -45,7 +45,6 @@ const STORE = {
   shortReadPerMille: 0,
 };
 const SMALL: Partial<NodeOptions> = {
-  featureLevelMax: AGEING_LEVEL,
   offloadTo: SIM_STORE_ADDRESS,
   segmentBytesMax: 16_384,
   indexEntriesMax: 128,
@@ -105,7 +104,7 @@ export class Cluster {
       return { name, disk, wall: new SimWall(this.timeline, 0), life: null } as Member;
     });
     for (const member of this.members) this.start(member);
-    this.until(() => this.#leader?.host.status().featureLevel === AGEING_LEVEL);
+    this.until(() => this.#leader?.host.status().featureLevel === FEATURE_LEVEL_MAX);
   }
 
   start(member: Member): void {

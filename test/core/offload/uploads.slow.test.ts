@@ -292,7 +292,8 @@ test("while the store is away, only the topics that offload are refused, after t
 
 test("disks that filled while the store was away are freed when it returns", () => {
   const cluster = new Cluster(3, { workBytes: 40_000, cleanAfter: millis(200) });
-  cluster.create("t");
+  // Packs would free the disks by themselves.
+  cluster.create("t", { "kafka.compression.type": "uncompressed" });
   for (const { disk } of cluster.members) disk.fill(300_000, 0);
   cluster.intercept = () => AWAY;
   const append = () => cluster.append(cluster.record(), { topic: { name: "t", partition: 0 } });

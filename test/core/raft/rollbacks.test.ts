@@ -15,30 +15,6 @@ import {
   voteRequest,
 } from "./subject.ts";
 
-describe("a server with a vote floor", () => {
-  const floor = { index: at(4), term: term(2) };
-  const copy = (given: typeof floor | "unknown") =>
-    new Subject("a", { log: [1, 1] }).step({ kind: "vote-floor", floor: given }).elapse(ms(60_000));
-
-  test.each([
-    ["unknown", 9, 2, false],
-    [floor, 3, 2, false],
-    [floor, 9, 1, false],
-    [floor, 4, 2, true],
-    [floor, 3, 3, true],
-  ] as const)("of %j answers a log of %i entries in term %i: %s", (given, index, of, granted) => {
-    const server = copy(given).receive("b", voteRequest(5, index, of));
-    expect(server.sent("vote-reply")).toMatchObject([{ granted }]);
-  });
-
-  test("stands for election only once its own log reaches the floor", () => {
-    const server = copy(floor);
-    expect(server.raft.role).toBe("follower");
-    server.receive("b", appendRequest(2, logOf([1, 1, 2, 2]), 2)).untilDeadline();
-    expect(server.raft.role).toBe("pre-candidate");
-  });
-});
-
 describe("a server that knew entry 3 as committed before its restart", () => {
   const restarted = (of: number) => {
     const committed = { index: at(3), term: term(of) };

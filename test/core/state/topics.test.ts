@@ -229,24 +229,14 @@ describe("a checkpoint", () => {
       { numRuns: cases(200) },
     );
   });
-
-  test("has the version that older releases know while there is no topic", () => {
-    const state = State.empty(10);
-    expect(state.encodeCommitted()[3]).toBe(2);
-    create(state, "a");
-    state.commit(1 as LogIndex, ignore);
-    expect(state.encodeCommitted()[3]).toBe(3);
-  });
 });
 
-test("names may differ only by case if that is asked for, from feature level 1 on", () => {
+test("names may differ only by case if that is asked for", () => {
   const state = State.empty(10);
   const twin = { kind: "create", name: "Orders", partitions: 1, settings: TOPIC_SETTINGS } as const;
   const admit = (change: TopicChange) =>
     state.admit(control({ kind: "topic", change }), ANYWHERE).kind;
   create(state, "orders");
-  expect(admit({ ...twin, isCaseSensitive: true })).toBe("refused");
-  propose(state, control({ kind: "feature-level", level: 1 }));
   expect([admit(twin), admit({ ...twin, isCaseSensitive: true })]).toEqual(["refused", "new"]);
   change(state, twin);
   state.commit(state.end.index, ignore);

@@ -65,12 +65,12 @@ describe.each(SEEDS)("seed %s", (seed) => {
   });
 
   test("a new cluster has its feature level although a founder is lost before the first election", async () => {
-    await runScript({ seed, options: { featureLevelMax: 4 } }, async (tools) => {
+    await runScript({ seed }, async (tools) => {
       const { cluster, until, logged } = tools;
       await until(() => logged("cluster-founded").length > 0);
       await cluster.kill("n2");
       const leader = await cluster.leader();
-      await until(() => tools.node(leader).host?.status().featureLevel === 4);
+      await until(() => tools.node(leader).host?.status().featureLevel === 5);
       await tools.send({ kind: "append" });
     });
   });

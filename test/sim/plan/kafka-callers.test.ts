@@ -20,7 +20,6 @@ import {
   DeleteTopics,
 } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { EndTxn, TxnOffsetCommit } from "../../../src/api/kafka/protocol/transaction-apis.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 import type { Offset, WallMs } from "../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../src/core/entries/control.ts";
 import type { Control } from "../../../src/core/entries/entry.ts";
@@ -117,7 +116,6 @@ async function errorsOfDeposed({ fault, before, meanwhile, ask }: Story): Promis
     nodes: 3,
     operations: [],
     healAtMs: 9000,
-    options: { featureLevelMax: FEATURE_LEVEL_MAX },
     mishaps: [{ ...fault, atMs: 2000, forMs: 2500 }],
   });
   const world = new World(plan, [host]);
@@ -219,7 +217,6 @@ test("a new leader neither uses a deleted topic for a transaction's offset, nor 
       seed,
       nodes: 3,
       healAtMs: 9000,
-      options: { featureLevelMax: FEATURE_LEVEL_MAX },
       operations: [],
       mishaps: [
         { ...rule, atMs: 2000, message: "append-reply", verdict: "deliver-after", afterMs: 60 },

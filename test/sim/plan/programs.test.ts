@@ -10,7 +10,6 @@ import { Access } from "../../../src/api/service/access.ts";
 import { CursorRequests } from "../../../src/api/service/requests/cursors.ts";
 import { TopicRequests } from "../../../src/api/service/requests/topics.ts";
 import { Topic } from "../../../src/client/topics.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -20,7 +19,6 @@ async function run(kind: string) {
     format: 1,
     seed: "1",
     nodes: 1,
-    options: { featureLevelMax: FEATURE_LEVEL_MAX },
     declaredTopics: [FENCED_TOPIC],
     operations: [{ kind: "append", client: 0, atMs: 500 }],
     programs: [{ kind, atMs: 600, times: 40, everyMs: 10 }],

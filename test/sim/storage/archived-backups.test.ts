@@ -4,7 +4,6 @@ import { expect, test } from "vitest";
 import type { Observer } from "../../../sim/observe/observer.ts";
 import { type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
-import { ARCHIVE_LEVEL } from "../../../src/core/base/features.ts";
 
 const append = { kind: "topic-append", partition: 0, atMs: 1000, records: 2, bytes: 200 } as const;
 const LOAD: NonNullable<PlanDraft["operations"]> = [
@@ -31,7 +30,7 @@ function run(seed: string, operations: typeof LOAD, mishaps: PlanDraft["mishaps"
         seen.archives++;
     },
   };
-  const options = { segmentBytesMax: 4096, preallocateBytes: 512, featureLevelMax: ARCHIVE_LEVEL };
+  const options = { segmentBytesMax: 4096, preallocateBytes: 512 };
   const draft = { seed, nodes: 3, options, operations: [...LOAD, ...operations], mishaps };
   expect(runPlan(planOf({ format: 1, healAtMs: 8000, ...draft }), [observer]).violation).toBeNull();
   return seen;

@@ -85,7 +85,7 @@ test.each([
       { ...loss, file: "first-store", atMs: 2000 },
       { ...DROP, message: "refill", forMs: 2500 },
     ];
-    const { notices } = run([...mishaps, ...more], { featureLevelMax: 2 }, 3, operations);
+    const { notices } = run([...mishaps, ...more], {}, 3, operations);
     expect(notices.filter((what) => /lacks|refilled|received/.test(what)).sort()).toEqual([
       "n1 archive-received",
       "n1 log-lacks-start",

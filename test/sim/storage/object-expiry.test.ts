@@ -3,7 +3,6 @@
 import { expect, test } from "vitest";
 import { planOf } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
-import { FEATURE_LEVEL_MAX } from "../../../src/core/base/features.ts";
 
 test("an object with a time in the future does not get the age of an earlier segment", () => {
   const append = { kind: "topic-append", client: 1, partition: 0, bytes: 1500 } as const;
@@ -15,7 +14,6 @@ test("an object with a time in the future does not get the age of an earlier seg
     wallAheadMs: [1800, 0, 0],
     store: {},
     options: {
-      featureLevelMax: FEATURE_LEVEL_MAX,
       segmentBytesMax: 4096,
       logSizes: { objectBytesMin: 1 },
     },

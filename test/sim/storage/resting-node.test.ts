@@ -256,7 +256,7 @@ describe.each(["off", "asleep"] as const)(
 );
 
 test("below feature level 3, a wrong clock deletes nothing early either, and weekends end no retention", () => {
-  const machine = new Machine({ featureLevelMax: 2 });
+  const machine = new Machine();
   machine.create("orders", { retentionMs: 3 * DAY });
   machine.append("orders", "the first record");
   machine.off(100 * DAY);

@@ -5,7 +5,6 @@ import type { Observer } from "../../../sim/observe/observer.ts";
 import { planOf } from "../../../sim/plan/plan.ts";
 import { runPlan } from "../../../sim/run.ts";
 import { World } from "../../../sim/world.ts";
-import { FEATURE_LEVEL_DEFAULT } from "../../../src/core/base/features.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
 
 /** n0 leads, and its only segment gets damaged while n2 lacks the records. Returns n0's events. */
@@ -54,7 +53,7 @@ function runAlone(fault: object): { events: string[]; lateReads: number } {
     seed: "alone",
     nodes: 1,
     bounded: false,
-    options: { segmentBytesMax: 4096, cacheBytesMax: 0, featureLevelMax: FEATURE_LEVEL_DEFAULT },
+    options: { segmentBytesMax: 4096, cacheBytesMax: 0 },
     operations: [
       { kind: "create-topic", ...topic, atMs: 100 },
       { kind: "topic-append", ...topic, atMs: 200, partition: 0, times: 8, bytes: 1400 },

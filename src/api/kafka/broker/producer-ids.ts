@@ -2,7 +2,7 @@
 // kafkajs, which needs records/reused-sequences.ts. A connection cannot show that, because kafkajs
 // sends its handshake only once, to any member. The id comes with every batch, also to a new leader.
 //
-//   from 2^52   kafkajs, producers with a transactional id, and all that got their id from 0.4 or earlier
+//   from 2^52   kafkajs, producers with a transactional id, and OLD DATA 0.4: all its ids
 //   from 2^51   all other producers
 //   from 2^50   substitutes, under which the leader stores a batch that reuses a sequence number
 

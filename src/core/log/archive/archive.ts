@@ -7,7 +7,7 @@
 //     '--------- archive ---------'----------- log -----------
 
 import { assert } from "../../base/assert.ts";
-import { ARCHIVE_LEVEL } from "../../base/features.ts";
+import { BASE_LEVEL } from "../../base/features.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
 import type { CompressionOf } from "../../entries/topics.ts";
@@ -165,16 +165,13 @@ export class Archive {
   }
 
   /**
-   * COMPAT 0.1b: that build would ignore the files, so it must refuse the directory. A member that
-   * gets a snapshot may never have written the entry that raised the feature level.
+   * OLD DATA 0.1b: makes that build refuse its former directory, because it would ignore the files. A
+   * member that gets a snapshot may never have written the entry that raised the feature level.
    */
   *#markDirectory(): Flow<void> {
     const { hardState } = this.#parts;
-    if ((hardState.current.featureLevel ?? 0) >= ARCHIVE_LEVEL) return;
-    yield* hardState.put((current) => ({
-      ...current,
-      featureLevel: Math.max(ARCHIVE_LEVEL, current.featureLevel ?? 0),
-    }));
+    if ((hardState.current.featureLevel ?? 0) >= BASE_LEVEL) return;
+    yield* hardState.put((current) => ({ ...current, featureLevel: BASE_LEVEL }));
   }
 
   *newWriter(options: WriterOptions): Flow<FileWriter> {

@@ -25,7 +25,7 @@ import { ARCHIVE_MANIFESTS, idOfArchived } from "../format/file-names.ts";
 import { damaged, type FileNames, newerFormat } from "../recovery/refusal.ts";
 import { type Absence, type ArchiveSummary, EMPTY_SUMMARY, joined } from "./summary.ts";
 
-/** Version 2 is written only while a file with packs is listed, so that older builds refuse it. */
+/** OLD DATA 0.7: version 1 is the same, but lists no file with packs. */
 export const ARCHIVE_VERSION = 2;
 const MAGIC = "CAIRNARC";
 const HEADER_BYTES = 16;
@@ -217,8 +217,7 @@ function encode(stored: Stored): Uint8Array {
   const end = HEADER_BYTES + json.length;
   const bytes = new Uint8Array(end + 4);
   bytes.set(encodeUtf8(MAGIC));
-  const hasPacks = filesOf(stored).some(({ packedBytes }) => packedBytes !== undefined);
-  writeU32(bytes, 8, hasPacks ? ARCHIVE_VERSION : 1);
+  writeU32(bytes, 8, ARCHIVE_VERSION);
   writeU32(bytes, 12, json.length);
   bytes.set(json, HEADER_BYTES);
   writeU32(bytes, end, crc32c(bytes, 0, 0, end));

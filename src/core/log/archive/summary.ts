@@ -40,7 +40,7 @@ export interface TombstoneWait {
   readonly before: LogIndex;
 }
 
-/** Log time may have jumped forward. COMPAT 0.6: its retention waits after that, as does ours below level 3. */
+/** Log time may have jumped forward. OLD DATA 0.1c: retention needs this, because its state has no gaps. */
 export interface Leap {
   readonly fromMs: number;
   readonly toMs: number;

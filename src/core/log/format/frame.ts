@@ -80,7 +80,6 @@ export const KIND_CODES: Readonly<Record<Exclude<EntryKind, "unknown">, number>>
   "topic-records": 14,
   topic: 15,
   group: 16,
-  // COMPAT 0.1b: it ignores kind 9. This entry has kind 17, so that it cannot be skipped.
   "feature-level": 17,
   transaction: 18,
   settings: 19,

@@ -15,15 +15,13 @@
 // 305  57  the cluster's founding (src/core/entries/founding.ts)
 // 464  16  index and term of an entry that was committed at the last clean stop, or zeros
 //
-// The version is 1, or 2 during a loss. From feature level 1 on it is 2 plus the level, so a release
-// that lacks the level refuses the directory before it reads or changes anything else.
-//
-// COMPAT 0.1a: it ignores the cluster's identity, and leaves it out when it writes.
+// The version is 2 plus the feature level, so a release that lacks the level refuses the directory
+// before it reads or changes anything else.
 
 import { assert } from "../../base/assert.ts";
 import { getU64, putU64, viewOf } from "../../base/encoding/bytes.ts";
 import { decodeUtf8, encodeUtf8 } from "../../base/encoding/utf8.ts";
-import { FEATURE_LEVEL_MAX } from "../../base/features.ts";
+import { BASE_LEVEL, FEATURE_LEVEL_MAX } from "../../base/features.ts";
 import {
   isCount,
   type LogIndex,
@@ -39,10 +37,10 @@ import { type Flow, Mutex, type Operation, perform } from "../flow.ts";
 import { HARD_STATE_FILE } from "./file-names.ts";
 import { areCounts, beginSector, closeSector, openSector, SECTOR_BYTES } from "./sector.ts";
 
+/** OLD DATA 0.1b: this version has no field for a loss. */
+const WHOLE_VERSION = 1;
 const LOSS_VERSION = 2;
 export const HARD_STATE_VERSION: number = LOSS_VERSION + FEATURE_LEVEL_MAX;
-/** Used while no entries are lost. COMPAT 0.1a: builds before that one read no other version. */
-const WHOLE_VERSION = 1;
 const COMMITTED_AT = 464;
 const KEPT_FROM_AT = 480;
 const TRIM_OFFSET_AT = 488;
@@ -62,7 +60,7 @@ export interface HardStateSlot {
   readonly hardState: HardState;
   /** The founding of the log's cluster; null if it has no cluster yet, or one without a name. */
   readonly founding: Founding | null;
-  /** The highest feature level that was ever written to the log; absent for 0. */
+  /** The highest feature level that was ever written to the log; absent for 0. BASE_LEVEL at least is stored. */
   readonly featureLevel?: number;
   /** Grows by one with each write; the valid slot with the highest number counts. */
   readonly sequence: number;
@@ -89,8 +87,7 @@ export type DecodedHardState =
 export function encodeSlot(slot: HardStateSlot): Uint8Array {
   const { term, votedFor, loss } = slot.hardState;
   const { founding, featureLevel = 0 } = slot;
-  const isOldest = loss === undefined && featureLevel === 0;
-  const bytes = beginSector(MAGIC, isOldest ? WHOLE_VERSION : LOSS_VERSION + featureLevel);
+  const bytes = beginSector(MAGIC, LOSS_VERSION + Math.max(featureLevel, BASE_LEVEL));
   const view = viewOf(bytes);
   if (loss !== undefined) putU64(view, LOSS_AT, loss);
   if (slot.trimOffset !== undefined) putU64(view, TRIM_OFFSET_AT, slot.trimOffset);

@@ -32,9 +32,7 @@ import type { Operation } from "../flow.ts";
 import { sealFile } from "./file-names.ts";
 
 export const SEAL_VERSION = 1;
-/**
- * The version of segments with records of topics. COMPAT 0.1a: it reads only version 1.
- */
+/** The version of segments with records of topics. */
 const TOPICS_VERSION = 2;
 const SEAL_HEADER_BYTES = 104;
 const RUN_BYTES = 16;

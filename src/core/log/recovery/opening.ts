@@ -277,7 +277,7 @@ function* usableReserveBytes(files: FileNames, { reserveBytes = 0 }: LogOptions)
   if (reserveBytes === 0 || !files.has(RESERVE_FILE)) return 0;
   const [bytes = 0] = yield* sizesOf(RESERVE_FILE);
   if (bytes === 0 || bytes > reserveBytes) return 0;
-  // COMPAT 0.3: its reserve has only zeros, which may be compressed.
+  // OLD DATA 0.3: its reserve has only zeros, which may be compressed.
   return isZeroFrom(yield* readAt(RESERVE_FILE, 0, Math.min(bytes, SECTOR_BYTES)), 0) ? 0 : bytes;
 }
 

@@ -288,7 +288,7 @@ function* findMissing(
   if (damage === null || (yield* readHeader(facts, baseIndex))?.isStart === true) return null;
   const left = { identity, checkpoint: checkpoints.newest, tail, lacks: "start" } as const;
   const mayRepair = options.mayRepair?.(left) === true;
-  // COMPAT 0.1a: it removed files on a full disk before a checkpoint knew of the trim.
+  // OLD DATA 0.1a: it removed files on a full disk before a checkpoint knew of the trim.
   if (mayRepair && state.founding !== null) return damage;
   const unproven = missingBefore(facts, before, latestTrim(options, left, known));
   if (unproven === null || mayRepair) return unproven;

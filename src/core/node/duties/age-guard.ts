@@ -123,7 +123,7 @@ export class AgeGuard {
     );
   }
 
-  /** COMPAT 0.1c: its state has no gaps. A segment that spans more than the limit may hide one. */
+  /** OLD DATA 0.1c: its state has no gaps. A segment that spans more than the limit may hide one. */
   #longSegments(ageMsMax: number): readonly Gap[] {
     const { summary, start, extents } = this.#replica.log;
     // The first entries of a log have no time.

@@ -7,7 +7,7 @@ import type { ListedObject } from "../../ports/object-store.ts";
 import type { Task } from "../task.ts";
 import type { Steps } from "./steps.ts";
 
-/** COMPAT 0.2: its claims name no grace, so they count for its default. */
+/** OLD DATA 0.2: its claims name no grace, so they count for its default. */
 const OLD_GRACE_MS = 7 * 86_400_000;
 
 export interface ListedClaim extends ListedObject {

@@ -141,7 +141,7 @@ export class StoreCheck {
       if ((yield* steps.perform({ kind: "list", prefix, token: null })).objects.length > 0) return;
     }
     // A recent claim shows that the store is right and has lost the objects, so the work goes on.
-    // COMPAT 0.2: it writes claims without proof.
+    // OLD DATA 0.2: its claims were written without proof.
     const claims = yield* listClaims(steps, steps.writer);
     const recent = this.#table.use.claims.slice(-PROBES_MAX).filter(namesGrace);
     if (!claims.some(({ nonce }) => recent.includes(nonce))) throw found || new Problem(why);

@@ -204,7 +204,7 @@ export class ObjectUploads {
           until ??= entry.timestamp + spanMs;
           if (entry.timestamp > until || builder.bytes >= this.#objectBytesMax) end = next;
           if (next >= end) break;
-          const time = packing === null ? entry.timestamp : maxTimestampOf(entry, packing);
+          const time = maxTimestampOf(entry, packing);
           builder.add(entry, time, abortedRangeIn(read, entry));
           next = (offset + count) as Offset;
         }

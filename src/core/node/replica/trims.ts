@@ -86,7 +86,7 @@ export class Trims {
     return { startOffset: state.startOffsetAt(index), ...(keptFrom === null ? {} : { keptFrom }) };
   }
 
-  /** The furthest trims that a leader announced to this node. COMPAT 0.6: some of its trims may be lost. */
+  /** The furthest trims that a leader announced to this node. Those of a leader of 0.6 may be lost. */
   get announced(): Trimmed {
     return further(this.#announced, this.#replica.log.notedTrim);
   }
@@ -133,8 +133,9 @@ export class Trims {
   }
 
   /**
-   * COMPAT 0.6: the next leader may not have the trims that it has announced. The log must not remove
-   * more for them, perhaps much later; lost-trims.ts handles what it has removed already.
+   * Forgets the trims that an earlier leader has announced. Safety needs this while a member of 0.6 may
+   * lead, which links cannot refuse: it announces trims that the next leader may lack. The log must not
+   * remove more for them, perhaps much later; lost-trims.ts handles what it has removed already.
    */
   followTerm(term: Term): void {
     if (this.#announcedIn === null || this.#announcedIn === term) return;

@@ -101,7 +101,6 @@ export function encodeRaft(
       head[at + 24] = message.conflict === null ? 0 : 1;
       writeU64(head, at + 25, message.conflict?.prevIndex ?? (message.isUnread === true ? 1 : 0));
       writeU64(head, at + 33, message.conflict?.hintIndex ?? wallMs);
-      // COMPAT 0.1a: it knows no full disks, so it writes 0 here and ignores the field.
       writeU64(head, at + 41, message.conflict?.hintTerm ?? (message.waitingIndex ?? -1) + 1);
       if (loss !== undefined) writeU64(head, at + 49, loss);
       return [sealHead(head)];

@@ -13,7 +13,6 @@ export type ReportedSettings = Readonly<Record<string, number>>;
 export interface ReportMessage {
   readonly kind: "report";
   readonly conditions: readonly Condition[];
-  /** COMPAT 0.4: it sends none. */
   readonly settings?: ReportedSettings;
   /** Only agents have one. It comes with the sender's clock. */
   readonly setup?: MemberSetup;

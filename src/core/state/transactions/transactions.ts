@@ -196,11 +196,6 @@ export class TransactionTable {
     if (this.#owedBy(producer).length > 0) return overloaded("markers of transactions");
     const { ranges } = this.#topics;
     if (ranges.abortedCount < ABORTED_RANGES_MAX) return null;
-    // COMPAT 0.1c: it has no abort lists.
-    if (this.#featureLevel() < AGEING_LEVEL)
-      return overloaded(
-        "aborted transactions; upgrade all members, or trim the topics that have them",
-      );
     if (more.every((id) => ranges.producersIn(id) === 0)) return null;
     return overloaded("aborted transactions behind an open one; end the oldest transaction");
   }

@@ -44,6 +44,7 @@ const slot = (
 ): HardStateSlot => ({
   hardState: hardStateOf(term, votedFor),
   founding: null,
+  featureLevel: 5,
   sequence,
   truncateFrom: null,
   durableIndex: 41 as LogIndex,
@@ -118,8 +119,9 @@ describe("the hard state", () => {
     expect(decoded).toEqual({ kind: "hard-state", slot: 0, state: noted });
   });
 
-  test("of a log that recovers lost entries has the id of its loss, or is malformed", () => {
+  test("of version 2 has the id of its loss, or is malformed", () => {
     const nameless = encodeSlot(withLoss(slot(8, 3), 12 as LogIndex)).fill(0, 496, 504);
+    viewOf(nameless).setUint32(8, 2);
     expect(decodeSlot(concat([closeSector(nameless)]), 0).kind).toBe("malformed");
   });
 

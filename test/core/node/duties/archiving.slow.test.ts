@@ -5,7 +5,6 @@ import { WALL_AT_START_MS } from "../../../../sim/world/sim-clock.ts";
 import type { SimDisk } from "../../../../sim/world/sim-disk.ts";
 import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
 import { encodeUtf8 } from "../../../../src/core/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL, PACKS_LEVEL } from "../../../../src/core/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../../src/core/entries/control.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
@@ -14,17 +13,20 @@ import { TOPIC_SETTINGS, type TopicSettings } from "../../../../src/core/entries
 import type { TransactionChange } from "../../../../src/core/entries/transactions.ts";
 import { checkpointFile } from "../../../../src/core/log/format/file-names.ts";
 import type { NodeOptions } from "../../../../src/core/node/protocol.ts";
-import { runAlone } from "../lone-node.ts";
+import { READABLE_PACKING, runAlone } from "../lone-node.ts";
 
 const ROUND_MS = 500;
 const SEGMENT_BYTES = 16_384;
 
-function start(topics: Record<string, Partial<TopicSettings>>, more: Partial<NodeOptions> = {}) {
+function start(
+  topics: Record<string, Partial<TopicSettings>>,
+  more: Partial<NodeOptions> = {},
+  packing = READABLE_PACKING,
+) {
   const disks: SimDisk[] = [];
   const node = runAlone({
-    packing: REAL_PACKING,
+    packing,
     options: {
-      featureLevelMax: ARCHIVE_LEVEL,
       segmentBytesMax: SEGMENT_BYTES,
       indexEntriesMax: 64,
       reserveEntriesBytes: 8192,
@@ -115,7 +117,7 @@ test("records that expire with their neighbours are not copied", () => {
 });
 
 test("a deleted topic leaves a dense file by its deadline, which a restart does not extend", () => {
-  const node = start({ kept: {}, secret: {} });
+  const node = start({ kept: {}, secret: {} }, { logSizes: { coldRounds: 100_000 } });
   node.put("kept", 12);
   node.put("secret");
   node.remove("secret");
@@ -146,7 +148,7 @@ test("the size of a partition follows its records from the log into the archive"
 
 test("packs lower a partition's size on disk, and not the size that retention counts", () => {
   const topics = { packed: {}, loose: { "kafka.compression.type": "uncompressed" } } as const;
-  const node = start({}, { featureLevelMax: PACKS_LEVEL, logSizes: { coldRounds: 2 } });
+  const node = start({}, { logSizes: { coldRounds: 2 } }, REAL_PACKING);
   node.rounds(1);
   for (const [name, own] of Object.entries(topics)) {
     const settings = { ...TOPIC_SETTINGS, ...own };
@@ -395,10 +397,4 @@ test("a checkpoint has a transaction's decision before its records replace other
   for (let n = 0; n < 200 && node.stored("old") > 0; n++) node.rounds(0.1);
   expect(node.stored("old")).toBe(0);
   expect(node.disk.files).toContain(checkpointFile(index));
-});
-
-test("a member warns that it cannot compact below the archive's level", () => {
-  const node = start({ prices: { cleanup: "compact" } }, { featureLevelMax: 0 });
-  node.rounds(3);
-  expect(node.logged("compaction-paused")).toBe(1);
 });

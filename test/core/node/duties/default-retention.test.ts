@@ -38,10 +38,8 @@ test("the node's age limit is applied to archived records of default", () => {
     }),
     { ageMsMax: 5000, bytesMax: null },
   );
+  append(controlDraft({ kind: "feature-level", level: 5 }, time));
   append(draftOf([{ value: Uint8Array.of(1) }], time));
-  retention.advance(now, true, time, (ms) => ms);
-  expect(searches).toEqual([]);
-  append(controlDraft({ kind: "feature-level", level: 2 }, time));
   retention.advance(now, true, time, (ms) => ms);
   expect(searches).toMatchObject([
     { partitions: [{ partition: 0, ageMsMax: 5000, bytesMax: null }] },

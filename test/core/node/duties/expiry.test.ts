@@ -12,8 +12,8 @@ import { runAlone } from "../lone-node.ts";
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const KAFKA = 2 ** 52;
 
-function clusterWith(changes: SettingChanges, featureLevelMax = 3) {
-  const node = runAlone({ options: { featureLevelMax } });
+function clusterWith(changes: SettingChanges) {
+  const node = runAlone({});
   let { host } = node;
   const send = (draft: Draft, more = {}) => {
     const answer = node.ask({ kind: "append", draft, expectedEndOffset: null, ...more });
@@ -67,7 +67,7 @@ function clusterWith(changes: SettingChanges, featureLevelMax = 3) {
     kind: "topic",
     change: { kind: "create", name: "t", partitions: 1, settings: TOPIC_SETTINGS },
   });
-  if (featureLevelMax >= 3) expect(control({ kind: "settings", changes })).toBe("ok");
+  expect(control({ kind: "settings", changes })).toBe("ok");
   return { ...node, control, produce, init, commit, names, usage, restart };
 }
 
@@ -156,15 +156,6 @@ test("offsets and ids survive leaps and restarts, and expire after their real ti
   expect(node.names()).toEqual(["billing", "invoices"]);
   node.wait(0.3 * HOUR);
   expect(node.names()).toEqual([]);
-});
-
-test("below level 3 the leader writes no expiry entry", () => {
-  const { commit, produce, wait, host, names } = clusterWith({}, 2);
-  commit("viewer", 0);
-  produce(KAFKA);
-  const { lastIndex } = host.status();
-  wait(2 * HOUR);
-  expect([host.status().lastIndex, names()]).toEqual([lastIndex, ["viewer"]]);
 });
 
 test.each(["groups-max", "group-offsets-max"] as const)(

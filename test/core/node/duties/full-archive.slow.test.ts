@@ -3,7 +3,6 @@
 import { describe, expect, test } from "vitest";
 import { WALL_AT_START_MS } from "../../../../sim/world/sim-clock.ts";
 import { encodeUtf8 } from "../../../../src/core/base/encoding/utf8.ts";
-import { ARCHIVE_LEVEL } from "../../../../src/core/base/features.ts";
 import { millis, type Offset, type WallMs } from "../../../../src/core/base/ids.ts";
 import { controlDraft } from "../../../../src/core/entries/control.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
@@ -38,7 +37,6 @@ function start(order: string[], reserveHelps = false) {
   const node = runAlone({
     wrap,
     options: {
-      featureLevelMax: ARCHIVE_LEVEL,
       segmentBytesMax: 16_384,
       indexEntriesMax: 64,
       reserveEntriesBytes: 8192,

@@ -52,7 +52,6 @@ function records(from = 0): string[] {
 beforeEach(() => {
   node = runAlone({
     options: {
-      featureLevelMax: 2,
       segmentBytesMax: 4096,
       reserveEntriesBytes: 4096,
       cleanAfter: millis(TIMEOUT_MS),

@@ -1,7 +1,7 @@
 // When a leader trims because of the retention limits, and when it does not trust the age of
 // records.
 
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import {
   type Instant,
   type MemberId,
@@ -15,6 +15,7 @@ import type { Retained, RetentionLimits } from "../../../../src/core/log/retenti
 import { LEAP_MS } from "../../../../src/core/log/retention/retention.ts";
 import { Clocks } from "../../../../src/core/node/clocks.ts";
 import { Retention } from "../../../../src/core/node/duties/retention.ts";
+import { TopicRetention } from "../../../../src/core/node/duties/topic-retention.ts";
 import { Duties } from "../../../../src/core/node/duty.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
 import type { Verdict } from "../../../../src/core/raft/protocol.ts";
@@ -133,6 +134,13 @@ class Leader {
     return turns;
   }
 }
+
+// The subject is the retention of whole files. The sweep has its own tests.
+beforeEach(() => {
+  const sweep = vi.spyOn(TopicRetention.prototype, "limitsDefaultAge", "get");
+  sweep.mockReturnValue(false);
+  return () => sweep.mockRestore();
+});
 
 describe("a leader", () => {
   test("sleeps after a new leader has replaced its only entries of topics", () => {

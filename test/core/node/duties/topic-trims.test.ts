@@ -68,7 +68,7 @@ test.each([
   ["the log", 0],
   ["a checkpoint", 12],
 ])("Space is freed after a restart, if the trim is in %s", (_, later) => {
-  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 3072 });
+  const node = startNode({ segmentBytesMax: 3072 });
   node.append(two());
   for (let n = 0; n < 30; n++) node.append(two(), { topic });
   node.append(trim(60), { topic });
@@ -80,7 +80,7 @@ test.each([
 });
 
 test("An idle node without peers frees the space of trimmed records", () => {
-  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 3072 });
+  const node = startNode({ segmentBytesMax: 3072 });
   // This record keeps the files, so only cleaning can free space.
   node.append(two());
   for (let n = 0; n < 30; n++) node.append(two(), { topic });
@@ -93,7 +93,7 @@ test("An idle node without peers frees the space of trimmed records", () => {
 });
 
 test("Records that are trimmed in the active segment leave the disk without further appends", () => {
-  const node = startNode({ featureLevelMax: 2, segmentBytesMax: 8192 });
+  const node = startNode({ segmentBytesMax: 8192 });
   const rest = () => node.timeline.advanceTo(node.timeline.now + 300_000_000);
   // This record keeps the files, so only cleaning can free space.
   node.append(two());
@@ -187,7 +187,7 @@ function withoutReserve(options = {}) {
 }
 
 test("A trim is accepted behind an entry that waits for a new reserve", () => {
-  const options = { featureLevelMax: 4 };
+  const options = {};
   const node = withoutReserve(options);
   // The gate lets initial settings pass on a full disk.
   Object.assign(options, { firstSettings: { "topic-partitions": 2 } });

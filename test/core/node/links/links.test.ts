@@ -20,6 +20,7 @@ import { RouteBytes } from "../../../../src/core/node/wire/head.ts";
 import { encodeRaft } from "../../../../src/core/node/wire/raft-wire.ts";
 import { decodeMessage, encodeHello, type Hello } from "../../../../src/core/node/wire/wire.ts";
 import type { RaftMessage } from "../../../../src/core/raft/protocol.ts";
+import { emptyNodeOf } from "../wire/empty-node.ts";
 
 const CLUSTER = "00112233445566778899aabbccddeeff";
 const OTHER_CLUSTER = "ffffffffffffffffffffffffffffffff";
@@ -34,8 +35,8 @@ const HELLO: Hello = {
   instanceId: "0123456789abcdef0123456789abcdef",
   lane: "control",
   awaits: false,
-  givesEntries: true,
   address: "",
+  clusterInfo: { ...emptyNodeOf(CLUSTER), hasLog: true },
 };
 
 const OTHER_HELLO: Hello = { ...HELLO, instanceId: "fedcba9876543210fedcba9876543210" };
@@ -51,13 +52,7 @@ const VOTE: RaftMessage = {
   transfer: false,
 };
 
-const CLUSTER_INFO: ClusterInfo = {
-  clusterId: CLUSTER,
-  isClusterIdGiven: true,
-  hasLog: false,
-  founding: null,
-  members: [],
-};
+const CLUSTER_INFO: ClusterInfo = { ...emptyNodeOf(CLUSTER), isClusterIdGiven: true };
 
 function linksOfA(awaits = (_: NodeId) => false): Links {
   return new Links(
@@ -83,8 +78,10 @@ function take(links: Links): LinksOutput {
   return links.takeOutput() ?? { dials: [], sends: [], closes: [], notices: [] };
 }
 
-const helloOf = (from: NodeId, to: NodeId, hello = HELLO, clusterId = CLUSTER) =>
-  freeze(concat(encodeHello(new RouteBytes({ clusterId, from, to }), hello)));
+const helloOf = (from: NodeId, to: NodeId, hello = HELLO, clusterId = CLUSTER) => {
+  const sent = { ...hello, clusterInfo: { ...hello.clusterInfo, clusterId } };
+  return freeze(concat(encodeHello(new RouteBytes({ clusterId, from, to }), sent)));
+};
 
 const voteOf = (from: NodeId, to: NodeId, clusterId = CLUSTER) =>
   freeze(concat(encodeRaft(new RouteBytes({ clusterId, from, to }), VOTE)));
@@ -130,24 +127,6 @@ describe("a node with peers", () => {
     links.closed(at(201), take(links).dials[0]?.link as LinkId, "refused");
     expect(links.clusterInfoOf(memberB, at(99))?.kafkaAddress).toBe("b:9092");
     expect(links.clusterInfoOf(memberB, at(101))?.kafkaAddress).toBeUndefined();
-  });
-
-  test("asks again how far a log reaches, unless the peer's release does not say", () => {
-    const links = linksOfA();
-    links.alarm(at(0));
-    const link = take(links).dials[0]?.link as LinkId;
-    links.opened(at(1), link, true, [peerIdentity(b)]);
-    const clusterInfo = { ...CLUSTER_INFO, claim: "none" } as const;
-    links.frame(at(2), link, helloOf(b, a, { ...HELLO, clusterInfo }));
-    expect(links.reachOf(at(1000), memberB)).toBeNull();
-    const reach = { commitIndex: 5 as LogIndex, lastIndex: 7 as LogIndex, lastTerm: 2 as Term };
-    const hello = helloOf(b, a, { ...HELLO, clusterInfo: { ...clusterInfo, reach } });
-    links.frame(at(1000), link, hello);
-    take(links);
-    expect(links.reachOf(at(2000), memberB)).toBe("asked");
-    expect(take(links).sends.map((send) => send.link)).toEqual([link]);
-    links.frame(at(2010), link, hello);
-    expect(links.reachOf(at(2100), memberB)).toEqual(reach);
   });
 
   test("accepts one of two processes with the same data directory, and notifies both", () => {
@@ -223,7 +202,6 @@ describe("an accepted link", () => {
   });
 
   const refusals: [string, readonly string[] | null, () => ReturnType<typeof helloOf>, RegExp][] = [
-    ["of another cluster", null, () => helloOf(b, a, HELLO, OTHER_CLUSTER), /ffff.*this is 0011/],
     ["meant for somebody else", null, () => helloOf(b, c), /b looks for c, this is a/],
     ["of a second node of its name", null, () => helloOf(a, a), /another node is named a/],
     ["of a client's certificate", ["root"], () => helloOf(b, a), /root is not valid for b/],
@@ -267,8 +245,9 @@ describe("an accepted link", () => {
       const link = (2 * second + 1) as LinkId;
       links.opened(at(second * 1000), link, false, [peerIdentity(b)]);
       links.frame(at(second * 1000), link, helloOf(b, a, HELLO, OTHER_CLUSTER));
-      const { closes, notices } = take(links);
-      expect(closes).toHaveLength(1);
+      expect(links.frame(at(second * 1000), link, voteOf(b, a, OTHER_CLUSTER))).toBeNull();
+      links.closed(at(second * 1000), link, "closed");
+      const { notices } = take(links);
       reported.push(...notices.map(({ facts }) => [second, facts["count"], facts["untold"]]));
     }
     expect(reported).toEqual([

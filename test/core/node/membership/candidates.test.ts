@@ -7,7 +7,6 @@ import {
   type Candidate,
   type ChangeView,
   candidateOf,
-  OperatorChanges,
   planChange,
   planFounding,
   type Seen,
@@ -147,49 +146,6 @@ describe("the leader", () => {
     expect(planChange(view(three, byHand))).toBeNull();
     const there = candidate("c", { instance: instance("2") });
     expect(planChange(view(three, { candidates: [there] }))).toBeNull();
-  });
-
-  describe("does not undo an operator's change", () => {
-    const all = ["a", "b", "c"].map((name) => candidate(name));
-    function dismissedBy(...seen: MemberInfo[][]): OperatorChanges {
-      const operatorChanges = new OperatorChanges();
-      for (const members of seen) operatorChanges.follow(members, all, new Set());
-      return operatorChanges;
-    }
-    const without = [member("a"), member("b")];
-    const demoted = [...without, member("c", { standing: "learner" })];
-
-    test.each<[string, MemberInfo[][], string[]]>([
-      ["a removal", [three, without, without], ["c"]],
-      ["a demotion", [three, demoted, demoted], ["c"]],
-      [
-        "a demotion that went through a joint membership",
-        [three, [...without, member("c", { standing: "outgoing" })], demoted],
-        ["c"],
-      ],
-      ["a return by hand", [three, without, three], []],
-      ["an admission", [without, demoted, three], []],
-      [
-        "a swap of a wiped member",
-        [three, [...without, member("c", { standing: "learner", instance: instance("2") })]],
-        [],
-      ],
-    ])("%s", (_, seen, names) => {
-      expect([...dismissedBy(...seen).names]).toEqual(names);
-    });
-
-    test("unless it was in a cluster whose backup was restored (2000374)", () => {
-      const founder = member("a", { instance: instance("9") });
-      const founders = [founder, member("b", { instance: instance("8") })];
-      expect([...dismissedBy(three, without, [founder], founders).names]).toEqual([]);
-    });
-
-    test("unless the member went away and came back", () => {
-      const operatorChanges = dismissedBy(three, without);
-      operatorChanges.follow(without, all.slice(0, 2), new Set());
-      operatorChanges.follow(without, all, new Set());
-      expect([...operatorChanges.names]).toEqual([]);
-    });
   });
 
   describe("removes members that have failed for too long", () => {

@@ -225,11 +225,6 @@ test("a member that returns while it is being removed for its absence is admitte
     discovery.changed(at(10_300), null);
     const { change } = look(10_500, { role: "leader", gossip: back });
     expect(change).toEqual(admission);
-    discovery.changed(at(10_600), null);
-    // Long after, somebody removes it by hand, and that holds.
-    const all = four.map((name) => info(name));
-    look(60_000, { gossip: back, members: all });
-    expect(look(60_250, { role: "leader", gossip: back }).change).toBeNull();
   }
 });
 

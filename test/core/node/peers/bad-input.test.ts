@@ -1,11 +1,13 @@
 // A whole node whose peer sends impossible messages: they are dropped, the link stays open, and
 // they are logged once a minute. The test replaces the network and the clock; the disk is in
 // memory.
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { OverlayDisk } from "../../../../src/adapters/disk/overlay-disk.ts";
+import { REAL_PACKING } from "../../../../src/adapters/packing.ts";
 import { concat, freeze } from "../../../../src/core/base/encoding/bytes.ts";
 import {
   type Instant,
@@ -28,6 +30,7 @@ import type { ClockInbox } from "../../../../src/core/ports/clock.ts";
 import type { NetworkInbox } from "../../../../src/core/ports/network.ts";
 import type { RaftMessage } from "../../../../src/core/raft/protocol.ts";
 import { SETTINGS } from "../node-options.ts";
+import { emptyNodeOf } from "../wire/empty-node.ts";
 
 const folder = mkdtempSync(path.join(tmpdir(), "cairn-bad-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -80,6 +83,7 @@ class Bench {
       prng: new Prng("bad input"),
       recorder: null,
       crashPoints: null,
+      packing: REAL_PACKING,
       machine: null,
       stopped: () => undefined,
     });
@@ -103,7 +107,7 @@ class Bench {
       ...hello,
       lane: "control",
       awaits: false,
-      givesEntries: true,
+      clusterInfo: { ...emptyNodeOf(CLUSTER), hasLog: true },
     });
     this.#network?.linkFrame(link, freeze(concat(parts)));
     await this.settle();

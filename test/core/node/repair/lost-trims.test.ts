@@ -52,7 +52,6 @@ function memberOf({
     state,
   };
   const links = {
-    givesEntries: () => true,
     routeTo: () => ({ link: 0, route: ROUTE }),
     send(_: unknown, parts: Uint8Array[]) {
       const decoded = decodeMessage(freeze(concat(parts)), 1000);

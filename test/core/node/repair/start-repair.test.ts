@@ -92,7 +92,7 @@ class Member {
       },
     };
     const links = {
-      givesEntries: (id: MemberId) => this.giving.includes(id),
+      isUp: (id: MemberId) => this.giving.includes(id),
       routeTo: (id: MemberId) => {
         const names = { from: "a" as NodeId, to: id as string as NodeId };
         const route = new RouteBytes({ clusterId: "0".repeat(32), ...names });

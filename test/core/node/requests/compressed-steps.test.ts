@@ -24,7 +24,6 @@ test("compaction decompresses one large batch in a turn", () => {
   const turns: Set<number>[] = [];
   const node = runAlone({
     options: {
-      featureLevelMax: 2,
       cleanAfter: millis(1000),
       batchBytesMax: 4e6,
       segmentBytesMax: 65_536,
@@ -33,8 +32,10 @@ test("compaction decompresses one large batch in a turn", () => {
     packing: {
       ...REAL_PACKING,
       unpack(packed, bytesMax) {
-        turns.at(-1)?.add(crc32c(packed));
-        return REAL_PACKING.unpack(packed, bytesMax);
+        const plain = REAL_PACKING.unpack(packed, bytesMax);
+        // The small ones are packs of the other records.
+        if ((plain?.length ?? 0) > 65_536) turns.at(-1)?.add(crc32c(packed));
+        return plain;
       },
     },
   });

@@ -15,7 +15,7 @@ const TOPICS = ["r", "s", "t"];
 
 /** A node with a producer whose transaction has the first `count` partitions. */
 function withTransaction(count: number) {
-  const node = runAlone({ options: { featureLevelMax: 2 } });
+  const node = runAlone({});
   const append = (control: Control, time = 0) => {
     const answer = node.ask({
       kind: "append",
@@ -87,21 +87,6 @@ test("pending offsets time out although no leader lasts as long as the timeout",
   ]);
   expect(node.change(COMMIT)).toBe("producer-fenced");
   expect(node.ask({ kind: "read-groups", names: null })).toMatchObject({ groups: [] });
-});
-
-test("an idle id expires", () => {
-  const node = withTransaction(1);
-  node.change(COMMIT);
-  node.host.stop();
-  node.wait(7 * 24 * 3_600_000);
-  node.restart();
-  node.wait(3000);
-  node.change({ kind: "init", id: "b", by: null, timeoutMs: 1, newProducerId: 8 });
-  node.wait(60_000);
-  expect(node.ask({ kind: "read-transactions", ids: null })).toMatchObject({
-    transactions: [{ id: "b" }],
-  });
-  expect(node.add(1)).toBe("unknown-producer");
 });
 
 test("a transaction that times out on a full disk is aborted once there is room", () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { NodeId, WallMs } from "../../../../src/core/base/ids.ts";
 import type { Founding } from "../../../../src/core/entries/founding.ts";
 import { type ClusterInfo, clusterMismatch } from "../../../../src/core/node/wire/cluster-info.ts";
+import { emptyNodeOf } from "./empty-node.ts";
 
 const [LABEL, OTHER_LABEL] = ["1".repeat(32), "2".repeat(32)];
 const name = "a" as NodeId;
@@ -15,8 +16,7 @@ function founding(digit: string, rest: Partial<Founding> = {}): Founding {
 
 function side(rest: Partial<ClusterInfo> = {}): ClusterInfo {
   const members = rest.hasLog === false ? [] : [name];
-  const plain = { clusterId: LABEL, isClusterIdGiven: false, founding: null, members };
-  return { ...plain, hasLog: true, ...rest };
+  return { ...emptyNodeOf(LABEL), members, hasLog: true, ...rest };
 }
 
 const empty = side({ hasLog: false });
@@ -44,8 +44,8 @@ const apart: [string, ClusterInfo, ClusterInfo][] = [
 
 describe("nothing is exchanged between", () => {
   test.each(apart)("%s", (_, one, other) => {
-    expect(clusterMismatch(one, other, other.clusterId)).not.toBeNull();
-    expect(clusterMismatch(other, one, one.clusterId)).not.toBeNull();
+    expect(clusterMismatch(one, other)).not.toBeNull();
+    expect(clusterMismatch(other, one)).not.toBeNull();
   });
 });
 
@@ -66,20 +66,20 @@ const together: [string, ClusterInfo, ClusterInfo][] = [
 
 describe("everything is exchanged between", () => {
   test.each(together)("%s", (_, one, other) => {
-    expect(clusterMismatch(one, other, other.clusterId)).toBeNull();
-    expect(clusterMismatch(other, one, one.clusterId)).toBeNull();
+    expect(clusterMismatch(one, other)).toBeNull();
+    expect(clusterMismatch(other, one)).toBeNull();
   });
 });
 
-test("a release that sends only its cluster id is accepted while the log has no identity", () => {
-  expect(clusterMismatch(old, null, LABEL)).toBeNull();
-  expect(clusterMismatch(empty, null, LABEL)).toBeNull();
-  expect(clusterMismatch(old, null, OTHER_LABEL)).toContain(OTHER_LABEL);
-  expect(clusterMismatch(ours, null, LABEL)).toContain("upgrade");
+test("a node that accepts less than level 5 is refused even by an old log, with the way on", () => {
+  const held = { ...ours, levels: { committed: 4, accepted: 4 } };
+  const upgraded = { ...ours, levels: { committed: 4, accepted: 5 } };
+  expect(clusterMismatch(upgraded, held)).toContain("upgrade it, or remove its setting");
+  expect(clusterMismatch(upgraded, upgraded)).toBeNull();
 });
 
 test("a refusal names both clusters, when they were founded and their members", () => {
-  const why = clusterMismatch(ours, theirs, LABEL);
+  const why = clusterMismatch(ours, theirs);
   for (const { founding } of [ours, theirs]) expect(why).toContain(founding?.id);
   expect(why).toContain("founded 2026-12-24T09:00:00Z, members a");
 });

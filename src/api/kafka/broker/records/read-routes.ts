@@ -122,7 +122,6 @@ function followersIn(wanted: string, status: NodeStatus, { listener }: Call): nu
   const { members, lastIndex, commitIndex } = status;
   const followers = members.filter(
     ({ rack, isUp, isSilent, replication, lag, kafkaAddress }) =>
-      rack !== undefined &&
       (rack === wanted || wanted === ANY_RACK) &&
       isUp &&
       isSilent !== true &&
