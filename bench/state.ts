@@ -19,8 +19,8 @@ import {
   TOPIC_SETTINGS,
   type TopicChange,
 } from "../src/core/entries/topics.ts";
-import { TopicRetention } from "../src/core/node/duties/topic-retention.ts";
 import { topicsAnswer } from "../src/core/node/requests/group-reads.ts";
+import { TopicRetention } from "../src/core/node/retention/topic-retention.ts";
 import type { ClientRequest } from "../src/core/ports/client-requests.ts";
 import { PRODUCER_IDLE_MS, TOPIC_PRODUCERS_MAX } from "../src/core/state/producers.ts";
 import { State } from "../src/core/state/state.ts";

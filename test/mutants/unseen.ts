@@ -34,7 +34,7 @@ async function measure(options: Options): Promise<number> {
   printLine(`drawing the sample ${seed}`);
   const sample = await drawSample(path.join(root, "dist/src/core"), { seed, count, folder });
   if (sample.mutants.length === 0)
-    throw new UsageError(`--folder ${options.folder}: no mutants; try raft, log or node/duties`);
+    throw new UsageError(`--folder ${options.folder}: no mutants; try raft, log or node/retention`);
   const copy = copyWithSwitches(root, sample.mutants);
   const runners = Array.from({ length: jobs }, () => new Runner(copy, sample.mutants.length));
   const cleanUp = (): void => {

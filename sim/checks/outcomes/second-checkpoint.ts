@@ -1,5 +1,5 @@
 // A sole voter has no peer from which to get its state back. So once its log no longer begins with the
-// first entry, its disk has two checkpoints from which the log can be replayed (duties/sole-voter.ts).
+// first entry, its disk has two checkpoints from which the log can be replayed (disk/sole-voter.ts).
 // The no-op that it may append for this must not repeat, which idle-work.ts checks.
 
 import { indexOfCheckpoint } from "../../../src/core/log/format/file-names.ts";

@@ -20,11 +20,11 @@ import {
   type SegmentExtent,
 } from "../../../src/core/log/retention/retention.ts";
 import { Clocks } from "../../../src/core/node/clocks.ts";
-import type { ReportNotice } from "../../../src/core/node/duties/age-guard.ts";
-import { LogClock } from "../../../src/core/node/duties/log-clock.ts";
-import { Retention } from "../../../src/core/node/duties/retention.ts";
 import type { NodeOptions } from "../../../src/core/node/protocol.ts";
 import type { Replica } from "../../../src/core/node/replica.ts";
+import type { ReportNotice } from "../../../src/core/node/retention/age-guard.ts";
+import { LogClock } from "../../../src/core/node/retention/log-clock.ts";
+import { Retention } from "../../../src/core/node/retention/retention.ts";
 import { State } from "../../../src/core/state/state.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { demand } from "../expectations.ts";

@@ -8,8 +8,11 @@ import type {
   PartitionExcess,
   PartitionLimits,
 } from "../../../src/core/log/retention/retention.ts";
-import { type RetainedLog, TopicRetention } from "../../../src/core/node/duties/topic-retention.ts";
 import type { Then } from "../../../src/core/node/replica/pending.ts";
+import {
+  type RetainedLog,
+  TopicRetention,
+} from "../../../src/core/node/retention/topic-retention.ts";
 import { demand, demandSame } from "../expectations.ts";
 import { SoloLog } from "../solo-log.ts";
 import { HOUR_MS, recordsDraft, WEEK_MS } from "../state/state-proposals.ts";

@@ -32,7 +32,7 @@ export const LOG_SIZE_NAMES = [
   // archive/file-writer.ts and merge-plan.ts
   "runsUnsyncedMax",
   "urgentPassBytes",
-  // packs/packer.ts, and src/core/node/duties/archiving.ts
+  // packs/packer.ts, and src/core/node/compaction/archiving.ts
   "packedFramesMin",
   "coldRounds",
   // packs/pack-plan.ts
@@ -55,12 +55,12 @@ export const LOG_SIZE_NAMES = [
   "digestsMax",
   "disputesMax",
   "servedMax",
-  // src/core/node/duties/compaction.ts, compaction-pass.ts and latest-records.ts
+  // src/core/node/compaction/compaction.ts, compaction-pass.ts and latest-records.ts
   "compactReadBytes",
   "compactRecordsMin",
   "keysBytesMax",
   "blockRecords",
-  // src/core/node/duties/abort-lists.ts
+  // src/core/node/transactions/abort-lists.ts
   "abortedRangesMax",
   "listRangesMax",
   // src/core/offload and src/core/node/offload
@@ -77,7 +77,7 @@ export const LOG_SIZE_NAMES = [
   "trimsAtOnce",
   "deletionsMax",
   "refusalsMax",
-  // src/core/node/duties/expiry.ts and transactions.ts
+  // src/core/node/retention/expiry.ts and transactions.ts
   "expiredRowsMax",
   "markersMax",
   // src/core/node/requests/fetches.ts and replica/outcomes.ts

@@ -4,7 +4,7 @@
 //   | files | spare: for records | headroom: a merge, checkpoints, a segment, control entries |
 //
 // The headroom is no file, and grows with the data. The node decides what follows from the figures
-// (src/core/node/duties/disk-budget.ts). disk-space.ts handles a disk that is full nevertheless.
+// (src/core/node/disk/disk-budget.ts). disk-space.ts handles a disk that is full nevertheless.
 
 import { type Archive, unpackedBytesOf } from "./archive/archive.ts";
 import { SLOT_BYTES } from "./archive/table.ts";

@@ -39,7 +39,7 @@ import {
   FRAME_LIMITS,
   sealFrame,
 } from "../../../src/core/log/format/frame.ts";
-import { LatestRecords } from "../../../src/core/node/duties/latest-records.ts";
+import { LatestRecords } from "../../../src/core/node/compaction/latest-records.ts";
 import { cases } from "../../effort.ts";
 
 const NOW = 1_800_000_000_000 as WallMs;

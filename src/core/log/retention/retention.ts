@@ -1,5 +1,5 @@
 // Which records are old enough to be removed: a pure decision over the segments, proposed by the
-// leader and applied alike on every member. src/core/node/duties/retention.ts gives the time, and
+// leader and applied alike on every member. src/core/node/retention/retention.ts gives the time, and
 // maintenance.ts removes the files.
 
 import type { LogIndex, Offset, PartitionId, WallMs } from "../../base/ids.ts";

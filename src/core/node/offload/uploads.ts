@@ -19,7 +19,8 @@ import { OBJECTS_MAX } from "../../state/offload.ts";
 import type { ObjectRow } from "../../state/offload-checkpoint.ts";
 import type { Topic } from "../../state/topic.ts";
 import type { TopicState } from "../../state/topic-state.ts";
-import { nextCheck } from "../duties/topic-retention.ts";
+import type { Pressure } from "../duty.ts";
+import { nextCheck } from "../retention/topic-retention.ts";
 import { resultOf, type Task } from "../task.ts";
 import { type Backlog, type DueTopic, emptyBacklog, measureBacklog } from "./backlog.ts";
 import type { ObjectComparison } from "./comparison.ts";
@@ -66,8 +67,15 @@ export class ObjectUploads {
   #prefixes: readonly string[] = [];
   /** The last proof, write or comparison has failed. */
   #isFailing = false;
+  readonly #pressure: () => Pressure;
 
-  constructor(steps: Steps, check: StoreCheck, comparison: ObjectComparison) {
+  constructor(
+    steps: Steps,
+    check: StoreCheck,
+    comparison: ObjectComparison,
+    pressure: () => Pressure,
+  ) {
+    this.#pressure = pressure;
     this.#steps = steps;
     this.#check = check;
     this.#comparison = comparison;
@@ -153,10 +161,10 @@ export class ObjectUploads {
   }
 
   #isWorthAnObject({ topic, bytes }: DueTopic): boolean {
-    const { options, duties } = this.#steps.context;
+    const { options } = this.#steps.context;
     const { objectBytesMin = OBJECT_BYTES_MIN } = options.logSizes ?? {};
     const offloaded = this.#topics.offload.topic(topic.createdIndex)?.bytes ?? 0;
-    const wanted = duties.pressure === "plenty" ? offloaded / GROWTH_DIVISOR : 0;
+    const wanted = this.#pressure() === "plenty" ? offloaded / GROWTH_DIVISOR : 0;
     return bytes >= Math.max(objectBytesMin, Math.min(wanted, this.#objectBytesMax));
   }
 

@@ -8,7 +8,7 @@
 // then on. Every open transaction has a timeout, so no record stays undecided.
 //
 // Kafka's consumers also expect a marker in each partition. The table lists those that are owed,
-// and the leader appends them (src/core/node/duties/transactions.ts). They decide nothing.
+// and the leader appends them (src/core/node/transactions/transactions.ts). They decide nothing.
 //
 // Invariants:
 // - A producer id belongs to one transactional id.

@@ -28,7 +28,7 @@ import {
 import { draftOf, type NewRecord } from "../../../../src/core/entries/record-batch.ts";
 import { compactedFrame, sealFrame } from "../../../../src/core/log/format/frame.ts";
 import type { LogOptions } from "../../../../src/core/log/protocol.ts";
-import { LatestRecords } from "../../../../src/core/node/duties/latest-records.ts";
+import { LatestRecords } from "../../../../src/core/node/compaction/latest-records.ts";
 import { assertNothingWaits } from "../../../../src/core/node/invariants.ts";
 import type { NodeMemory } from "../../../../src/core/node/memory.ts";
 import { cases } from "../../../effort.ts";

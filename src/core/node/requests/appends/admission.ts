@@ -9,15 +9,15 @@ import type { LogRead } from "../../../log/protocol.ts";
 import { type ClientRequest, DEFAULT_PLACE } from "../../../ports/client-requests.ts";
 import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Clocks } from "../../clocks.ts";
-import type { DeclaredTopics } from "../../duties/declared-topics.ts";
-import type { DiskGuard, PendingHandover } from "../../duties/disk-guard.ts";
-import type { Expiry } from "../../duties/expiry.ts";
+import type { DiskGuard, PendingHandover } from "../../disk/disk-guard.ts";
 import type { Gate, Leadership } from "../../gate.ts";
 import type { Offloading } from "../../offload/offloading.ts";
 import type { AnswerOutput } from "../../output.ts";
 import type { NodeOptions } from "../../protocol.ts";
 import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
+import type { Expiry } from "../../retention/expiry.ts";
+import type { DeclaredTopics } from "../../settings/declared-topics.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;

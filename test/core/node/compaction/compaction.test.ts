@@ -16,7 +16,7 @@ import { FRAME_HEADER_BYTES } from "../../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../../src/core/entries/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../src/core/entries/topics.ts";
 import type { LogRead } from "../../../../src/core/log/protocol.ts";
-import { Compacting } from "../../../../src/core/node/duties/compaction.ts";
+import { Compacting } from "../../../../src/core/node/compaction/compaction.ts";
 import type { Replica } from "../../../../src/core/node/replica.ts";
 import { gateOf } from "../fake-gate.ts";
 

@@ -7,7 +7,7 @@ import { membershipOf } from "../../../../src/core/entries/cluster-members.ts";
 import type { Draft } from "../../../../src/core/entries/entry.ts";
 import { LEAP_MS } from "../../../../src/core/log/retention/retention.ts";
 import { Clocks } from "../../../../src/core/node/clocks.ts";
-import { LogClock } from "../../../../src/core/node/duties/log-clock.ts";
+import { LogClock } from "../../../../src/core/node/retention/log-clock.ts";
 import { gateOf } from "../fake-gate.ts";
 
 const TRUE = 1_900_000_000_000;

@@ -8,7 +8,7 @@ import { controlDraft } from "../../../../src/core/entries/control.ts";
 import { bodyOf, type Draft, isEmptied } from "../../../../src/core/entries/entry.ts";
 import { decodeBatch, draftOf } from "../../../../src/core/entries/record-batch.ts";
 import { TOPIC_SETTINGS } from "../../../../src/core/entries/topics.ts";
-import { Compacting } from "../../../../src/core/node/duties/compaction.ts";
+import { Compacting } from "../../../../src/core/node/compaction/compaction.ts";
 import { runAlone } from "../lone-node.ts";
 
 const NOW = 5 as WallMs;

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Offset, PartitionId } from "../../../../src/core/base/ids.ts";
-import { KeyOffsets } from "../../../../src/core/node/duties/key-offsets.ts";
+import { KeyOffsets } from "../../../../src/core/node/compaction/key-offsets.ts";
 
 const [ONE, TWO] = [1, 2] as [PartitionId, PartitionId];
 

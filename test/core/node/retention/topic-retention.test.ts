@@ -6,8 +6,8 @@ import { withStandards } from "../../../../src/core/entries/cluster-settings.ts"
 import type { Draft } from "../../../../src/core/entries/entry.ts";
 import { TOPIC_SETTINGS } from "../../../../src/core/entries/topics.ts";
 import type { PartitionExcess } from "../../../../src/core/log/retention/retention.ts";
-import { TopicRetention } from "../../../../src/core/node/duties/topic-retention.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
+import { TopicRetention } from "../../../../src/core/node/retention/topic-retention.ts";
 import { gateOf } from "../fake-gate.ts";
 
 const HOUR = 3_600_000;

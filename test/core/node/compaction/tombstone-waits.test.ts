@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import type { Instant, LogIndex, MemberId, PartitionId } from "../../../../src/core/base/ids.ts";
-import { TombstoneWaits } from "../../../../src/core/node/duties/tombstone-waits.ts";
+import { TombstoneWaits } from "../../../../src/core/node/compaction/tombstone-waits.ts";
 
 const [SELF, OTHER] = ["n1", "n2"] as [MemberId, MemberId];
 const [KEPT, DELETED, NOT_YET_CREATED] = [1, 2, 3] as [PartitionId, PartitionId, PartitionId];

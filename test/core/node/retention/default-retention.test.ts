@@ -13,8 +13,8 @@ import { controlDraft } from "../../../../src/core/entries/control.ts";
 import { type Draft, headOf } from "../../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../../src/core/entries/record-batch.ts";
 import type { PartitionExcess } from "../../../../src/core/log/retention/retention.ts";
-import { TopicRetention } from "../../../../src/core/node/duties/topic-retention.ts";
 import type { Then } from "../../../../src/core/node/replica/pending.ts";
+import { TopicRetention } from "../../../../src/core/node/retention/topic-retention.ts";
 import { State } from "../../../../src/core/state/state.ts";
 import { gateOf } from "../fake-gate.ts";
 

@@ -1,14 +1,14 @@
 // A node whose own records fill its disk: what it refuses, and what brings appends back.
 
 import { describe, expect, test } from "vitest";
-import { WALL_AT_START_MS } from "../../../sim/world/sim-clock.ts";
-import { encodeUtf8 } from "../../../src/core/base/encoding/utf8.ts";
-import { millis, type Offset, type WallMs } from "../../../src/core/base/ids.ts";
-import { controlDraft } from "../../../src/core/entries/control.ts";
-import type { Control, Draft } from "../../../src/core/entries/entry.ts";
-import { draftOf } from "../../../src/core/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../../src/core/entries/topics.ts";
-import { runAlone } from "./lone-node.ts";
+import { WALL_AT_START_MS } from "../../../../sim/world/sim-clock.ts";
+import { encodeUtf8 } from "../../../../src/core/base/encoding/utf8.ts";
+import { millis, type Offset, type WallMs } from "../../../../src/core/base/ids.ts";
+import { controlDraft } from "../../../../src/core/entries/control.ts";
+import type { Control, Draft } from "../../../../src/core/entries/entry.ts";
+import { draftOf } from "../../../../src/core/entries/record-batch.ts";
+import { TOPIC_SETTINGS, type TopicSettings } from "../../../../src/core/entries/topics.ts";
+import { runAlone } from "../lone-node.ts";
 
 /** The manual promises that space is freed within one round. */
 const ROUND_MS = 6000;
