@@ -24,7 +24,7 @@ export function startFrom(name: OldClusterName, folders?: string[]): Partial<Pla
   const { producersMax, hasObjects } = OLD_CLUSTERS[name];
   return {
     oldData: { name, ...(folders && { folders }) },
-    options: { producersMax, featureLevelMax: 5 },
+    options: { producersMax },
     ...(hasObjects && { store: {} }),
   };
 }
