@@ -254,7 +254,7 @@ test("a member whose directory is gone returns as a new instance, under its old 
   expect(consumed.stdout).toBe("one\ntwo\n");
 });
 
-const CLEANUP = ["--dead-server-cleanup", "2", "--bind-addr"];
+const CLEANUP = ["--dead-server-cleanup", "2", "--gossip-encryption", "off", "--bind-addr"];
 /** Listens everywhere, and says where others reach it. */
 const runEverywhere = (name: string) => {
   const port = gossipOf(name).split(":")[1];

@@ -155,7 +155,9 @@ test.each([
   ["operate/offloading", "Switch it on", /6h/],
   ["operate/configuration", "Settings of the cluster", /topic-retention-ms\W+7d/],
 ])("the commands of %s under '%s' run", { timeout: 60_000 }, async (page, heading, printed) => {
-  const cairn = `cairn() { '${process.execPath}' '${mainFile}' "$@"; }`;
+  // At a terminal, a reader would answer the question of these two.
+  const consent = `case "$1 $2" in "settings set" | "topics configure") set -- "$@" --yes; esac`;
+  const cairn = `cairn() { ${consent}; '${process.execPath}' '${mainFile}' "$@"; }`;
   const script = [cairn, ...blocksOf(heading, `docs/${page}.md`)].join("\n");
   const { code, stdout } = await new Running("bash", ["-ec", script], { cwd: folder }).ended;
   expect(code).toBe(0);

@@ -17,12 +17,43 @@ const hasStart = (topic: string) => [
   `responses.${topic}.partitionResponses.0.logStartOffset: -1, 0`,
 ];
 
+/** Kafka sends aborted batches with a list of them, and Cairn sends neither. */
+function withoutAborted(topic: "old" | "new"): Record<string, readonly string[]> {
+  const at = `responses.${topic}.partitions.0`;
+  const log = [0, 1, 2].flatMap((nth) => [
+    `${2 * nth}:1 of epoch ${topic === "old" ? 0 : nth}`,
+    `${2 * nth + 1}:marker ${nth % 2}`,
+  ]);
+  const upTo = (end: number) => {
+    const aborted = [0, 4].filter((offset) => offset < end);
+    const theirs = log.slice(0, end);
+    return [
+      ...aborted.flatMap((offset, nth) => [
+        `${at}.abortedTransactions.${nth}.firstOffset: ${offset}, undefined`,
+        `${at}.abortedTransactions.${nth}.producerId: set, undefined`,
+      ]),
+      `${at}.abortedTransactions: undefined, []`,
+      `${at}.records: [${theirs}], [${theirs.filter((_, offset) => !aborted.includes(offset))}]`,
+    ];
+  };
+  const request = `Fetch: ${topic} protocol`;
+  return {
+    [`${request}, after abort`]: upTo(2),
+    [`${request}, before commit`]: upTo(2),
+    [`${request}, after commit`]: upTo(4),
+    [`${request}, before replaced`]: upTo(4),
+    [`${request}, after replaced`]: upTo(6),
+  };
+}
+
 /** By request: "field: Kafka's value, Cairn's value". docs/reference/kafka-differences.md names each. */
 const DOCUMENTED: Record<string, readonly string[]> = {
   'CreateTopics: the name "a_b"': ["topics.a_b.errorCode: 17, 0"],
   "CreateTopics: wrong": ["topics.nine-replicas.errorCode: 38, 0"],
   "DescribeConfigs: defaults": ["results.settings.configs.retention.ms.value: 604800000, -1"],
   "EndTxn: new protocol, abort reversed": ["errorCode: 48, 90"],
+  ...withoutAborted("new"),
+  ...withoutAborted("old"),
   "InitProducerId: new protocol, replaced": ["producerEpoch: 4, 3"],
   "InitProducerId: old protocol, replaced": ["producerEpoch: 2, 1"],
   "Produce: cut off": hasStart("wrong"),
