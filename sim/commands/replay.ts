@@ -1,11 +1,10 @@
 // Replays a recording of a production node: the same options, seed and inputs at the same times
 // must give the same outputs. src/api/service/recording.ts has the format.
 
-import { loadZstd } from "../../src/adapters/zstd.ts";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
+import { loadZstd } from "../../src/adapters/zstd.ts";
 import {
   decodeRecording,
   encodeOutput,

@@ -1,10 +1,9 @@
 // One run of a node in this process, from its start until it is killed. It is the node of
 // `cairn agent` on real files and sockets, with a switch that cuts it off from its peers.
 
-import { loadZstd } from "../adapters/zstd.ts";
 import { mkdir } from "node:fs/promises";
-
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
+import { loadZstd } from "../adapters/zstd.ts";
 import type { AgentConfig } from "../agent/config/config.ts";
 import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
 import { millis } from "../core/base/ids.ts";

@@ -1,9 +1,9 @@
 // The program of a thread that checks batches. It answers its jobs in order.
 
-import { loadZstd } from "../zstd.ts";
 import { parentPort } from "node:worker_threads";
 import { type CheckJob, checkBatches } from "../../api/kafka/broker/records/batch-checks.ts";
 import { REAL_PACKING } from "../packing.ts";
+import { loadZstd } from "../zstd.ts";
 
 await loadZstd();
 parentPort?.on("message", (job: CheckJob) =>

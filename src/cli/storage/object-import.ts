@@ -2,9 +2,9 @@
 // partition that it was in. A cursor has the offset at which the import of a partition began, so a
 // repeated command knows how many records the topic has already.
 
-import { loadZstd } from "../../adapters/zstd.ts";
 import { createHash } from "node:crypto";
 import { REAL_PACKING } from "../../adapters/packing.ts";
+import { loadZstd } from "../../adapters/zstd.ts";
 import { type FoundObject, listNewer, openObject } from "../../backup/offline/newer-objects.ts";
 import { blocksByPartition, refuseForks, replay } from "../../backup/offline/object-replay.ts";
 import { awaited, finish } from "../../backup/offline/procedure.ts";

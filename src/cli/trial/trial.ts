@@ -1,7 +1,6 @@
 // Restores a backup into a temporary folder, and serves it from a node in this process. The node has no
 // backup-to, applies no retention, cannot write to its object store, and only this process has a certificate for it.
 
-import { loadZstd } from "../../adapters/zstd.ts";
 import { randomUUID } from "node:crypto";
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,6 +8,7 @@ import path from "node:path";
 import { freeBytesAt } from "../../adapters/disk/free-space.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
 import { findFreePorts } from "../../adapters/sockets/free-ports.ts";
+import { loadZstd } from "../../adapters/zstd.ts";
 import { loadAgentConfig } from "../../agent/config/config.ts";
 import { NodeAssembly } from "../../agent/node-assembly.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../../agent/security/certificate-files.ts";

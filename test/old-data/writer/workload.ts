@@ -144,14 +144,12 @@ async function runWorkers(client: CairnClient): Promise<void> {
       if (offset === 12 && partition === 0) throw new Error("unlucky");
     };
     const common = { order: "key", concurrency: 4, retries: 0, onError() {} } as const;
-    const working = client
-      .group(group)
-      .work("orders", handle, {
-        ...common,
-        commitIntervalMs: 500,
-        signal: stop.signal,
-        ...options,
-      });
+    const working = client.group(group).work("orders", handle, {
+      ...common,
+      commitIntervalMs: 500,
+      signal: stop.signal,
+      ...options,
+    });
     await waitUntil(`${group} has seen all orders`, () => seen >= 27);
     await sleep(3000);
     stop.abort();
