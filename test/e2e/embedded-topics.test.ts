@@ -79,8 +79,10 @@ test("settings without an effect are warned of, and -1 or a huge number is unlim
   });
   await client.topic("t").append([{ key: "k", value: "v" }]);
   expect(warned).toHaveBeenCalledTimes(2);
-  await client.configureTopic("t", { partitions: 2 });
-  expect(warned.mock.calls[2]?.[1]).toEqual({ code: "CAIRN_TOPIC_SETTING" });
+  expect(warned.mock.calls[1]?.[1]).toEqual({ code: "CAIRN_TOPIC_SETTING" });
+  await expect(client.configureTopic("t", { partitions: 2 })).rejects.toMatchObject({
+    code: "invalid-topic",
+  });
 });
 
 test("a list that is encoded in slices has every topic once", async () => {

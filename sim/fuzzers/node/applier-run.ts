@@ -21,7 +21,7 @@ export class ApplierRun {
   readonly #prng: Prng;
   readonly #log = new SoloLog();
   /** The number of records up to each index. The state of the machine is such a number. */
-  readonly #counts = [0];
+  readonly #counts = [0, ...this.#log.entries.map(() => 0)];
   #applier!: Applier;
   #count = 0;
   #checkpoint: { readonly index: number; readonly saved: FrozenBytes } | null = null;
