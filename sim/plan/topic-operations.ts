@@ -23,7 +23,7 @@ const settings = {
   compactAfterMs: count.optional(),
   tombstoneMs: count.optional(),
   recordBytesMax: z.int().min(1).optional(),
-  /** Kafka's `compression.type`. It needs feature level 1. */
+  /** Kafka's `compression.type`. */
   compression: z.enum(["producer", "uncompressed", "gzip", "zstd"]).optional(),
   offload: z.boolean().optional(),
   localRetentionMs: z.int().min(1).optional(),

@@ -1,14 +1,12 @@
 // The client library in simulated clusters. The programs of plans append, read and consume; those
 // here use cursors, conditions and positions of their own.
 
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { BadPlan, type PlanDraft, planOf } from "../../../sim/plan/plan.ts";
 import { type Environment, ProgramHost, sleep } from "../../../sim/programs/program-host.ts";
 import { drawSeed, runPlan, runPlanAsync } from "../../../sim/sim.ts";
 import { World } from "../../../sim/world.ts";
-import { decodeReadRequest } from "../../../src/api/proto/cairn-read.ts";
 import { type CairnClient, CairnError } from "../../../src/client/client.ts";
-import { Channel } from "../../../src/client/connection/channel.ts";
 import { cases, someOf } from "../../effort.ts";
 
 type InjectedFaults = PlanDraft["mishaps"];
@@ -174,7 +172,9 @@ const moveCursor: Move = async (own, to, condition) => {
 };
 
 const moveFence: Move = async (own, to, { expected, signal }) => {
-  await own.fence(`${to}`, {
+  if (expected === undefined) await succeeded(own.createTopic("fenced"));
+  await own.topic("fenced").fence(`${to}`, {
+    partition: 0,
     signal,
     ...(expected === undefined ? {} : { expected: `${expected}` }),
   });
@@ -190,7 +190,7 @@ const moveEnd: Move = async (own, _to, { expected, signal }) => {
   return offset + 1;
 };
 
-async function succeeded(call: Promise<void>): Promise<boolean> {
+async function succeeded(call: Promise<unknown>): Promise<boolean> {
   try {
     await call;
     return true;
@@ -296,48 +296,4 @@ test("only programs can use the clock", async () => {
 
 test("runPlan refuses programs", () => {
   expect(() => runPlan(WITH_PROGRAMS)).toThrow(BadPlan);
-});
-
-test("a server without Fetch serves more partitions than its leader lets reads wait", async () => {
-  // Every fourth simulated service is of an earlier release, so one of these nodes has no Fetch.
-  await runProgram({ nodes: 5, options: { readsWaitingMax: 2 } }, async ({ client }) => {
-    const topic = client({}).topic("wide");
-    await client({}).createTopic("wide", { partitions: 8 });
-    for (let partition = 0; partition < 8; partition++)
-      await topic.append([{ value: "a" }], { partition });
-    const streams = vi.spyOn(Channel.prototype, "stream");
-    onTestFinished(() => streams.mockRestore());
-    while (streams.mock.calls.length === 0) {
-      let count = 0;
-      for await (const _ of topic.read()) count++;
-      expect(count).toBe(8);
-    }
-    const asked = streams.mock.calls.map(([, request]) => decodeReadRequest(request));
-    expect(asked).toMatchObject(Array(8).fill({ consistency: "local" }));
-  });
-});
-
-test("a reader leaves a server without Fetch whose disk hangs", async () => {
-  const draft = { nodes: 5, options: { cacheBytesMax: 4096 } };
-  await runProgram(draft, async ({ client, computers }) => {
-    const own = client({ attemptTimeoutMs: 200 });
-    await own.createTopic("cold", { partitions: 2 });
-    const topic = own.topic("cold");
-    // Partition 0 is empty, so the server owes nothing there.
-    for (let n = 0; n < 8; n++) await topic.append([{ value: "a".repeat(2000) }], { partition: 1 });
-    const streams = vi.spyOn(Channel.prototype, "stream");
-    onTestFinished(() => streams.mockRestore());
-    const readUntilOldServer = async () => {
-      streams.mockClear();
-      while (streams.mock.calls.length === 0) {
-        const records = topic.read({ follow: true, signal: abortedAfter(3000) });
-        expect((await records.next()).value).toMatchObject({ partition: 1, offset: 0 });
-        await records.return();
-      }
-      return (streams.mock.contexts[0] as Channel).address;
-    };
-    const address = await readUntilOldServer();
-    computers.find(({ name }) => address.startsWith(`${name}.`))?.disk.hang("all");
-    expect(await readUntilOldServer()).toBe(address);
-  });
 });

@@ -292,7 +292,8 @@ test.each([
   ["in a cluster of one whose next segment has no room for zeros ahead", 1, 8192, 111_000],
 ])("disks that are full %s are trimmed and serve again", (_, nodes, ahead, capacityBytes) => {
   const [observer, trimmer] = [new Appending(), new Trimmer()];
-  const options = { preallocateBytes: ahead, indexEntriesMax: 64 };
+  // The disks do not report their free space, so records fill them to the last byte.
+  const options = { preallocateBytes: ahead, indexEntriesMax: 64, workBytes: null };
   const plan = planWith({ seed: "small disks", nodes, disk: { capacityBytes }, options });
   const world = new World(plan, [observer, trimmer]);
   expect(world.run()).toEqual({ kind: "pass" });
