@@ -40,7 +40,9 @@ async function untilFound(...codes: string[]): Promise<void> {
 }
 
 beforeAll(async () => {
-  await run("certs cluster n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1 --dir files --days 365");
+  await run("certs cluster n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1 --dir files");
+  await run("certs node n3 --host 127.0.0.1 --dir files --renew --days 365");
+  await run("certs client root --dir files --renew --days 365");
   await run("users add ann --file files/users.txt");
   writeFileSync(
     at("files/policy.csv"),
