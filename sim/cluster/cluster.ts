@@ -17,6 +17,7 @@ import type { RecordValues } from "../clients/sim-record.ts";
 import { Workload } from "../clients/workload.ts";
 import type { Founding, FoundingLookup } from "../observe/observer.ts";
 import type { Observers } from "../observe/observers.ts";
+import { OLD_CLUSTERS } from "../plan/old-clusters.ts";
 import type { ClusterPlan, Plan, Target } from "../plan/plan.ts";
 import type { SimStore } from "../world/sim-store.ts";
 import type { Timeline } from "../world/timeline.ts";
@@ -83,7 +84,9 @@ export class SimCluster {
       store: parts.store,
     });
     this.#context = this.#makeContext();
-    this.workload = new Workload(clusterPlan.operations, this.#context, prng);
+    const hasOldTopics =
+      parts.plan.oldData !== undefined && OLD_CLUSTERS[parts.plan.oldData.name].hasTopics;
+    this.workload = new Workload(clusterPlan.operations, this.#context, prng, hasOldTopics);
   }
 
   #makeContext(): ClientContext {

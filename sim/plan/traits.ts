@@ -44,6 +44,7 @@ const KINDS = {
   "random faults": [],
   offloading: [],
   upgrade: [],
+  "old data": [],
   "early end": [],
   "own bootstrap": [],
   "own schedule": [],

@@ -2,7 +2,7 @@
 // are never changed.
 
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
@@ -52,6 +52,7 @@ async function build(
     for (const name of FOLDERS) {
       cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
     }
+    symlinkSync(path.join(root, "test/old-data"), path.join(folder, "test/old-data"));
     for (const file of new Set(edits.map((edit) => edit.file))) {
       const copy = path.join(folder, file);
       const editsOfFile = edits.filter((edit) => edit.file === file);

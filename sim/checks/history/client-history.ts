@@ -9,6 +9,7 @@ import { type RecordValues, recordIdOf } from "../../clients/sim-record.ts";
 import type { Answer, ClientRequest, ShortFetch } from "../../cluster/requests.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
+import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import { byPartition } from "../answers/fetch-parts.ts";
 import { checkGroupWork } from "../answers/groups.ts";
 import { Checker } from "../checker.ts";
@@ -23,6 +24,9 @@ import { checkFences } from "./fences.ts";
 import { checkHistory, type Poll } from "./history.ts";
 import { checkRestores } from "./restores.ts";
 import { checkSeeks } from "./seeks.ts";
+
+/** docs/internals/formats.md: an archive knows of a deleted topic for so long. Old data goes back further. */
+const DELETIONS_KEPT_MS = 7 * 24 * 3_600_000;
 
 export class ClientHistory extends Checker {
   readonly #truth: GroundTruth;
@@ -130,7 +134,7 @@ export class ClientHistory extends Checker {
         hasOthers: mayFoundAgain(this.stage.plan),
         applied: state.applied.bind(state),
       }),
-      checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null }),
+      checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null, ...(this.stage.plan.oldData && { earliestMs: WALL_AT_START_MS - DELETIONS_KEPT_MS }) }),
       topicAnswers.findWrongBackup(calls),
       checkCursors(calls, heads, readOldHistory(this.stage.plan).at(-1)?.head.term),
       checkFences(calls, this.#truth.topics.default.fences),

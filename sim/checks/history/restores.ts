@@ -55,6 +55,8 @@ export interface RestoreContext {
   readonly committed: readonly EntryHead[];
   readonly producersMax: number;
   readonly store: SimStore | null;
+  /** No restore goes to an earlier time. */
+  readonly earliestMs?: number;
 }
 
 /** The first violation, or null. */
@@ -64,6 +66,7 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
     const { facts } = call;
     if (facts?.kind !== "backup" || facts.files.length === 0 || facts.damage !== null) continue;
     for (const untilMs of timesOf(facts, context.committed)) {
+      if (untilMs < (context.earliestMs ?? 0)) continue;
       const what = validateRestore(facts, untilMs, complete, context);
       if (what !== null)
         return {

@@ -176,7 +176,9 @@ export class RestingWork extends Outcome {
       if (control?.kind === "expiry") for (const name of control.groups) usedAt.delete(name);
     }
     return firstOf([...usedAt], ([name, index]) => {
-      if (!this.#isOverdue(index, limitMs)) return null;
+      // The raise of an old log removes the groups that had expired in it.
+      const isGone = this.truth.groups.at(name, committed.lastIndex) === null;
+      if (isGone || !this.#isOverdue(index, limitMs)) return null;
       const first = `idle groups expire after ${limitMs} ms`;
       const second = `${name} is still there after ${this.#ageOf(index)} ms of uptime`;
       return violated("rests-delay-only", first, second);

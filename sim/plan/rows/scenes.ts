@@ -306,6 +306,7 @@ export const SCENES = {
   "snapshot-during-reads"(s) {
     const [node, log] = [s.follower, sharedLog(s)];
     s.tune({ cacheBytesMax: 0 });
+    s.require(!s.has("old data"));
     s.set({ hasMachine: true });
     s.strike(0, { kind: "slow-reads", node, byMs: 1000, forMs: 1000 });
     s.strike(250, drop("append-request", 450, { to: [node] }));

@@ -1,4 +1,4 @@
-// The stored backups of each earlier build are restored, and a real agent serves all that they have.
+// The stored backups of each earlier build are restored, and a real agent raises them and serves all that they have.
 
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import path from "node:path";
@@ -6,6 +6,7 @@ import kafkajs from "kafkajs";
 import { expect, onTestFinished, test } from "vitest";
 import { findFreePorts } from "../../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../../src/client/client.ts";
+import { BASE_LEVEL } from "../../../src/core/base/features.ts";
 import { BUCKET, serveS3 } from "../../backup/s3-server.ts";
 import { BUILDS, END_MS, KEY, PASSWORD } from "../../old-data/builds.ts";
 import { readContent } from "../../old-data/content.ts";
@@ -70,6 +71,7 @@ async function expectRestored(name: BuildName, cwd: string, source?: string[]): 
   }, 60_000);
   expect(await readContent(client, build)).toEqual(readExpected(name));
   await client.append([{ value: "after the restore" }]);
+  expect((await client.status()).featureLevel).toBe(BASE_LEVEL);
   if (hasUsers) expect(await listAsKafkaUser(broker)).toContain("orders");
 }
 
