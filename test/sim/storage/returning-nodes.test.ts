@@ -1,5 +1,5 @@
 // A node returns with its old log to a cluster with a compacted topic, which keeps deletions for a
-// second.
+// second. It is added again, and the checkers see that no deleted key comes back.
 
 import { expect, test } from "vitest";
 
@@ -12,7 +12,7 @@ const WORK: PlanDraft["operations"] = [
   { kind: "create-topic", client: 0, atMs: 500, topic: 1 },
   { kind: "topic-append", client: 1, ...OFTEN, topic: 1, partition: 0 },
 ];
-const REFUSAL = expect.stringMatching(/^n2 .*compacted-1.*empty directory/);
+const ADDED = { refusals: [], voters: 3 };
 
 /** Why changes of members were refused, and the number of voters in the end. */
 function run(plan: Partial<PlanDraft>): { refusals: string[]; voters: number | undefined } {
@@ -43,23 +43,23 @@ function away(fromMs: number, toMs: number): PlanDraft["operations"] {
   ];
 }
 
-test("A node that may have missed deletions for good is not added again", () => {
+test("A node has missed deletions that the others have dropped", () => {
   // With so many records, a deleted key would come back on the node.
   const operations = away(3700, 14_000).map((each) => {
     return each.kind === "topic-append" ? { ...each, times: 200 } : each;
   });
-  expect(run({ operations, healAtMs: 15_000 })).toEqual({ refusals: [REFUSAL], voters: 2 });
+  expect(run({ operations, healAtMs: 15_000 })).toEqual(ADDED);
 });
 
-test("Leaders that were restarted meanwhile refuse it, too", () => {
+test("The others were restarted meanwhile", () => {
   const mishaps = [0, 1, 2].map((node) => {
     return { kind: "stop", node, atMs: 9000, downMs: 100 } as const;
   });
   const operations = away(3700, 11_000);
-  expect(run({ operations, mishaps })).toEqual({ refusals: [REFUSAL], voters: 2 });
+  expect(run({ operations, mishaps })).toEqual(ADDED);
 });
 
-test("Discovery does not add it either", () => {
+test("Discovery adds it", () => {
   const operations = [
     ...WORK,
     { kind: "remove-member", client: 200, atMs: 3700, node: 2 } as const,
@@ -67,21 +67,21 @@ test("Discovery does not add it either", () => {
   const mishaps = [{ kind: "stop", node: 2, atMs: 10_000, downMs: 100 } as const];
   const later = operations.map((each) => ({ ...each, atMs: each.atMs + 1000 }));
   const plan = { operations: later, mishaps, discovery: { expect: 3 }, healAtMs: 14_000 };
-  expect(run(plan).voters).toBe(2);
+  expect(run(plan).voters).toBe(3);
 });
 
 test("It is added with an empty directory", () => {
   const mishaps = [{ kind: "wipe", node: 2, atMs: 9000, downMs: 100, returns: true } as const];
-  expect(run({ operations: away(3700, 11_000), mishaps })).toEqual({ refusals: [], voters: 3 });
+  expect(run({ operations: away(3700, 11_000), mishaps })).toEqual(ADDED);
 });
 
 test("A node that was out for a moment keeps its log, although its links are old", () => {
   const operations = away(3700, 3800);
-  expect(run({ operations, healAtMs: 5000 })).toEqual({ refusals: [], voters: 3 });
+  expect(run({ operations, healAtMs: 5000 })).toEqual(ADDED);
 });
 
-test("A node that has all entries is not added again if it may not have compacted them", () => {
-  // It would refill its lost file without a deletion, and keep the record that this deletes.
+test("A node has all entries, but has not compacted them", () => {
+  // It must not refill its lost file without a deletion, and keep the record that this deletes.
   const place = { topic: 1, partition: 0 };
   const operations: PlanDraft["operations"] = [
     { kind: "create-topic", client: 0, atMs: 500, topic: 1, cleanup: "delete" },
@@ -96,13 +96,13 @@ test("A node that has all entries is not added again if it may not have compacte
   const lost = { kind: "lose-file", node: 2, file: "middle-store" } as const;
   const mishaps = [{ ...lost, atMs: 1200, downMs: 7800 }];
   const options = { segmentBytesMax: 6144, preallocateBytes: 0 };
-  expect(run({ operations, mishaps, options })).toEqual({ refusals: [REFUSAL], voters: 2 });
+  expect(run({ operations, mishaps, options })).toEqual(ADDED);
 });
 
-test("Nor is one that was out while the topic was still compacted", () => {
+test("A node was out while the topic was still compacted", () => {
   const change = { kind: "configure-topic", client: 0, topic: 1, cleanup: "delete" } as const;
   // The last readers would take the gaps of a topic that is not compacted for lost records.
   const back = { ...change, cleanup: "compact", atMs: 11_800 } as const;
   const operations = [...away(3700, 11_000), { ...change, atMs: 10_000 }, back];
-  expect(run({ operations })).toEqual({ refusals: [REFUSAL], voters: 2 });
+  expect(run({ operations })).toEqual(ADDED);
 });
