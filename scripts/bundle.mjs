@@ -28,7 +28,7 @@ const INPUTS = [
 /** These are optional or rarely loaded, or must be the same copy as a tracing SDK's. */
 const OUTSIDE_COMMAND =
   /^(@aws-sdk\/|@smithy\/|@opentelemetry\/|@peculiar\/|@grpc\/proto-loader|reflect-metadata)/;
-const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/mutants\//;
+const OUTSIDE_LIBRARY = /^[@a-z][^:]|\.\.\/test\/suites\/mutants\//;
 /**
  * The modules that are started as threads or processes. Each becomes an entry of the library, and
  * finds itself or is found by `new URL("NAME.js", import.meta.url)` in the same folder.

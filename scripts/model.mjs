@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Checks test/model/forgetting.pml with Spin: `npm run model -- [--all] [--trail] [TEXT]`.
+// Checks test/suites/model/forgetting.pml with Spin: `npm run model -- [--all] [--trail] [TEXT]`.
 //
 // A case either has all rules and must be safe, or switches rules off and must have a
 // counterexample. Without `--all` or a text that selects cases, the large ones are left out.
@@ -9,9 +9,9 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { parseArgs } from "node:util";
-import { CASES } from "../test/model/cases.mjs";
+import { CASES } from "../test/suites/model/cases.mjs";
 
-const MODEL = path.join(import.meta.dirname, "../test/model/forgetting.pml");
+const MODEL = path.join(import.meta.dirname, "../test/suites/model/forgetting.pml");
 const RULES = [...new Set(readFileSync(MODEL, "utf8").match(/(?<=\bNO_)[A-Z_]+/g))];
 
 /** Spin from the PATH, or else Debian's package, unpacked into the cache of tools. */

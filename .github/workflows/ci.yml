@@ -28,7 +28,7 @@ jobs:
           - { steps: simulation, node: 20 }
           - { steps: seeds released, node: 20 }
           - { steps: processes, node: 24 }
-          - { steps: rest clients, node: 24 }
+          - { steps: idle clients, node: 24 }
     # scripts/ci-tools fetches packages of Debian 12.
     container: node:${{ matrix.node }}-bookworm
     steps:

@@ -145,7 +145,7 @@ jobs:
         run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 systemd tini default-jdk-headless maven postgresql redis-server python3-pip
       - uses: actions/setup-go@v5
         with:
-          go-version-file: test/interop/kafka/drivers/franz/go.mod
+          go-version-file: test/suites/interop/kafka/drivers/franz/go.mod
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -157,7 +157,7 @@ jobs:
         env:
           CAIRN_REQUIRE_ALL: "1"
       - name: Feed each decoder hostile input for longer
-        run: npx vitest run test/hostile
+        run: npx vitest run test/suites/hostile
         env:
           CAIRN_EFFORT: "100"
 
@@ -228,6 +228,6 @@ jobs:
         with:
           go-version: stable
       - run: npm ci
-      - run: test/interop/go-suites/run "$SUITE"
+      - run: test/suites/interop/go-suites/run "$SUITE"
         env:
           SUITE: ${{ matrix.suite }}

@@ -1,13 +1,13 @@
-// Loads the mutants, which are in the repository (test/mutants) but not in the package.
+// Loads the mutants, which are in the repository (test/suites/mutants) but not in the package.
 
 import { UsageError } from "./command-line.ts";
 
 export async function importMutants(): Promise<Mutants> {
   try {
     const [run, catalogue, build] = await Promise.all([
-      import("../../test/mutants/run.ts"),
-      import("../../test/mutants/catalogue.ts"),
-      import("../../test/mutants/build.ts"),
+      import("../../test/suites/mutants/run.ts"),
+      import("../../test/suites/mutants/catalogue.ts"),
+      import("../../test/suites/mutants/build.ts"),
     ]);
     return { ...run, ...catalogue, ...build };
   } catch (error) {
@@ -18,6 +18,6 @@ export async function importMutants(): Promise<Mutants> {
   }
 }
 
-export type Mutants = typeof import("../../test/mutants/run.ts") &
-  typeof import("../../test/mutants/catalogue.ts") &
-  typeof import("../../test/mutants/build.ts");
+export type Mutants = typeof import("../../test/suites/mutants/run.ts") &
+  typeof import("../../test/suites/mutants/catalogue.ts") &
+  typeof import("../../test/suites/mutants/build.ts");

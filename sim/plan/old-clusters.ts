@@ -1,4 +1,4 @@
-// The clusters of earlier builds from which a run can start. test/old-data/README.md describes them.
+// The clusters of earlier builds from which a run can start. test/suites/old-data/README.md describes them.
 
 export interface OldClusterFacts {
   /** The size of its table of producers, on which a replay below level 3 depends. */

@@ -9,8 +9,8 @@ import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import * as settings from "../../src/agent/config/settings.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 import { createNode } from "../../src/exports/node.ts";
-import { useFolder } from "../e2e/program.ts";
 import { naming } from "../naming.ts";
+import { useFolder } from "../suites/e2e/program.ts";
 
 const folder = useFolder();
 const at = (name: string): string => path.join(folder, name);

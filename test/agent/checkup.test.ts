@@ -8,7 +8,7 @@ import { Checkup } from "../../src/agent/checkup/checkup.ts";
 import { digestsOf, readOwnFiles } from "../../src/agent/checkup/own-files.ts";
 import { loadAgentConfig } from "../../src/agent/config/config.ts";
 import { AgentSecurity } from "../../src/agent/security/agent-security.ts";
-import { useFolder } from "../e2e/program.ts";
+import { useFolder } from "../suites/e2e/program.ts";
 
 const file = path.join(useFolder(), "keys");
 const configOf = (flags = {}) =>

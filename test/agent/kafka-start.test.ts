@@ -9,7 +9,7 @@ import { planStart, type Start } from "../../src/agent/kafka-start/plan.ts";
 import { parseMounts, Volumes } from "../../src/agent/kafka-start/volumes.ts";
 import { localAgentFlags } from "../../src/cli/local-agent.ts";
 import { createNode } from "../../src/exports/node.ts";
-import { useFolder } from "../e2e/program.ts";
+import { useFolder } from "../suites/e2e/program.ts";
 
 const folder = useFolder();
 const logs = { agent: path.join(folder, "agent"), kafka: path.join(folder, "kafka") };

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
 import { FLAGS_OF_NODE_24 } from "../../src/agent/heap-size.ts";
-import { repository } from "../e2e/program.ts";
+import { repository } from "../suites/e2e/program.ts";
 
 const FLAG = /^(.*)\n.*["`](--[a-z][\w-]*)[^"`\n]*["`]/gm;
 

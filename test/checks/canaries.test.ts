@@ -2,9 +2,9 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { MUTANTS } from "../mutants/catalogue.ts";
-import { isStale } from "../mutants/mutant.ts";
-import { withSwitches } from "../mutants/switches.ts";
+import { MUTANTS } from "../suites/mutants/catalogue.ts";
+import { isStale } from "../suites/mutants/mutant.ts";
+import { withSwitches } from "../suites/mutants/switches.ts";
 
 test("the canaries that apply fit into one build", () => {
   const applied = MUTANTS.filter((each) => !isStale(each));

@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
 import { type RowName, weightOf } from "../../sim/plan/table.ts";
-import { MUTANTS } from "../mutants/catalogue.ts";
-import { tableOf, testedGuarantees } from "../mutants/guarantees.ts";
+import { MUTANTS } from "../suites/mutants/catalogue.ts";
+import { tableOf, testedGuarantees } from "../suites/mutants/guarantees.ts";
 
 test("every promise has a line", () => {
   const promises = tableOf("start/guarantees.md", "Promises").map(([subject]) => subject);

@@ -1,11 +1,11 @@
 // A checker that cannot fail proves nothing. So each property needs a case in this folder that makes
-// it fail, or a canary that only this property may kill (`property` in test/mutants/canaries.json).
+// it fail, or a canary that only this property may kill (`property` in test/suites/mutants/canaries.json).
 
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { PROPERTIES } from "../../sim/checks/violation.ts";
 import { FUZZER_NAMES } from "../../sim/plan/plan.ts";
-import { MUTANTS } from "../mutants/catalogue.ts";
+import { MUTANTS } from "../suites/mutants/catalogue.ts";
 
 /** The ways in which a case names what it expects. A comment or a test's title does not count. */
 const NAMINGS = [
@@ -31,7 +31,7 @@ test("every property has a failing case or a canary", () => {
 test("every fuzzer has a canary", () => {
   const scenarios = new Set(MUTANTS.map(({ scenario }) => scenario));
   const hasCanary = (name: string) =>
-    scenarios.has(`fuzz-${name}`) || scenarios.has(`test/mutants/${name}-fuzzer.json`);
+    scenarios.has(`fuzz-${name}`) || scenarios.has(`test/suites/mutants/${name}-fuzzer.json`);
   expect(FUZZER_NAMES.filter((name) => !hasCanary(name))).toEqual([]);
 });
 

@@ -1,4 +1,4 @@
-// Where `cairn consume --from` begins, and a record as JSON. test/e2e/dev.test.ts tests reading.
+// Where `cairn consume --from` begins, and a record as JSON. test/suites/e2e/dev.test.ts tests reading.
 
 import { expect, test } from "vitest";
 import { placeOf } from "../../src/terminal/notation/place.ts";

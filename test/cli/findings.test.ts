@@ -1,4 +1,4 @@
-// The doctor's verdict on answers that contradict each other. test/e2e/outages.test.ts has real outages.
+// The doctor's verdict on answers that contradict each other. test/suites/e2e/outages.test.ts has real outages.
 
 import { expect, test } from "vitest";
 import { findingsOf, foldFindings } from "../../src/cli/findings.ts";

@@ -1,5 +1,5 @@
 // The stand-ins for Kafka's tools, with wrong flags and with peers that are no healthy broker.
-// test/interop/kafka/stand-ins.test.ts compares their output with that of the real tools.
+// test/suites/interop/kafka/stand-ins.test.ts compares their output with that of the real tools.
 
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";

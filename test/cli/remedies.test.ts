@@ -13,7 +13,7 @@ import { Caller } from "../../src/api/service/caller.ts";
 import { statusOf } from "../../src/api/service/fault-status.ts";
 import { createProgram } from "../../src/cli/commands.ts";
 import { whyUnusable } from "../../src/terminal/text-file.ts";
-import { repository } from "../e2e/program.ts";
+import { repository } from "../suites/e2e/program.ts";
 
 const program = createProgram({ version: "1", mainFile: "main.js", settings });
 

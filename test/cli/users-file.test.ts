@@ -4,7 +4,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { credentialsOf, formatUsers, parseUsers } from "../../src/adapters/kafka/users.ts";
 import { runUsersRemove } from "../../src/cli/security/users.ts";
-import { useFolder } from "../e2e/program.ts";
+import { useFolder } from "../suites/e2e/program.ts";
 
 test.each(["\n", "\r\n", "\r"])("lines may end with %j", async (end) => {
   const users = new Map([["ann", await credentialsOf("secret")]]);

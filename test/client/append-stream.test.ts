@@ -14,7 +14,7 @@ import {
   AppendStreams,
 } from "../../src/client/appends/append-stream.ts";
 import { type CairnClient, CairnError } from "../../src/client/client.ts";
-import { repository } from "../e2e/program.ts";
+import { repository } from "../suites/e2e/program.ts";
 import { errorOf, Servers } from "./servers.ts";
 
 const CALL = "Append";

@@ -1,4 +1,4 @@
-// A client that has made no call for a long time. test/rest does this with real processes.
+// A client that has made no call for a long time. test/suites/idle does this with real processes.
 
 import { InternalChannel } from "@grpc/grpc-js/build/src/internal-channel.js";
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";

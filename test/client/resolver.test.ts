@@ -21,7 +21,7 @@ import { TestServer } from "../api/service/grpc-harness.ts";
 import { MemoryCluster } from "../api/service/memory-node.ts";
 import { CHANNEL_OPTIONS, until } from "../api/service/stock-client.ts";
 import { type Pems, TestCertificates } from "../api/service/test-certificates.ts";
-import { useFolder } from "../e2e/program.ts";
+import { useFolder } from "../suites/e2e/program.ts";
 
 const asIs = (bytes: Buffer) => bytes;
 const PRODUCE = "/log.v1.Log/Produce";

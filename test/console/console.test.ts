@@ -1,4 +1,4 @@
-// The server of `cairn console`. test/interop/console.test.ts has its page in a browser.
+// The server of `cairn console`. test/suites/interop/console.test.ts has its page in a browser.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 

@@ -11,7 +11,7 @@
 // From then on it counts, but votes for no log that is behind the newest answer. It stays a copy
 // until its durable log has reached that floor. "All voters" are those of the newest log among the
 // answers, because the copy's own list may be outdated.
-// test/model has a counterexample for each of these rules.
+// test/suites/model has a counterexample for each of these rules.
 
 import { assert, assertAtMost } from "../base/assert.ts";
 import type { MemberId, Term } from "../base/ids.ts";

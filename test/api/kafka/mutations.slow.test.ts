@@ -25,7 +25,7 @@ import {
 } from "../../../src/core/entries/kafka-batch.ts";
 import { startCluster } from "../../../src/exports/testing.ts";
 import { cases } from "../../effort.ts";
-import { Mutator } from "../../hostile/mutations.ts";
+import { Mutator } from "../../suites/hostile/mutations.ts";
 import { RawClient } from "./raw-client.ts";
 import { APIS, batchOf, draw, drawRecords } from "./samples.ts";
 

@@ -10,7 +10,7 @@ import { Metadata } from "../../../src/api/kafka/protocol/cluster-apis.ts";
 import { ERROR } from "../../../src/api/kafka/protocol/error-codes.ts";
 import { DescribeConfigs } from "../../../src/api/kafka/protocol/topic-apis.ts";
 import { createNode } from "../../../src/exports/node.ts";
-import { useFolder } from "../../e2e/program.ts";
+import { useFolder } from "../../suites/e2e/program.ts";
 import { RawClient } from "./raw-client.ts";
 
 const dataDir = useFolder();

@@ -9,7 +9,7 @@ import { TimeSearch } from "../../../src/api/kafka/broker/records/time-search.ts
 import { Caller } from "../../../src/api/service/caller.ts";
 import type { PartitionInfo } from "../../../src/core/entries/topics.ts";
 import { Servers } from "../../client/servers.ts";
-import { useFolder } from "../../e2e/program.ts";
+import { useFolder } from "../../suites/e2e/program.ts";
 import { until } from "../../until.ts";
 
 const servers = new Servers();

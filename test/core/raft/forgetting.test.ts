@@ -1,4 +1,4 @@
-// The counterexamples of test/model, on the real code, in the language of script.ts. Each loses a
+// The counterexamples of test/suites/model, on the real code, in the language of script.ts. Each loses a
 // committed entry or has two leaders in a term if its rule is removed, which the cluster's oracle
 // would report. Afterwards the cluster must converge.
 

@@ -12,8 +12,8 @@ import {
   exploreApp,
   simulateApp,
 } from "../../../sim/sim.ts";
-import { loadBroken } from "../../mutants/build.ts";
-import { mutantNamed } from "../../mutants/catalogue.ts";
+import { loadBroken } from "../../suites/mutants/build.ts";
+import { mutantNamed } from "../../suites/mutants/catalogue.ts";
 
 const CALM = { seed: "1", faults: [] };
 const run = async (app: App, plan: Partial<AppPlan> = {}) => {

@@ -1,5 +1,5 @@
 // Where a worker's options meet each other, the settings of topics, and the cluster's troubles.
-// test/properties/worker draws them together; these are the cases that it does not judge.
+// test/suites/properties/worker draws them together; these are the cases that it does not judge.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";

@@ -7,8 +7,8 @@ import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 
 import { runBatch } from "../../../sim/commands/batch.ts";
-import { buildBroken } from "../../mutants/build.ts";
-import { applies, mutantNamed } from "../../mutants/catalogue.ts";
+import { buildBroken } from "../../suites/mutants/build.ts";
+import { applies, mutantNamed } from "../../suites/mutants/catalogue.ts";
 
 /** Compiled by `npm test` before the tests run. */
 const PROGRAM = fileURLToPath(new URL("../../../dist/sim/main.js", import.meta.url));

@@ -20,7 +20,7 @@ import { CoverageMarks } from "../../../sim/observe/coverage-marks.ts";
 import { EventCounter } from "../../../sim/observe/event-counter.ts";
 import type { RunReport } from "../../../sim/run.ts";
 import type { Instant } from "../../../src/core/base/ids.ts";
-import { applies } from "../../mutants/catalogue.ts";
+import { applies } from "../../suites/mutants/catalogue.ts";
 
 const PROGRAM = fileURLToPath(new URL("../../../dist/sim/fuzz.js", import.meta.url));
 

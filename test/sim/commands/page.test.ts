@@ -13,8 +13,8 @@ import {
   encodeActions,
   type UserAction,
 } from "../../../sim/tools/page/user-actions.ts";
-import { buildSwitched } from "../../mutants/build.ts";
-import { applies, MUTANTS } from "../../mutants/catalogue.ts";
+import { buildSwitched } from "../../suites/mutants/build.ts";
+import { applies, MUTANTS } from "../../suites/mutants/catalogue.ts";
 
 const PLAYGROUND = { kind: "playground", seed: "1", nodes: 3 } as const;
 

@@ -10,7 +10,7 @@ import type { Observer, Stage, Violation } from "../../../sim/observe/observer.t
 import { decodePlan, type Plan, planOf } from "../../../sim/plan/plan.ts";
 import { type RunReport, runPlan } from "../../../sim/run.ts";
 import { type RunPlan, shrinkFailure } from "../../../sim/shrink/shrink-failure.ts";
-import { applies } from "../../mutants/catalogue.ts";
+import { applies } from "../../suites/mutants/catalogue.ts";
 
 let directory: string;
 beforeAll(() => {

@@ -3,9 +3,9 @@
 import { expect, test } from "vitest";
 import { OLD_CLUSTER_NAMES, type OldClusterName } from "../../../sim/plan/old-clusters.ts";
 import { type ClusterScript, runScript } from "../../../sim/scripts/run-script.ts";
-import { BUILDS } from "../../old-data/builds.ts";
-import { readContent } from "../../old-data/content.ts";
-import { readExpected, startFrom } from "../../old-data/stored.ts";
+import { BUILDS } from "../../suites/old-data/builds.ts";
+import { readContent } from "../../suites/old-data/content.ts";
+import { readExpected, startFrom } from "../../suites/old-data/stored.ts";
 
 /** Each member leads once and is read. Then all lose their power, and are read again. */
 function expectContent(name: OldClusterName): ClusterScript {

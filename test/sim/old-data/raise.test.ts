@@ -12,8 +12,8 @@ import type { DiskOperation } from "../../../src/core/base/disk.ts";
 import { BASE_LEVEL } from "../../../src/core/base/features.ts";
 import type { Notice } from "../../../src/core/base/notice.ts";
 import type { RaftMessage, RaftStatus } from "../../../src/core/raft/protocol.ts";
-import { startFrom } from "../../old-data/stored.ts";
 import { situation, trySeeds } from "../../seeds.ts";
+import { startFrom } from "../../suites/old-data/stored.ts";
 
 const BELOW_BASE = ["0.1a", "0.1b", "0.1c-level-1", "0.1c", "0.2", "0.3"] as const;
 const PLACES = [0, 1, 2];
@@ -202,7 +202,10 @@ test("a member that was removed below level 2 is added again only with an empty 
       await until(() => node("n3").life > 1 && node("n3").hasOpened);
       // The leader takes a while to notice that its link to the former node is dead.
       while (cluster.status("n3").lastIndex === 0)
-        await send({ kind: "check-tail", times: 2, everyMs: 1000 }, { kind: "add-member", node: 3 });
+        await send(
+          { kind: "check-tail", times: 2, everyMs: 1000 },
+          { kind: "add-member", node: 3 },
+        );
       await until(() => cluster.status("n3").commitIndex >= cluster.status(leader).commitIndex);
     },
     [{ answered }],

@@ -1,4 +1,4 @@
-// The feature level of a new cluster. test/old-data has the logs that must be raised.
+// The feature level of a new cluster. test/suites/old-data has the logs that must be raised.
 
 import { expect, test } from "vitest";
 import { FEATURE_LEVEL_MAX } from "../../../../src/core/base/features.ts";

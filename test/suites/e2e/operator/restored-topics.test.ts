@@ -1,0 +1,149 @@
+// `cairn backup restore-topic` and `backup try` say what really happened, and clean up after a kill.
+
+import { mkdirSync, readdirSync } from "node:fs";
+import path from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
+import { connect } from "../../../../src/client/client.ts";
+import { BUCKET, serveS3 } from "../../../backup/s3-server.ts";
+import { cairn, start, useFolder, useProgram } from "../program.ts";
+
+useProgram();
+const cwd = useFolder();
+
+const attempt = (line: string) => cairn(line.split(" "), { cwd });
+
+async function run(line: string) {
+  const ended = await attempt(line);
+  expect(ended.code, ended.stdout + ended.stderr).toBe(0);
+  return ended;
+}
+
+async function startNode(dataDir: string) {
+  const [port] = await findFreePorts(1);
+  const flags = `--node-name n1 --data-dir ${dataDir} --rpc-port ${port} --bootstrap --allow-everyone`;
+  const agent = start(`agent ${flags}`.split(" "), { cwd });
+  await agent.says(/became-leader/);
+  const client = connect({ addresses: [`127.0.0.1:${port}`] });
+  onTestFinished(async () => {
+    client.close();
+    agent.child.kill();
+    await agent.ended;
+  });
+  return { client, at: `--addr 127.0.0.1:${port} --plaintext` };
+}
+
+const records = (length: number) =>
+  Array.from({ length }, (_, n) => ({ key: `k${n}`, value: `${n}` }));
+
+test("a restored topic has its settings, its groups' places, and the time that was reached", async () => {
+  const { client, at } = await startNode("first");
+  const settings = {
+    cleanup: "compact",
+    tombstoneMs: 5000,
+    "kafka.message.timestamp.type": "LogAppendTime",
+    "kafka.max.compaction.lag.ms": "3600000",
+    "kafka.max.message.bytes": "2000000",
+  } as const;
+  await client.createTopic("orders", { settings });
+  for (const wrong of [
+    { "kafka.flush.ms": "soon" },
+    { "kafka.retention.ms": "1" },
+    { "kafka.x": "1" },
+  ])
+    await expect(client.configureTopic("orders", { settings: wrong })).rejects.toMatchObject({
+      code: "malformed",
+    });
+  await client.topic("orders").append(records(10));
+  await client.topic("orders").trim(3);
+  await client.group("billing").reset("orders", 7, { create: true });
+  const old = await client.describeTopic("orders");
+  expect(old.settings).toMatchObject(settings);
+  const early = new Date().toISOString();
+  const { time } = JSON.parse((await run(`backup --to monday --json ${at}`)).stdout);
+  await client.topic("orders").append(records(5));
+  const late = new Date(Date.now() + 1).toISOString();
+  await client.deleteTopic("orders");
+
+  const line = `backup restore-topic orders --from monday --dir . ${at}`;
+  const partial = await attempt(`${line} --until ${late} --json`);
+  expect([partial.code, partial.stderr]).toEqual([1, expect.stringContaining("--allow-missing")]);
+  await run(`${line} --until ${late} --into accepted --allow-missing`);
+  expect(partial.stderr).not.toContain("CAIRN_TOPIC_SETTING");
+  expect(JSON.parse(partial.stdout)).toEqual({
+    topic: "orders",
+    records: 7,
+    until: time,
+    requested: late,
+    complete: false,
+    mayBeLost: [`records that were appended after ${time} are missing`],
+    groups: [{ group: "billing", partition: 0, oldOffset: 7, offset: 4 }],
+  });
+  expect((await client.describeTopic("orders")).settings).toEqual(old.settings);
+  await client.configureTopic("orders", { settings: { "kafka.max.compaction.lag.ms": null } });
+  expect((await client.describeTopic("orders")).settings).not.toHaveProperty([
+    "kafka.max.compaction.lag.ms",
+  ]);
+
+  const whole = (await run(`${line} --until ${early} --into again`)).stdout;
+  expect(whole).toContain(`has the 7 records that orders had at ${early}`);
+  await run(/groups reset billing .*--to 4 .*/.exec(whole)?.[0] ?? whole);
+  const { positions } = await client.group("billing").describe();
+  expect(positions).toContainEqual(expect.objectContaining({ topic: "again", offset: 4 }));
+
+  for (const command of ["backup try monday --dir .", "restore monday second"]) {
+    const { code, stdout } = await attempt(`${command} --until ${late}`);
+    expect([code, stdout.trimEnd().split("\n").at(-1)]).toEqual([
+      1,
+      expect.stringContaining("incomplete"),
+    ]);
+  }
+  await run("log verify second");
+
+  // Kubernetes repeats the chart's restore until it succeeds.
+  const ofChart = `restore monday volume --if-empty --until ${late}`;
+  for (const _ of ["first", "repeated"]) expect((await attempt(ofChart)).code).toBe(1);
+  expect((await run(`${ofChart} --allow-missing`)).stdout).toContain("is a cluster of one");
+}, 240_000);
+
+test("for a time after the newest backup, restore-topic names a time that works", async () => {
+  await serveS3();
+  const { client, at } = await startNode("newest");
+  await client.createTopic("orders");
+  await client.topic("orders").append(records(3));
+  await run(`backup --to ${BUCKET} ${at}`);
+  const line = `backup restore-topic orders --into copy --from ${BUCKET} --dir . ${at}`;
+  const { code, stderr } = await attempt(
+    `${line} --until ${new Date(Date.now() + 60_000).toISOString()}`,
+  );
+  expect(code).toBe(64);
+  const [advice] = /--until \S+$/m.exec(stderr) ?? [stderr];
+  expect((await run(`${line} ${advice}`)).stdout).toContain("has the 3 records");
+}, 180_000);
+
+test("a trial removes the copy of a killed one, but not that of one that runs", async () => {
+  const { store } = await serveS3();
+  const { client, at } = await startNode("third");
+  await client.append(records(3));
+  await run(`backup --to ${BUCKET} ${at}`);
+  mkdirSync(path.join(cwd, "scratch"));
+  const scratch = () => readdirSync(path.join(cwd, "scratch"));
+  const line = `backup try ${BUCKET} --dir scratch`;
+  const stuck = start(line.split(" "), { cwd });
+  await new Promise<void>((resolve) => {
+    store.before = (operation, key) => {
+      if (operation !== "get" || !key.startsWith("files/")) return;
+      store.before = () => undefined;
+      resolve();
+      return new Promise(() => undefined);
+    };
+  });
+  stuck.child.kill("SIGSTOP");
+  const left = scratch();
+  await run(line);
+  expect([left.length, scratch()]).toEqual([1, left]);
+  stuck.child.kill("SIGKILL");
+  await stuck.ended;
+  expect((await run(line)).stderr).toContain("which a killed run had left");
+  expect(scratch()).toEqual([]);
+}, 180_000);

@@ -1,0 +1,184 @@
+// The README's four commands straight after `git clone`, and the package that a clone gives. The
+// combinations cover each Node.js, each npm, and machines with and without a C++ compiler. The clones
+// have the last commit, without the changes of the working tree.
+
+import { existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { describe, expect, test } from "vitest";
+import { tarballOf } from "../../npm.ts";
+import { run } from "../deploy/tools.ts";
+import { Running, repository, useFolder, useProgram } from "../e2e/program.ts";
+import { NODE_MAJORS, nodeProgramOf } from "./node-programs.ts";
+
+useProgram();
+const folder = useFolder();
+
+interface Setup {
+  readonly node: string;
+  readonly npm: string;
+  readonly hasCompiler: boolean;
+  readonly variables?: readonly string[];
+}
+
+type Command = keyof typeof COMMANDS;
+
+const COMBINATIONS: readonly (Setup & { readonly commands: readonly Command[] })[] = [
+  { node: "20", npm: "10", hasCompiler: true, commands: ["sim", "demo", "start", "test"] },
+  {
+    node: "22",
+    npm: "12",
+    hasCompiler: false,
+    variables: ["NODE_ENV=production"],
+    commands: ["test", "demo", "start", "sim"],
+  },
+  { node: "24", npm: "11", hasCompiler: true, commands: ["demo", "start", "sim", "test"] },
+  { node: "26", npm: "12", hasCompiler: true, commands: ["start", "demo", "sim", "test"] },
+  { node: "26", npm: "10", hasCompiler: false, commands: ["demo", "start", "sim"] },
+];
+
+const COMPILERS = /(^|-)(c\+\+|g\+\+|cc|gcc|clang(\+\+)?|make)(-\d+)?$/;
+const INSTALLING = "cairn: installing the dependencies";
+const TIMEOUT = { timeout: 3_600_000 };
+
+/** A user's terminal, in a folder of its own. */
+class Terminal {
+  readonly cwd: string;
+  readonly index: string;
+  readonly #settings: readonly string[];
+
+  constructor(cwd: string, setup: Setup, node: string) {
+    this.cwd = cwd;
+    this.index = setup.hasCompiler ? "mmap" : "file";
+    // What npm and Vitest have set for this test must not reach the commands.
+    const inherited = Object.keys(process.env).filter((name) =>
+      /^(npm_|VITEST|NODE_ENV|CXX)/.test(name),
+    );
+    this.#settings = [
+      ...inherited.map((name) => `--unset=${name}`),
+      `PATH=${programsOf(setup, node)}`,
+      // With this, the tests insist on the mapped index.
+      `CI=${setup.hasCompiler || ""}`,
+      ...(setup.variables ?? []),
+    ];
+  }
+
+  start(...words: string[]): Running {
+    return new Running("env", [...this.#settings, ...words], { cwd: this.cwd });
+  }
+
+  async run(...words: string[]) {
+    const command = this.start(...words);
+    const ended = await command.ended;
+    expect(ended.code, command.output).toBe(0);
+    return ended;
+  }
+}
+
+/** A folder with this Node.js, this npm, and the system's other programs. */
+function programsOf({ node: major, npm, hasCompiler }: Setup, node: string): string {
+  const programs = path.join(folder, `programs-${major}-${npm}-${hasCompiler}`);
+  if (existsSync(programs)) return programs;
+  const prefix = path.join(folder, `npm-${npm}`);
+  if (!existsSync(prefix)) run("npm", ["install", "--prefix", prefix, `npm@${npm}`]);
+  const files = new Map([["node", node]]);
+  for (const from of [path.join(prefix, "node_modules/.bin"), "/usr/bin"])
+    for (const name of readdirSync(from))
+      if (!files.has(name) && (hasCompiler || !COMPILERS.test(name)))
+        files.set(name, path.join(from, name));
+  mkdirSync(programs);
+  for (const [name, file] of files) symlinkSync(file, path.join(programs, name));
+  return programs;
+}
+
+/** Each checks its result, and returns what it has written to standard error. */
+const COMMANDS = {
+  async demo(terminal: Terminal) {
+    const { stdout, stderr } = await terminal.run("npm", "run", "demo");
+    expect(stdout).toContain(`index: ${terminal.index}`);
+    expect(stdout).toMatch(/^PASS /m);
+    return stderr;
+  },
+  async start(terminal: Terminal) {
+    const cluster = terminal.start("npm", "start");
+    const [, index] = await cluster.says(/index: (\w+);/);
+    const status = await terminal.run("npx", "cairn", "status");
+    cluster.child.kill("SIGINT");
+    const { stderr } = await cluster.ended;
+    expect(index).toBe(terminal.index);
+    expect(status.stdout).toContain("leader");
+    return stderr;
+  },
+  async sim(terminal: Terminal) {
+    const words = "npm run --silent sim -- --seed 17 --json".split(" ");
+    const { stdout, stderr } = await terminal.run(...words);
+    expect(JSON.parse(stdout)).toMatchObject({ verdict: "pass" });
+    return stderr;
+  },
+  async test(terminal: Terminal) {
+    const { stdout, stderr } = await terminal.run("npm", "test");
+    expect(stdout).toMatch(/^tests: \d+ passed, 0 failed/m);
+    return stderr;
+  },
+};
+
+test("the whole of `npm test` runs on each Node.js", () => {
+  const tested = COMBINATIONS.filter(({ commands }) => commands.includes("test"));
+  expect(tested.map(({ node }) => node)).toEqual(NODE_MAJORS);
+});
+
+for (const { commands, ...setup } of COMBINATIONS) {
+  const node = nodeProgramOf(setup.node);
+  const name = `Node.js ${setup.node}, npm ${setup.npm}, ${setup.hasCompiler ? "a" : "no"} compiler`;
+  const clone = path.join(folder, `clone-${setup.node}-${setup.npm}`);
+  const builtAt = () => statSync(path.join(clone, "dist/bundle/command/main.js")).mtimeMs;
+
+  describe.skipIf(node === null)(`a fresh clone with ${name}`, TIMEOUT, () => {
+    const [first = "demo", ...later] = commands;
+    const terminal = () => new Terminal(clone, setup, node ?? "");
+
+    test(`installs, builds and runs ${first}`, async () => {
+      run("git", ["clone", "--quiet", repository, clone]);
+      const said = await COMMANDS[first](terminal());
+      expect(said).toContain(INSTALLING);
+      expect(said).toContain(setup.hasCompiler ? "compiling mmap-io" : "c++ is missing");
+    });
+
+    test.each(later)("then runs %s, and builds nothing again", async (command) => {
+      const before = builtAt();
+      const said = await COMMANDS[command](terminal());
+      expect(said).not.toContain(INSTALLING);
+      expect(said).not.toMatch(/^cairn: .*mmap-io/m);
+      expect(builtAt()).toBe(before);
+      expect(run("git", ["-C", clone, "status", "--porcelain"])).toBe("");
+    });
+  });
+}
+
+const node24 = nodeProgramOf("24");
+
+describe.skipIf(node24 === null)("npm 12, which blocks install scripts,", TIMEOUT, () => {
+  const terminalIn = (name: string) => {
+    mkdirSync(path.join(folder, name));
+    const setup = { node: "24", npm: "12", hasCompiler: true };
+    return new Terminal(path.join(folder, name), setup, node24 ?? "");
+  };
+
+  async function expectMappedIndex(name: string, ...source: string[]): Promise<void> {
+    const project = terminalIn(name);
+    writeFileSync(path.join(project.cwd, "package.json"), "{}");
+    await project.run("npm", "install", ...source);
+    const { stdout } = await project.run("npx", "--no-install", "cairn", "demo");
+    expect(stdout).toContain("index: mmap");
+  }
+
+  test("packs a fresh clone, and installs a package with the mapped index", async () => {
+    const clone = terminalIn("packed");
+    run("git", ["clone", "--quiet", repository, clone.cwd]);
+    const { stdout } = await clone.run("npm", "pack", "--json", "--foreground-scripts=false");
+    await expectMappedIndex("from-tarball", path.join(clone.cwd, tarballOf(stdout)));
+  });
+
+  test("installs such a package from a Git URL", async () => {
+    await expectMappedIndex("from-git", "--allow-git=root", `git+file://${repository}`);
+  });
+});

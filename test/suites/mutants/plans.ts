@@ -1,0 +1,21 @@
+// The plans on which mutants are tried.
+
+import { readFileSync } from "node:fs";
+import { decodePlan, FUZZER_NAMES, type Plan, planOf } from "../../../sim/plan/plan.ts";
+import type { Profile } from "../../../sim/plan/profiles.ts";
+import { drawSeed } from "../../../sim/plan/swarm.ts";
+
+const NO_WORK = { format: 1, nodes: 1, healAtMs: 600, operations: [], mishaps: [] };
+
+/**
+ * `seed` may be the path of a plan file, or the row of a fuzzer, which then runs alone. With `#2` after
+ * either, the plan gets its second seed.
+ */
+export function planFor(seed: string, profile: Profile): Plan {
+  const [file = "", nth] = seed.split("#");
+  const fuzzer = FUZZER_NAMES.find((name) => file === `fuzz-${name}`);
+  if (fuzzer !== undefined) return planOf({ ...NO_WORK, seed: nth ?? "1", fuzzers: [fuzzer] });
+  if (!file.endsWith(".json")) return drawSeed(seed, profile);
+  const plan = decodePlan(readFileSync(file, "utf8"));
+  return nth === undefined ? plan : { ...plan, seed: `${plan.seed}-${nth}` };
+}
