@@ -6,6 +6,7 @@ import { expect, test } from "vitest";
 import type { Computer, Observer, Stage } from "../../sim/observe/observer.ts";
 import { BadPlan, type PlanDraft, planOf } from "../../sim/plan/plan.ts";
 import { runPlan } from "../../sim/run.ts";
+import { situation, trySeeds } from "../seeds.ts";
 
 const append = { kind: "append", atMs: 600, times: 60, everyMs: 60 } as const;
 
@@ -117,11 +118,9 @@ test.each([
   expect([verdict, violation, reported]).toEqual(["pass", null, ["n3"]]);
 });
 
-test("a node that lost its disk stays with its own slow cluster when another one adds it", () => {
-  const logs = new Logs();
+test("a node that lost its disk stays with its own slow cluster when another one adds it", async () => {
   const entries = { message: "append-request", verdict: "drop", skip: 1 } as const;
   const draft = planned({
-    seed: "2",
     operations: [
       { ...append, client: 0 },
       { kind: "add-member", client: 210, atMs: 2200, node: 5 },
@@ -131,14 +130,25 @@ test("a node that lost its disk stays with its own slow cluster when another one
       { kind: "crash", node: 0, how: "process", atMs: 1000, downMs: 900 },
       { kind: "wipe", node: 5, atMs: 1800, downMs: 100, returns: true },
       // Its leader is heard, and has nothing to give for a while.
-      { kind: "rule", to: [5], from: [3, 4], ...entries, atMs: 1800, forMs: 2000 },
+      { kind: "rule", to: [5], from: [3, 4], ...entries, atMs: 1900, forMs: 2000 },
     ],
     settleMs: 120_000,
   });
-  const { verdict, violation } = runPlan(planOf(draft), [logs]);
-  expect([verdict, violation]).toEqual(["pass", null]);
-  expect(logs.shared.get("n0")).toEqual(["n0", "n1", "n2"]);
-  expect(logs.shared.get("n3")).toEqual(["n3", "n4", "n5"]);
+  await trySeeds("slow cluster", (seed) => {
+    const logs = new Logs();
+    const followed: string[] = [];
+    const noticed: Observer["noticed"] = ({ name, raft }, { what, facts }) => {
+      if (name !== "n5" || what !== "leader-changed") return;
+      followed.push(
+        `${facts["leader"]}`.slice(0, 2) + (raft?.lastIndex === 0 ? " while empty" : ""),
+      );
+    };
+    const { verdict, violation } = runPlan(planOf({ ...draft, seed }), [logs, { noticed }]);
+    expect([verdict, violation]).toEqual(["pass", null]);
+    situation(() => expect(followed.find((each) => each.endsWith("empty"))).toMatch(/^n[34]/));
+    expect(logs.shared.get("n0")).toEqual(["n0", "n1", "n2"]);
+    expect(logs.shared.get("n3")).toEqual(["n3", "n4", "n5"]);
+  });
 });
 
 test("no operator empties the disk of a node that another cluster needs", () => {

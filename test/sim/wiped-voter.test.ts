@@ -11,6 +11,8 @@ class Claims implements Observer {
   #stage: Stage | null = null;
   #isOwed = false;
   isOwedInTheDark = false;
+  /** When a vote was first and last seen to be owed. */
+  owedMs: [number, number] | null = null;
   voters = 0;
 
   attach(stage: Stage): void {
@@ -22,6 +24,8 @@ class Claims implements Observer {
     const { members, voters } = raft.committedMembership;
     this.#isOwed = members.some(({ isOwedVote }) => isOwedVote);
     this.voters = voters.length;
+    const nowMs = (this.#stage?.now ?? 0) / 1000;
+    if (this.#isOwed) this.owedMs = [this.owedMs?.[0] ?? nowMs, nowMs];
   }
 
   nodeCrashed(): void {
@@ -48,11 +52,12 @@ function run(darkAtMs: number) {
   return { violation: report.violation, ...claims, voters: claims.voters };
 }
 
-/** The swap is committed at 1.26 s, and the learner has its vote at 1.47 s if nothing happens. */
-test.each([1270, 1310, 1350, 1400, 1450])(
-  "a wiped voter gets its vote back even if all lose their power at %i ms",
-  (darkAtMs) => {
-    expect(run(darkAtMs)).toEqual({ violation: null, isOwedInTheDark: true, voters: 3 });
+test.each([0.1, 0.3, 0.5, 0.7, 0.9])(
+  "a wiped voter gets its vote back even if all lose their power at %f of its wait",
+  (share) => {
+    const [from, to] = run(3500).owedMs as [number, number];
+    const outcome = run(Math.round(from + share * (to - from)));
+    expect(outcome).toMatchObject({ violation: null, isOwedInTheDark: true, voters: 3 });
   },
 );
 

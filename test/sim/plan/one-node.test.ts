@@ -63,7 +63,9 @@ test("a node that grows ends with three voters", () => {
   const raftChanged: Observer["raftChanged"] = (_, { role, membership }) => {
     if (role === "leader") voters.push(membership.voters.length);
   };
-  const plan = firstPlan((each) => rowsOf(each).includes("growth"));
+  // Damage may keep a new node out for good.
+  const isDamage = (row: string) => /rot|lost|file/.test(row);
+  const plan = firstPlan((each) => rowsOf(each).includes("growth") && !rowsOf(each).some(isDamage));
   expect(runPlan(plan, [{ raftChanged }])).toMatchObject({ verdict: "pass", isExcused: false });
   expect([voters[0], voters.at(-1)]).toEqual([1, 3]);
 });

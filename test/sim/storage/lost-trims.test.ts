@@ -51,7 +51,14 @@ function run(
     format: 1,
     seed,
     nodes: 3,
-    options: { segmentBytesMax: 4096, indexEntriesMax: 64, preallocateBytes: 0, announcesEarly },
+    // Disks that report their free space would keep room for the entry.
+    options: {
+      segmentBytesMax: 4096,
+      indexEntriesMax: 64,
+      preallocateBytes: 0,
+      announcesEarly,
+      workBytes: null,
+    },
     operations: [{ kind: "transfer", client: 201, atMs: 600, to: 0 }, ...operations],
     mishaps: [...mishaps, ...UNDELIVERED],
     healAtMs: 8000,
