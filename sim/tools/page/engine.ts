@@ -20,6 +20,7 @@ import { playground, type UserAction, withActions } from "./user-actions.ts";
 const WITHOUT_PROGRAMS =
   "a browser cannot run the client library, so the programs of this plan were left out. " +
   "`npx cairn sim --page` records the whole run";
+const WITHOUT_OLD_DATA = "a browser cannot load old data, so the nodes of this plan began empty";
 
 /** Which cluster to run. */
 export type RunSource =
@@ -55,9 +56,10 @@ export function makeTimeline({ id, source, actions, openUntilMs }: RunRequest): 
     if (source.kind === "recordings") return { id, timeline: timelineOfRecordings(source.files) };
     const recorder = new TimelineRecorder();
     // The client library needs Node.js.
-    const { programs = [], ...plan } = planFor(source, actions, openUntilMs);
+    const { programs = [], oldData, ...plan } = planFor(source, actions, openUntilMs);
     const report = runPlan(plan, [recorder]);
-    const note = programs.length > 0 ? WITHOUT_PROGRAMS : "the same in Node.js";
+    const whole = oldData === undefined ? "the same in Node.js" : WITHOUT_OLD_DATA;
+    const note = programs.length > 0 ? WITHOUT_PROGRAMS : whole;
     return { id, timeline: recorder.timeline(endingOf(report, note)) };
   } catch (error) {
     return { id, error: (error as Error).message };
