@@ -398,7 +398,10 @@ describe("wrong files", () => {
 
 test("the certificates of a whole cluster are created once", async () => {
   const dir = path.join(folder, "cluster");
-  const read = () => readdirSync(dir).map((name) => [name, readFileSync(path.join(dir, name))]);
+  const read = () =>
+    readdirSync(dir)
+      .filter((name) => name !== "issued")
+      .map((name) => [name, readFileSync(path.join(dir, name))]);
   await runCertsCluster(["n1=10.0.0.1,one.example.org", "n2"], { dir, json: true });
   const before = read();
   expect(before.map(([name]) => name)).toEqual([

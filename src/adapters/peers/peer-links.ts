@@ -13,7 +13,7 @@ import {
   createServer,
   type SecureContext,
   type Server,
-  type TLSSocket,
+  TLSSocket,
 } from "node:tls";
 import { splitHostPort } from "../../core/base/address.ts";
 import { assert } from "../../core/base/assert.ts";
@@ -24,7 +24,7 @@ import { SharedInterval } from "../shared-interval.ts";
 import { lookup } from "../sockets/name-lookups.ts";
 import { RefusalLog } from "../sockets/refusal-log.ts";
 import { contextOptions, whyRefused } from "../tls/tls-acceptor.ts";
-import { whyUntrusted } from "../tls/tls-trust.ts";
+import { TlsTrust } from "../tls/tls-trust.ts";
 import { identityOf } from "./peer-identity.ts";
 import { type LinkLimits, PeerLink } from "./peer-link.ts";
 
@@ -91,7 +91,7 @@ export class PeerLinks implements Network {
   readonly #handshakes = new Map<string, Handshake>();
   readonly #tlsServer: Server | null;
   #dialContext: SecureContext | null = null;
-  #ca: string | Buffer;
+  readonly #trust: TlsTrust;
   readonly #interval: SharedInterval;
   #checkedMs: number;
   #inbox: NetworkInbox | null = null;
@@ -101,7 +101,7 @@ export class PeerLinks implements Network {
   constructor(options: PeerLinksOptions) {
     this.#options = { ...DEFAULTS, ...options };
     this.#refusals = new RefusalLog(options.telemetry);
-    this.#ca = options.certificates?.ca ?? "";
+    this.#trust = new TlsTrust(options.certificates?.ca ?? "");
     this.#tlsServer = options.certificates === null ? null : this.#serveTls(options.certificates);
     this.#checkedMs = performance.now();
     const dueInMs = (): number => (this.#links.size > 0 ? 0 : Infinity);
@@ -117,13 +117,13 @@ export class PeerLinks implements Network {
     this.#inbox = inbox;
   }
 
-  /** Applies to new connections; open links stay as they are. Throws like the constructor. */
+  /** Applies to new connections; open links end if they are revoked. Throws like the constructor. */
   replaceCertificates(certificates: PeerCertificates): void {
     assert(this.#tlsServer !== null, "plaintext links have no certificates to replace");
     const context = contextOptions(certificates);
     this.#dialContext = createSecureContext(context);
     this.#tlsServer.setSecureContext(context);
-    this.#ca = certificates.ca;
+    this.#trust.replace(certificates.ca);
   }
 
   dial(link: LinkId, _peer: NodeId, address: string, _lane: Lane): void {
@@ -245,7 +245,7 @@ export class PeerLinks implements Network {
 
   #verify(socket: TLSSocket): void {
     const remote = remoteOf(socket);
-    const why = whyUntrusted(socket, this.#ca);
+    const why = this.#trust.whyUntrusted(socket);
     if (why !== null) {
       const handshake = this.#handshakes.get(remote);
       if (handshake !== undefined) handshake.why = why;
@@ -283,7 +283,7 @@ export class PeerLinks implements Network {
     secure.on("error", (error) => this.#giveUp(dialing, `${address}: ${error.message}`));
     secure.on("close", () => this.#giveUp(dialing, `${address} closed the connection`));
     secure.once("secureConnect", () => {
-      const why = whyUntrusted(secure, this.#ca);
+      const why = this.#trust.whyUntrusted(secure);
       if (why === null) this.#dialed(dialing, secure, identityOf(secure));
       else this.#refuseDialed(dialing, secure, `${address}: ${why}`);
     });
@@ -329,6 +329,12 @@ export class PeerLinks implements Network {
       },
     });
     this.#links.set(id, link);
+    if (socket instanceof TLSSocket) {
+      this.#trust.watch(socket, (why) => {
+        this.#refusals.warn("peer-refused", { why });
+        link.fail(why);
+      });
+    }
     this.#interval.wake();
     inbox.linkOpened(id, isDialed, identity, isDialed ? undefined : remoteOf(socket));
     link.listen();

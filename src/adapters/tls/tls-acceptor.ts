@@ -16,13 +16,13 @@ import {
 } from "node:tls";
 import { certificatePem } from "../../client/connection/pem-certificates.ts";
 import { watchTlsSocket } from "../sockets/dead-sockets.ts";
-import { explainVerdict, whyUntrusted } from "./tls-trust.ts";
+import { explainVerdict, TlsTrust } from "./tls-trust.ts";
 
 /** Contents of PEM files. */
 export interface ServerTls {
   readonly cert: Buffer | string;
   readonly key: Buffer | string;
-  /** The authorities of client certificates. */
+  /** The authorities of client certificates, and the revoked certificates. */
   readonly ca: Buffer | string;
 }
 
@@ -48,7 +48,7 @@ const HANDSHAKES_PER_TURN = 4;
 
 export class TlsAcceptor {
   readonly #server: Server;
-  #ca: ServerTls["ca"];
+  readonly #trust: TlsTrust;
   readonly #waiting = new Set<Duplex>();
   /** The handshakes that began in this turn of the event loop. */
   #begun = 0;
@@ -56,7 +56,7 @@ export class TlsAcceptor {
   /** Throws an Error if the certificates are not PEM or do not belong together. */
   constructor(options: TlsAcceptorOptions) {
     const { tls, protocols = ["h2"], handshakeMsMax, opened, refused } = options;
-    this.#ca = tls.ca;
+    this.#trust = new TlsTrust(tls.ca);
     this.#server = createServer({
       ...contextOptions(tls),
       requestCert: true,
@@ -68,13 +68,17 @@ export class TlsAcceptor {
       socket.on("error", () => socket.destroy());
       const certificate = socket.getPeerCertificate();
       const isExempt = options.isCertificateOptional === true && certificate.raw === undefined;
-      const why = isExempt ? null : whyUntrusted(socket, this.#ca);
+      const why = isExempt ? null : this.#trust.whyUntrusted(socket);
       if (why !== null) {
         refused(`TLS handshake failed: ${why}`, remoteOf(socket));
         socket.destroy();
         return;
       }
       socket.getPeerCertificate = (() => certificate) as TLSSocket["getPeerCertificate"];
+      this.#trust.watch(socket, (why) => {
+        refused(why, remoteOf(socket));
+        socket.destroy();
+      });
       watchTlsSocket(socket);
       opened(socket);
     });
@@ -85,14 +89,14 @@ export class TlsAcceptor {
   }
 
   /**
-   * Applies to new connections; open ones and handshakes in progress are not affected. Throws like
+   * Applies to new connections; open ones end only if their certificate is revoked. Throws like
    * the constructor, and then changes nothing.
    */
   replace(tls: ServerTls): void {
     const options = contextOptions(tls);
     createSecureContext(options);
+    this.#trust.replace(tls.ca);
     this.#server.setSecureContext(options);
-    this.#ca = tls.ca;
   }
 
   /** Takes a connection from which nothing has been read, or to which it was put back. */

@@ -2,9 +2,10 @@
 // differ. TLS sockets here accept every certificate at first and call this before they read
 // anything: if Node rejected the connection, the certificate would be lost and could not be logged.
 
-import type { TLSSocket } from "node:tls";
+import type { PeerCertificate, TLSSocket } from "node:tls";
 import { commonNameIn, readCertificates } from "../../client/connection/pem-certificates.ts";
 import { authorityOf, signerOf } from "../../core/base/authority-names.ts";
+import { readRevoked } from "./revocations.ts";
 
 /** OpenSSL's errors for a certificate of an unknown authority. */
 const OTHER_AUTHORITY: ReadonlySet<string> = new Set([
@@ -19,9 +20,53 @@ const REMEDY =
   "a cluster needs one authority: create the new machine's certificate where the cluster's ca-key.pem is, " +
   "and copy it to that machine with that ca.pem; `cairn certs init` is only for a new cluster";
 
-/** Null if the other end has a valid certificate of an authority in `ca` (PEM), else the reason. */
-export function whyUntrusted(socket: TLSSocket, ca: Buffer | string): string | null {
-  const { issuer, raw } = socket.getPeerCertificate();
+/** Whom a port trusts: the certificates of the authorities in a PEM text, but for the revoked ones. */
+export class TlsTrust {
+  #ca: Buffer | string;
+  #revoked: ReadonlySet<string>;
+  /** One check for each open connection. */
+  readonly #checks = new Set<() => void>();
+
+  constructor(ca: Buffer | string) {
+    this.#ca = ca;
+    this.#revoked = readRevoked(ca);
+  }
+
+  /** Ends the connections of revoked certificates. Throws, and changes nothing, if `ca` is damaged. */
+  replace(ca: Buffer | string): void {
+    this.#revoked = readRevoked(ca);
+    this.#ca = ca;
+    for (const check of [...this.#checks]) check();
+  }
+
+  /** Null if the other end has a valid certificate, else the reason. */
+  whyUntrusted(socket: TLSSocket): string | null {
+    const certificate = socket.getPeerCertificate();
+    return whyUnverified(socket, certificate, this.#ca) ?? this.#whyRevoked(certificate);
+  }
+
+  /** Calls `end` if the certificate of this connection is revoked while it is open. */
+  watch(socket: TLSSocket, end: (why: string) => void): void {
+    const certificate = socket.getPeerCertificate();
+    const check = (): void => {
+      const why = this.#whyRevoked(certificate);
+      if (why !== null) end(why);
+    };
+    this.#checks.add(check);
+    socket.once("close", () => this.#checks.delete(check));
+  }
+
+  #whyRevoked({ serialNumber, subject }: PeerCertificate): string | null {
+    if (!this.#revoked.has(serialNumber)) return null;
+    return `its certificate is revoked: ${subject?.CN ?? "unnamed"}, serial ${serialNumber}`;
+  }
+}
+
+function whyUnverified(
+  socket: TLSSocket,
+  { issuer, raw }: PeerCertificate,
+  ca: Buffer | string,
+): string | null {
   // This check comes first: Node calls a resumed TLS 1.3 session without a certificate authorized.
   if (raw === undefined) return "it has no certificate";
   if (socket.authorized) return null;

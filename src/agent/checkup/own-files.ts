@@ -6,6 +6,7 @@ import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import type { Users } from "../../adapters/kafka/users.ts";
 import { readObjectKeys } from "../../adapters/object-store/open.ts";
+import { readRevoked } from "../../adapters/tls/revocations.ts";
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { describeError, Failure } from "../../core/base/failure.ts";
 import type { ProblemCode } from "../../core/base/problems.ts";
@@ -150,7 +151,12 @@ export function digestsOf(config: AgentConfig, files: OwnFiles): Record<string, 
         Object.values(each).map(({ salt }) => [name, salt.toString("hex")]),
       ),
     "authorities-differ": [serverTls, peerTls].flatMap((pems, kind) =>
-      pems ? readCertificates(pems.ca).map(({ fingerprint256 }) => [kind, fingerprint256]) : [],
+      pems
+        ? [
+            ...readCertificates(pems.ca).map(({ fingerprint256 }) => fingerprint256),
+            ...readRevoked(pems.ca),
+          ].map((each) => [kind, each])
+        : [],
     ),
     "listeners-differ": [
       config.passwordLogin,

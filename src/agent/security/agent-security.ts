@@ -1,6 +1,7 @@
 // An agent's certificates, for clients and for peers, and its access rules. They are checked at the
 // start, and reloaded when their files change.
 
+import { readRevoked } from "../../adapters/tls/revocations.ts";
 import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import type { Authorizer } from "../../core/ports/authorizer.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
@@ -16,7 +17,7 @@ type Kind = "server" | "peer";
 
 /** The users of certificates: the servers for clients and the links to peers. */
 export interface CertificateUser {
-  /** Applies to new connections. Throws, and changes nothing, if they cannot be used. */
+  /** Applies to new connections, and ends revoked ones. Throws, and changes nothing, if they cannot be used. */
   replaceCertificates(pems: TlsPems): void;
 }
 
@@ -190,7 +191,8 @@ function describePems({ cert, ca }: TlsPems): string {
   if (own === undefined) return "nothing";
   const { name, notAfter } = expiryOf(own, Date.now());
   const trusted = authorities === 1 ? "1 authority" : `${authorities} authorities`;
-  return `${name} until ${notAfter}, ${trusted}`;
+  const { size } = readRevoked(ca);
+  return `${name} until ${notAfter}, ${trusted}${size === 0 ? "" : `, ${size} revoked`}`;
 }
 
 /** As `openRules`. Null if everyone is allowed and no file has rules. */

@@ -3,6 +3,7 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
+import { readRevoked, writeRevoked } from "../../adapters/tls/revocations.ts";
 import {
   DAMAGED,
   findPemParts,
@@ -41,7 +42,10 @@ export function readTlsFiles(files: TlsFiles, nameOf: NameOfPart, now = Date.now
     }
   };
   const shown = parsed("cert", readCertificates);
-  const authorities = parsed("ca", readAuthorities);
+  const ca = parsed("ca", (bytes) => {
+    const revoked = [...readRevoked(bytes)].map((serial) => writeRevoked(serial));
+    return writeCertificates(readAuthorities(bytes)) + revoked.join("");
+  });
   const key = parsed("key", readKey);
   // TLS needs the certificate of the key first, and people append theirs to the authority's.
   const own = shown.find((each) => each.checkPrivateKey(key));
@@ -53,7 +57,7 @@ export function readTlsFiles(files: TlsFiles, nameOf: NameOfPart, now = Date.now
   const pems = {
     cert: Buffer.from(writeCertificates([own, ...shown.filter((each) => each !== own)])),
     key: Buffer.from(key.export({ type: "pkcs8", format: "pem" })),
-    ca: Buffer.from(writeCertificates(authorities)),
+    ca: Buffer.from(ca),
   };
   try {
     createSecureContext(pems);

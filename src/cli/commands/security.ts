@@ -37,6 +37,18 @@ export function addCerts(root: Command): void {
   }).action(async (subject, flags) =>
     (await import("../security/certs.ts")).runCertsClient(subject, flags),
   );
+  common(certs.command("revoke <NAME>"), "print the revoked certificates as one JSON object")
+    .summary("revoke a certificate")
+    .description(
+      "List a certificate as revoked in ca.pem, which you then copy to every node. NAME is a " +
+        "client, a node, or the path of a certificate file.",
+    )
+    .option("--all", "every certificate that the name has had")
+    .option("--replaced", "only those that --renew has replaced")
+    .notes("Example:\n  cairn certs revoke ann")
+    .action(async (name, flags) =>
+      (await import("../security/revoke.ts")).runCertsRevoke(name, flags),
+    );
   common(certs.command("show [FILES...]"), "one JSON object per certificate")
     .summary("list certificates and when they expire")
     .description(

@@ -26,6 +26,7 @@ import { readCertificates } from "../../client/connection/pem-certificates.ts";
 import { quoted } from "../../core/base/encoding/shell-word.ts";
 import { CommandError, describeError, EXIT } from "../../terminal/exit.ts";
 import { keepOutOfGit } from "./git-ignore.ts";
+import { keepCopy } from "./issued-certificates.ts";
 
 type CryptoKey = webcrypto.CryptoKey;
 
@@ -256,12 +257,23 @@ async function writePair(
   const pem = certificate.toString("pem");
   try {
     await keepOutOfGit(path.dirname(files.key), [KEY_FILES]);
+    // OLD DATA 0.7: it kept no copies. A damaged file has nothing to revoke, and may be replaced.
+    if (isReadable(files.cert)) await keepCopy(files.cert, readFileSync(files.cert));
+    await keepCopy(files.cert, pem);
     await replaceFiles(
       { file: files.key, content: `${secret}\n`, mode: 0o600 },
       { file: files.cert, content: `${pem}\n`, mode: 0o644 },
     );
   } catch (error) {
     throw new CommandError(`cannot write ${files.key}: ${(error as Error).message}`);
+  }
+}
+
+function isReadable(file: string): boolean {
+  try {
+    return readCertificates(readFileSync(file)).length > 0;
+  } catch {
+    return false;
   }
 }
 

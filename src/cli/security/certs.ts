@@ -219,7 +219,7 @@ function showFile(file: string, within: number | null): Shown[] {
   });
 }
 
-function certificatesIn(file: string): readonly X509Certificate[] {
+export function certificatesIn(file: string): readonly X509Certificate[] {
   const bytes = readBytes(file, "certs");
   try {
     return readCertificates(bytes);

@@ -90,7 +90,7 @@ export const AGENT_PROBLEMS = {
     "copy the right file to every member (kafka-users-file)",
   ),
   "authorities-differ": fault(
-    "members have different certificate authorities",
+    "members have different certificate authorities or revoked certificates",
     "copy the right file to every member (ca.pem)",
   ),
   "listeners-differ": fault(

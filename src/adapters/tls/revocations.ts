@@ -1,0 +1,20 @@
+// The revoked certificates are lines of ca.pem: `# revoked SERIAL NAME`. Other programs skip text
+// between PEM parts. Unlike a CRL, the list cannot expire, and no authority needs one. It needs no
+// signature either, because whoever can change this file can add an authority.
+
+/** Returns the serial numbers, in upper case as Node.js has them. Throws if a line is damaged. */
+export function readRevoked(ca: Buffer | string): ReadonlySet<string> {
+  const lines = [...ca.toString().matchAll(/^\s*# revoked\b(.*)$/gm)];
+  return new Set(
+    lines.map(([line, rest = ""]) => {
+      const serial = /^ ((?:[0-9A-F]{2})+)(?: |$)/.exec(rest.toUpperCase())?.[1];
+      if (serial !== undefined) return serial;
+      throw new Error(`expected "# revoked SERIAL NAME", got ${JSON.stringify(line.trim())}`);
+    }),
+  );
+}
+
+/** The name is only for people. */
+export function writeRevoked(serial: string, name = ""): string {
+  return `# revoked ${serial} ${name.replace(/[^\w.@-]/g, "_")}\n`;
+}
