@@ -134,7 +134,12 @@ export class ClientHistory extends Checker {
         hasOthers: mayFoundAgain(this.stage.plan),
         applied: state.applied.bind(state),
       }),
-      checkRestores(calls, { committed: heads, producersMax, store: this.stage.store ?? null, ...(this.stage.plan.oldData && { earliestMs: WALL_AT_START_MS - DELETIONS_KEPT_MS }) }),
+      checkRestores(calls, {
+        committed: heads,
+        producersMax,
+        store: this.stage.store ?? null,
+        ...(this.stage.plan.oldData && { earliestMs: WALL_AT_START_MS - DELETIONS_KEPT_MS }),
+      }),
       topicAnswers.findWrongBackup(calls),
       checkCursors(calls, heads, readOldHistory(this.stage.plan).at(-1)?.head.term),
       checkFences(calls, this.#truth.topics.default.fences),
