@@ -108,8 +108,7 @@ export interface TypedRecord<Value, Key = string> {
 const CODECS: Readonly<Record<"json" | "text", Codec<unknown>>> = {
   json: {
     encode: (value) => JSON.stringify(value),
-    // No bytes are no JSON. Kafka's deserializers give null for them, too.
-    decode: (bytes) => (bytes.length === 0 ? null : JSON.parse(textOf(bytes))),
+    decode: (bytes) => JSON.parse(textOf(bytes)),
   },
   text: { encode: (value) => value as string, decode: textOf },
 };
@@ -244,7 +243,9 @@ export class TypedTopic<Value, Input = Value, Key = string> {
     const { partition = 0, offset, timestampMs } = raw;
     let isWaiting = false;
     try {
-      let input = this.#decode(raw.isNull === true ? null : raw.value);
+      // OLD DATA 0.7: an empty value that does not say whether it is null was JSON's null.
+      const { isNull = raw.value.length === 0 && this.#codec === CODECS.json } = raw;
+      let input = this.#decode(isNull ? null : raw.value);
       isWaiting = isThenable(input);
       if (isWaiting) input = await input;
       isWaiting = false;

@@ -53,6 +53,13 @@ test("a schema checks what is appended and what is read", async () => {
   await expect(all(orders.read())).rejects.toMatchObject({ ...MALFORMED, facts: { offset: "2" } });
 });
 
+test("JSON does not read a key's empty value as a tombstone", async () => {
+  const empties = client.topic("empties", { codec: "json" });
+  await client.createTopic(empties, { settings: { cleanup: "compact" } });
+  await empties.raw.append([{ key: "a", value: "" }]);
+  await expect(all(empties.read())).rejects.toMatchObject(MALFORMED);
+});
+
 test("appends stay in order with an asynchronous schema and a codec of the program", async () => {
   const codec = {
     encode: (n: number) => Uint8Array.of(n),

@@ -5,6 +5,10 @@ import { partitionOfKey } from "../../core/base/partitioner.ts";
 import type { PlacedRecord } from "../../terminal/notation/record-json.ts";
 import { type PlaceFlags, placeFlagsOf } from "../hints.ts";
 
+/** OLD DATA 0.7: its exports have tombstones as empty values. */
+const OLD_TOMBSTONE =
+  'has an empty value without "isNull", which in an export of 0.7 deletes its key: add --empty-as-null, or "isNull": false to the line';
+
 export interface ChoiceFlags extends PlaceFlags {
   readonly partitionBy?: "line" | "key";
 }
@@ -19,14 +23,16 @@ export async function loadPartitionChoice(
   signal: AbortSignal,
 ): Promise<PartitionChoice> {
   const { topic, partition: given } = placeFlagsOf(flags);
-  if (topic === undefined || given !== undefined || flags.partitionBy === "key") return () => given;
+  if (topic === undefined) return () => given;
   const { partitions, settings } = await client.describeTopic(topic, { signal });
   const count = partitions.length;
-  if (count === 1) return () => undefined;
+  const isCompacted = settings.cleanup !== "delete";
   // A key that is in two partitions keeps an old value, and the line does not say where writers go on.
-  const mustAgree = settings.cleanup !== "delete" && flags.partitionBy === undefined;
-  return ({ partition, key }) => {
-    if (partition === undefined) return undefined;
+  const mustAgree = isCompacted && flags.partitionBy === undefined;
+  return ({ partition, key, value, isNull }) => {
+    if (isCompacted && value.length === 0 && isNull === undefined) return OLD_TOMBSTONE;
+    if (given !== undefined || flags.partitionBy === "key") return given;
+    if (partition === undefined || count === 1) return undefined;
     if (partition >= count)
       return `names partition ${partition}, but ${topic} has ${count}: add partitions, or --partition-by key`;
     const ofKey = mustAgree && key ? partitionOfKey(Buffer.from(key), count) : partition;

@@ -120,7 +120,8 @@ function fromKcat({ topic: _, tstype, broker: __, ts, payload, headers, ...rest 
     ? headers.flatMap((name, at) => (at % 2 === 0 ? headerOf([name, headers[at + 1]]) : []))
     : headers;
   const hasTime = tstype !== "unknown" && isCount(ts);
-  return { ...rest, value: payload, headers: listed, ...(hasTime && { createdMs: ts }) };
+  const value = payload === "" ? { value: "", isNull: false } : { value: payload };
+  return { ...rest, ...value, headers: listed, ...(hasTime && { createdMs: ts }) };
 }
 
 function headerOf([name, value]: readonly [unknown, unknown]): Fields {

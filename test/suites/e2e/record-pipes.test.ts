@@ -27,7 +27,8 @@ test("an import keeps times and partitions, or refuses and names the way on", as
     await run(`produce --topic meters --key k --partition ${partition}`, `${partition}\n`);
   const { stdout } = await run("consume --json --topic meters");
   const importTo = (flags: string) => run(`produce --from-json --topic ${flags}`, stdout);
-  expect(await importTo("copy")).toMatchObject({ code: 0 });
+  const stderr = expect.not.stringContaining("Warning");
+  expect(await importTo("copy")).toMatchObject({ code: 0, stderr });
   expect(await exported("copy")).toEqual(await exported("meters"));
 
   for (const topic of ["small", "table"]) {
@@ -39,6 +40,18 @@ test("an import keeps times and partitions, or refuses and names the way on", as
   }
   expect((await exported("small")).map(({ value }) => value)).toEqual(["0", "1", "2"]);
   expect(new Set((await exported("table")).map(({ partition }) => partition)).size).toBe(1);
+});
+
+test("an import does not turn the tombstones in an export of 0.7 into values", async () => {
+  await run("topics create prices --cleanup compact");
+  const lines = ["1", ""].map((value) => `${JSON.stringify({ partition: 0, key: "a", value })}\n`);
+  const importWith = (flags: string) =>
+    run(`produce --from-json -t prices${flags}`, lines.join(""));
+  const stderr = expect.stringMatching(/--empty-as-null.*--from-line 2/);
+  expect(await importWith("")).toMatchObject({ code: 1, stderr });
+  expect(await importWith(" --empty-as-null --from-line 2")).toMatchObject({ code: 0 });
+  const { stdout } = await run("consume --json -t prices");
+  expect(jsonLines(stdout)).toMatchObject([{ value: "1" }, { isNull: true }]);
 });
 
 test.each(["SIGINT", "SIGTERM"] as const)("produce resumes after %s", async (signal) => {
