@@ -404,7 +404,8 @@ export class Replay {
       partition: `${partition}`,
       offset: `${offset}`,
     };
-    return new CairnError(error.code, `${what}: ${error.message}`, { facts, cause: error });
+    const done = this.#tried > 0 && !this.#isDry ? "; the letters before it were replayed" : "";
+    return new CairnError(error.code, `${what}: ${error.message}${done}`, { facts, cause: error });
   }
 
   async #target(name: string): Promise<TopicDescription> {
@@ -460,8 +461,8 @@ export class Replay {
     if (this.#group !== undefined) return;
     const readsRetries = read.some((name) => parseRetryTopic(name)?.owner === ownerOf(group));
     if (readsRetries || !(await this.#isGuarded())) return;
-    const why = `the group ${group} reads no retry topic, so its workers may lack the right to ${replayTopicName(group, source)}`;
-    const remedy = `grant it with cairn access allow --worker --dead-letter, and then name the group with the option group or --group`;
+    const why = `the group ${group} has not read ${replayTopicName(group, source)} yet: its workers ran only briefly, or may lack the right to it`;
+    const remedy = `run a worker, with the rights of cairn access allow --worker --dead-letter, or name the group with the option group or --group`;
     throw new CairnError("change-refused", `${why}; ${remedy}`);
   }
 
@@ -469,15 +470,14 @@ export class Replay {
   async #checkAllowed(source: string, target: string): Promise<void> {
     const isNamed =
       this.#allowed.has(source) || this.#allowed.has(target) || this.#name === `${source}-dead`;
-    if (isNamed || !(await this.#isGuarded())) return;
+    if (isNamed || this.#isDry || !(await this.#isGuarded())) return;
     const why = `it names the topic ${source}, and any writer of ${this.#name} can forge that`;
     const remedy = `if you expect letters from there, pass allowTopics: ["${source}"] or --allow-topic ${quoted(source)}`;
     throw new CairnError("change-refused", `${why}; ${remedy}`, { facts: { target: source } });
   }
 
-  /** Whether rights matter: the cluster has access control, and this replay writes. */
+  /** Whether rights matter: the cluster has access control. */
   async #isGuarded(): Promise<boolean> {
-    if (this.#isDry) return false;
     this.#hasAccessControl ??= await hasAccessControl(this.#client, this.#until.signal);
     return this.#hasAccessControl;
   }
