@@ -28,7 +28,7 @@ import {
   KEY_FILES,
   openAuthority,
 } from "../security/certificate-authority.ts";
-import { hostsIn } from "../security/certs.ts";
+import { hostsIn, isRevoked } from "../security/certs.ts";
 import { exactPattern, keepOutOfGit } from "../security/git-ignore.ts";
 import { COMPOSE_FILE, composeText, writeBundle } from "./bundle.ts";
 import {
@@ -119,7 +119,8 @@ function listSecrets(config: Configuration, flags: InitFlags): string[] {
 /** Returns the files that it wrote. It needs the authority's key only then. */
 async function writeCertificates(config: Configuration, renew: boolean): Promise<string[]> {
   const filesOf = (base: string) => certificateFiles(CERTS_DIR, base);
-  const isDue = (base: string): boolean => renew || !existsSync(filesOf(base).key);
+  const isDue = (base: string): boolean =>
+    renew || !existsSync(filesOf(base).key) || isRevoked(filesOf(base).cert);
   const written: string[] = [];
   if (!existsSync(filesOf(AUTHORITY_BASE).cert)) {
     await createAuthority(CERTS_DIR, "Cairn CA");
@@ -143,7 +144,7 @@ async function writeCertificates(config: Configuration, renew: boolean): Promise
     );
   }
   if (isRootDue)
-    written.push((await createClientCertificate(authority, CERTS_DIR, ROOT, { renew })).cert);
+    written.push((await createClientCertificate(authority, CERTS_DIR, ROOT, { renew: true })).cert);
   return written;
 }
 

@@ -5,6 +5,7 @@ import type { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import path from "node:path";
+import { readRevoked } from "../../adapters/tls/revocations.ts";
 import {
   type Expiry,
   expiryOf,
@@ -149,6 +150,14 @@ export function hostsIn(file: string): readonly string[] {
     .filter((name) => name !== "" && !name.endsWith(PEER_SUFFIX));
 }
 
+/** Whether the ca.pem beside this file lists its certificate as revoked. */
+export function isRevoked(file: string): boolean {
+  const caFile = certificateFiles(path.dirname(file), AUTHORITY_BASE).cert;
+  if (!existsSync(file) || !existsSync(caFile)) return false;
+  const revoked = readRevoked(readBytes(caFile, "certs"));
+  return revoked.size > 0 && revoked.has(certificatesIn(file)[0]?.serialNumber ?? "");
+}
+
 function daysOf(flag: string, text: string | undefined, otherwise: number): number {
   if (text === undefined) return otherwise;
   const days = Number(text);
@@ -169,6 +178,7 @@ interface Shown extends Expiry {
   readonly authority: string;
   /** What the certificate may be used for. */
   readonly use: string;
+  readonly isRevoked?: true;
   /** Absent while it is valid for long enough. */
   readonly remedy?: string;
 }
@@ -214,7 +224,8 @@ function showFile(file: string, within: number | null): Shown[] {
     const authority = certificate.ca
       ? authorityOf(expiry.name, certificate)
       : signerOf(issuer, certificate);
-    const shown = { file, ...expiry, issuer, authority, use: useOf(certificate) };
+    const revoked = !certificate.ca && isRevoked(file) && { isRevoked: true as const };
+    const shown = { file, ...expiry, issuer, authority, use: useOf(certificate), ...revoked };
     return expiry.state === "valid" ? shown : { ...shown, remedy: howToRenew(certificate) };
   });
 }
@@ -247,6 +258,7 @@ function describe(shown: Shown): string {
   const day = notAfter.slice(0, 10);
   const left = daysLeft < 0 ? `expired ${-daysLeft} days ago` : `${daysLeft} days left`;
   const text = `${file}  ${name}  ${use}  by ${authority}  until ${day}, ${left}`;
+  if (shown.isRevoked) return paint("red", `${text}: revoked`, process.stdout);
   if (state === "valid") return text;
   return paint(state === "expired" ? "red" : "yellow", `${text}: ${state}`, process.stdout);
 }

@@ -40,7 +40,10 @@ export async function runCertsRevoke(target: string, flags: RevokeFlags): Promis
   const chosen = (isFile ? [readFound(target)] : findByName(target, flags)).filter(isOurs);
   if (chosen.length === 0) {
     const what = flags.replaced ? "replaced certificate" : "certificate";
-    throw new CommandError(`${target}: found no ${what} of an authority in ${caFile}`, EXIT.usage);
+    throw new CommandError(
+      `${target}: found no ${what} that ${caFile} has signed; \`cairn certs show\` lists the names`,
+      EXIT.usage,
+    );
   }
   const ca = readBytes(caFile, "certs");
   const before = readRevoked(ca);

@@ -12,7 +12,7 @@ export const OTHER_AUTHORITY =
   "its certificate is of another authority than ours: is this the cluster's ca.pem?";
 
 export const CLOSED =
-  "it closed the connection: is our certificate of its authority, and is its clock right? Its log says why";
+  "it closed the connection: is our certificate of its authority and not revoked, and is its clock right? Its log says why";
 export const CLOSED_WITH_PASSWORD =
   "it closed the connection: does it have the setting password-login? Its log says why";
 

@@ -53,6 +53,7 @@ test("a revoked client is cut off and refused, and its renewed certificate works
 
 test("a revoked member is refused by its peers until it is renewed", async () => {
   expect(await certsCommand("revoke", "n3")).toMatchObject({ code: 0 });
+  expect((await certsCommand("show")).stdout).toMatch(/n3\.pem .*: revoked\n/);
   // Its open links end, and new ones are refused in both directions.
   for (const line of [
     /"why":"its certificate is revoked: n3.*"peer-refused"/,
