@@ -202,7 +202,8 @@ test("the index of record times is saved every five minutes", async () => {
 
 // These two come last, because the certificates of the other tests end meanwhile.
 test("a certificate is valid an hour early, and an agent warns daily of its end", async () => {
-  await run("certs cluster ending=127.0.0.1 --dir ending-certs").ended;
+  await run("certs init --dir ending-certs").ended;
+  await run("certs node ending --host 127.0.0.1 --days 365 --dir ending-certs").ended;
   const { validFrom, validTo } = new X509Certificate(
     readFileSync(`${cwd}/ending-certs/ending.pem`),
   );

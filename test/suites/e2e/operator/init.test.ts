@@ -93,10 +93,8 @@ test("a cluster is created, grown and renewed, and keeps its secrets and its edi
   const { stdout: packed } = await shell("tar -xOf n2.tar cairn/cairn.yaml", { cwd });
   expect(packed).toMatch(/# ours.*offload-key-file: \/etc\/cairn\/backup.key\nnode-name: n2/s);
 
-  expect(read(...SECRETS)).toEqual(secrets);
   const second = read("certs/n2.pem");
   expect((await cairn(["certs", "revoke", "n2"], { cwd })).code).toBe(0);
-  const revoked = read(...SECRETS);
   await init("");
   expect(read("certs/n2.pem")).not.toEqual(second);
   expect(read("certs/n1.pem")).toEqual(first);
@@ -115,7 +113,7 @@ test("a cluster is created, grown and renewed, and keeps its secrets and its edi
   expect(moved.code).toBe(64);
   expect((await cairn(["dev", "--fresh"], { cwd })).stderr).toContain("belongs to another cluster");
   renameSync(at("away.key"), at("backup.key"));
-  expect(read(...SECRETS)).toEqual(revoked);
+  expect(read(...SECRETS)).toEqual(secrets);
 }, 120_000);
 
 test("the certificate and the profile follow a changed address", async () => {
