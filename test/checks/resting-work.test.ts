@@ -12,7 +12,6 @@ const COMPACTED = { cleanup: "compact", tombstoneMs: 1000, compactAfterMs: 0 };
 /** Entry 2 is expired and replaced from the start. Returns what is reported if n1 still has it a minute later. */
 function judge({
   settings = EXPIRING as object,
-  keysBytesMax = 1_000_000,
   linkFramesMax = 256,
   lastIndex = 9,
   notices = [] as [string, number][],
@@ -37,7 +36,7 @@ function judge({
   } as never);
   const found: string[] = [];
   const stage = {
-    plan: { options: { logSizes: { keysBytesMax } }, network: { linkFramesMax }, mishaps: [] },
+    plan: { network: { linkFramesMax }, mishaps: [] },
     now: 0,
     nodes: members,
     report: ({ property }: { property: string }) => found.push(property),
@@ -60,7 +59,6 @@ const TINY_LINK = { linkFramesMax: WINDOW_PARTS - 1 };
 const BEGAN = ["backup-began", 1000];
 
 test.each([
-  ["compaction needs several passes", { settings: COMPACTED, keysBytesMax: 400 }],
   ["a backup has kept its files for long", { notices: [BEGAN] }],
   ["the member awaits a snapshot on a tiny link", { ...TINY_LINK, lastIndex: 3 }],
 ])("work may wait if %s", (_, situation) => {
@@ -69,8 +67,7 @@ test.each([
 
 test.each([
   ["nothing excuses it", {}],
-  ["compaction needs one pass", { settings: COMPACTED, keysBytesMax: 1500 }],
-  ["memory for keys is short, but the record has expired", { keysBytesMax: 400 }],
+  ["the record is replaced", { settings: COMPACTED }],
   ["a long backup has ended", { notices: [BEGAN, ["backup-ended", 30_000]] }],
   ["a restart has ended a long backup", { notices: [BEGAN, ["restart", 30_000]] }],
   ["a backup has just begun", { notices: [["backup-began", END_MS - 1000]] }],

@@ -839,6 +839,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "commit-arrives-after-its-client-gave-up": ({ library }) => {
     expect(library.fencedEnds).not.toEqual([]);
   },
+  "compaction-outlasts-restarts": ({ archives }) => {
+    archives.expectInOrder("n0 adopts", ...Array(8).fill("n0 starts"));
+  },
   "compaction-overtakes-readers": ({ library }) => {
     expect(library.compactedReads).toBeGreaterThan(0);
   },

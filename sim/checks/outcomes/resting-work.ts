@@ -24,8 +24,6 @@ import { Outcome } from "./outcome.ts";
 const SLACK_MS = 9000;
 /** A node must doubt a longer rest, because it looks like a wrong clock. */
 const DOUBTED_MS = 25 * 3_600_000;
-/** With less memory for keys, a compaction of the topic needs several passes. */
-const KEYS_BYTES = 1000;
 
 export class RestingWork extends Outcome {
   /** When each entry was first committed, in ms, by index. */
@@ -104,7 +102,6 @@ export class RestingWork extends Outcome {
    * tombstones, which no plan lasts, so this needs a restart after each rest.
    */
   #findReplaced(partition: PartitionModel, limitMs: number): Finding | null {
-    if (needsSeveralPasses(this.stage.plan)) return null;
     const rests = restsOf(this.stage.plan).length / this.stage.nodes.length;
     if (this.truth.members.some((node) => (this.#starts.get(node) ?? 0) <= rests)) return null;
     const old = partition.batches.filter(({ index }) => this.#isOverdue(index, limitMs));
@@ -201,11 +198,6 @@ export function onlyRests(plan: Plan): boolean {
       ? fault.request === "repair"
       : ["wall-step", "stop", "crash", "crash-at-moment"].includes(fault.kind);
   return plan.hasRests === true && plan.mishaps.every(isRest);
-}
-
-/** Several passes can take longer than a run, and the manual says that a restart begins them again. */
-function needsSeveralPasses({ options }: Plan): boolean {
-  return (options.logSizes?.keysBytesMax ?? Infinity) < KEYS_BYTES;
 }
 
 function restsOf({ mishaps }: Plan): number[] {

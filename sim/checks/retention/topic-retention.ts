@@ -211,8 +211,8 @@ export class TopicRetention {
   }
 
   /**
-   * The limits of a topic after each of these entries. Null: it is compacted, which also removes
-   * records.
+   * The limits of a topic after each of these entries. Null: it has both a limit and compaction, so a
+   * trim may pass young records that were replaced.
    */
   #limitsBetween(topic: string, from: number, to: number): readonly Limits[] | null {
     const found = new Set<TopicSettings>();
@@ -220,8 +220,13 @@ export class TopicRetention {
       const settings = this.#model.topicAt(topic, index)?.settings;
       if (settings !== undefined) found.add(settings);
     }
-    const all = [...found];
-    return all.some(({ cleanup }) => cleanup !== "delete") ? null : all;
+    const unlimited = { retentionMs: null, retentionBytes: null };
+    const all = [...found].map((each) =>
+      each.cleanup === "compact" ? { ...each, ...unlimited } : each,
+    );
+    const hasBoth = ({ cleanup, retentionMs, retentionBytes }: TopicSettings): boolean =>
+      cleanup !== "delete" && (retentionMs ?? retentionBytes) !== null;
+    return all.some(hasBoth) ? null : all;
   }
 
   /** Only the clocks of voters count, and a change before `index` may have left mostly wrong ones. */

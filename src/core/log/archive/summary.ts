@@ -29,6 +29,27 @@ export interface CompactionMark {
   readonly purgedTo: LogIndex;
   /** Without it, the wait begins again. Earlier builds ignore it. */
   readonly wait?: TombstoneWait | undefined;
+  /** Without it, the next compaction begins at the first record. Earlier builds ignore it. */
+  readonly rest?: UnfinishedCompaction | null | undefined;
+}
+
+/** A compaction whose keys did not fit into memory. Its next pass begins at `from`. */
+export interface UnfinishedCompaction {
+  readonly from: Offset;
+  readonly found: Found;
+}
+
+/** What a compaction has found, from the first record on. */
+export interface Found {
+  readonly keys: number;
+  /** Tombstones, and markers of transactions. */
+  readonly deletions: number;
+  /** Deletions in entries before this one were removed. */
+  readonly deletionsBefore: LogIndex;
+  /** Everything that is replaced before this entry was removed; 0 if some could not be. */
+  readonly through: LogIndex;
+  /** The last entry with records that was read; 0 if there was none. */
+  readonly lastRead: LogIndex;
 }
 
 /** How long the tombstones of a partition have waited for their removal. */
@@ -102,19 +123,23 @@ export function withRemovals(summary: ArchiveSummary, { at, startOf }: Starts): 
   return { ...summary, asOf: Math.max(summary.asOf, at) as LogIndex, marks };
 }
 
-/** Raises the marks of some partitions. */
+/** Raises the marks of some partitions. A `rest` of null removes the saved one. */
 export function withMarks(
   summary: ArchiveSummary,
   marks: readonly CompactionMark[],
 ): ArchiveSummary {
   return {
     ...summary,
-    marks: pairsOf(summary, { marks }).map(([old, raised]) => ({
-      id: old.id,
-      cleanTo: Math.max(old.cleanTo, raised.cleanTo) as LogIndex,
-      purgedTo: Math.max(old.purgedTo, raised.purgedTo) as LogIndex,
-      ...((raised.wait ?? old.wait) && { wait: raised.wait ?? old.wait }),
-    })),
+    marks: pairsOf(summary, { marks }).map(([old, raised]) => {
+      const { wait = old.wait, rest = old.rest } = raised;
+      return {
+        id: old.id,
+        cleanTo: Math.max(old.cleanTo, raised.cleanTo) as LogIndex,
+        purgedTo: Math.max(old.purgedTo, raised.purgedTo) as LogIndex,
+        ...(wait && { wait }),
+        ...(rest && { rest }),
+      };
+    }),
   };
 }
 
@@ -141,12 +166,17 @@ export function decodeSummary(bytes: Uint8Array): ArchiveSummary | null {
       [asOf, origin.index, origin.term, origin.endOffset, origin.timestamp],
       ...marks.map(({ id, cleanTo, purgedTo }) => [id, cleanTo, purgedTo]),
       ...marks.map(({ wait }) => (wait ? [wait.through, wait.waitedMs, wait.before] : [])),
+      ...marks.map(({ rest }) => (rest ? [rest.from, ...numbersIn(rest.found)] : [])),
       ...leaps.map(({ fromMs, toMs }) => [fromMs, toMs]),
     ];
     return numbers.flat().every(isCount) ? { origin, asOf, marks, leaps } : null;
   } catch {
     return null;
   }
+}
+
+function numbersIn({ keys, deletions, deletionsBefore, through, lastRead }: Found): number[] {
+  return [keys, deletions, deletionsBefore, through, lastRead];
 }
 
 /** Members may have dropped tombstones without waiting for this node (stale-keys.ts). */

@@ -87,14 +87,13 @@ export class Archiving implements Duty {
   #freedTrimIndexes: readonly number[] = [];
 
   constructor(context: NodeContext, links: Ways) {
-    const { replica, gate, options, output, packing } = context;
+    const { replica, options, output, packing } = context;
     this.#context = context;
     this.#links = links;
     this.#runner = new TaskRunner(context);
     this.#round = options.cleanAfter ?? ROUND;
     this.#compacting = new Compacting(
       replica,
-      gate,
       output.notice.bind(output),
       packing,
       this.#round,

@@ -55,8 +55,6 @@ export class CompactionPass {
   /** What the log may remove. */
   readonly latest: LatestRecords;
   readonly partitions: ReadPartition[] = [];
-  /** The last entry that had changed a topic when the pass began. */
-  readonly changedIndex: LogIndex;
   /**
    * A durable checkpoint must cover this entry before `latest` is used. In an older state, a record
    * could be replaced by one whose transaction is still open, and a restore would abort that.
@@ -65,12 +63,12 @@ export class CompactionPass {
   readonly #sources: PassSources;
   readonly #chosen: readonly ChosenPartition[];
   readonly #began: Moment;
+  #isMemoryFull = false;
 
   constructor(sources: PassSources, chosen: readonly ChosenPartition[], began: Moment) {
-    const { replica, outcomes, packing, sizes } = sources;
+    const { outcomes, packing, sizes } = sources;
     const isAborted = (head: EntryHead): boolean => outcomes.abortedRangeOf(head) !== null;
     this.latest = new LatestRecords(packing, isAborted, sizes.blockRecords);
-    this.changedIndex = replica.state.topics.topicsChangedIndex;
     this.#sources = sources;
     this.#chosen = chosen;
     this.#began = began;
@@ -125,6 +123,10 @@ export class CompactionPass {
     upTo: LogIndex,
   ): ReadPartition["state"] {
     const { replica, sizes } = this.#sources;
+    if (this.#isMemoryFull && entries.length > 0) {
+      this.latest.hasLaterRecords(partition.id);
+      return "rest";
+    }
     for (const entry of entries) {
       if (isHeld(entry, partition, replica.state, this.#began)) {
         partition.held = { index: entry.index, timestamp: entry.timestamp };
@@ -135,10 +137,8 @@ export class CompactionPass {
       partition.end = endOf(entry);
       partition.lastIndex = entry.index;
       partition.lastRead = entry.index;
+      this.#isMemoryFull = this.latest.bytes > (sizes.keysBytesMax ?? KEYS_BYTES_MAX);
     }
-    const isMemoryFull = this.latest.bytes > (sizes.keysBytesMax ?? KEYS_BYTES_MAX);
-    // The last batch of a part stays, and the next part would not know that it is aborted.
-    if (isMemoryFull && !this.latest.endsAborted(partition.id)) return "rest";
     if (entries.length > 0) return "reading";
     partition.lastIndex = upTo;
     return "whole";

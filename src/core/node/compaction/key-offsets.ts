@@ -69,25 +69,6 @@ export class KeyOffsets {
     return before;
   }
 
-  /** The lowest offset of each partition. Reads all rows once, in the order of memory. */
-  lowest(): ReadonlyMap<PartitionId, Offset> {
-    const lowest = new Map<PartitionId, Offset>();
-    let id = -1 as PartitionId;
-    let least = 0;
-    for (const { view, used } of this.#chunks) {
-      for (let at = 0; at < used; at += ROW_HEAD_BYTES + view.getUint32(at + 12)) {
-        if (view.getUint32(at + 8) !== id) {
-          id = view.getUint32(at + 8) as PartitionId;
-          least = lowest.get(id) ?? Number.POSITIVE_INFINITY;
-        }
-        if (view.getFloat64(at) >= least) continue;
-        least = view.getFloat64(at);
-        lowest.set(id, least as Offset);
-      }
-    }
-    return lowest;
-  }
-
   #shardOf(hash: number): Shard {
     return this.#shards[hash >>> (32 - SHARD_BITS)] as Shard;
   }

@@ -31,16 +31,13 @@ interface Latest {
   readonly from: Offset;
   /** Blocks with replaced records. */
   readonly replaced: Set<number>;
-  /** The first entry with records of each block. */
-  readonly entries: Map<number, LogIndex>;
   /** Where runs of aborted batches begin and end, alternately and ascending. */
   readonly aborted: number[];
+  /** The end of the partition's last record, which stays. Infinite if that is not read. */
   end: Offset;
   keys: number;
   /** The number of tombstones and markers. */
   deletions: number;
-  /** The first record without a key, which nothing replaces; null if there is none. */
-  firstPlain: Offset | null;
 }
 
 export class LatestRecords implements Compaction {
@@ -49,8 +46,6 @@ export class LatestRecords implements Compaction {
   readonly #blockOf: (offset: Offset) => number;
   readonly #isAborted: (head: EntryHead) => boolean;
   readonly #offsets = new KeyOffsets();
-  /** Computed once for all partitions. */
-  #lowest: ReadonlyMap<PartitionId, Offset> | null = null;
   #blocks = 0;
   #runs = 0;
 
@@ -80,20 +75,10 @@ export class LatestRecords implements Compaction {
     return this.#partitions.get(id)?.deletions ?? 0;
   }
 
-  /** Whether the last batch that was added to a partition is aborted. */
-  endsAborted(id: PartitionId): boolean {
+  /** Notes that records follow those that were added, so the last of these need not stay. */
+  hasLaterRecords(id: PartitionId): void {
     const latest = this.#partitions.get(id);
-    return latest !== undefined && latest.aborted.at(-1) === latest.end;
-  }
-
-  /** The first record that counts and is not replaced, or else the last; its entry is not before `index`. */
-  firstOf(id: PartitionId): { readonly offset: Offset; readonly index: LogIndex } | null {
-    const latest = this.#partitions.get(id);
-    if (latest === undefined) return null;
-    this.#lowest ??= this.#offsets.lowest();
-    const first = Math.min(latest.firstPlain ?? Infinity, this.#lowest.get(id) ?? latest.end - 1);
-    const index = latest.entries.get(this.#blockOf(first as Offset));
-    return index === undefined ? null : { offset: first as Offset, index };
+    if (latest !== undefined) latest.end = Infinity as Offset;
   }
 
   begin(id: PartitionId, from: Offset, deletionsBefore: LogIndex): void {
@@ -101,12 +86,10 @@ export class LatestRecords implements Compaction {
       deletionsBefore,
       from,
       replaced: new Set(),
-      entries: new Map(),
       aborted: [],
       end: from,
       keys: 0,
       deletions: 0,
-      firstPlain: null,
     });
   }
 
@@ -119,7 +102,7 @@ export class LatestRecords implements Compaction {
     const isAborted = this.#isAborted(entry);
     if (isAborted || isMarker(entry)) {
       const last = (partition.offset + partition.count - 1) as Offset;
-      this.#reach(latest, last, entry.index);
+      this.#reach(latest, last);
       if (isAborted) this.#addAborted(latest, partition);
       else latest.deletions++;
       if (isAborted || entry.index < latest.deletionsBefore) latest.replaced.add(blockOf(last));
@@ -127,17 +110,13 @@ export class LatestRecords implements Compaction {
     }
     const records = recordsIn(entry, this.#packing);
     if (records === null) return false;
-    this.#lowest = null;
     for (const record of records) {
       const { offsetDelta, key } = record;
       const offset = (partition.offset + offsetDelta) as Offset;
       // The first batch may begin with trimmed records.
       if (offset < latest.from) continue;
-      this.#reach(latest, offset, entry.index);
-      if (key === null) {
-        latest.firstPlain ??= offset;
-        continue;
-      }
+      this.#reach(latest, offset);
+      if (key === null) continue;
       if (isTombstone(record)) latest.deletions++;
       const before = this.#offsets.swap(partition.id, key, offset);
       if (before === null) latest.keys++;
@@ -156,12 +135,9 @@ export class LatestRecords implements Compaction {
     }
   }
 
-  #reach(latest: Latest, offset: Offset, index: LogIndex): void {
-    const block = this.#blockOf(offset);
+  #reach(latest: Latest, offset: Offset): void {
+    if (this.#blockOf(offset) !== this.#blockOf((latest.end - 1) as Offset)) this.#blocks++;
     latest.end = (offset + 1) as Offset;
-    if (latest.entries.has(block)) return;
-    latest.entries.set(block, index);
-    this.#blocks++;
   }
 
   has(id: PartitionId): boolean {

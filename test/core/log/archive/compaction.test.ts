@@ -257,14 +257,6 @@ describe("compaction", () => {
     expect(sizes.size).toBeGreaterThan(2);
   });
 
-  test("does not take a trimmed record for the first one to keep", () => {
-    const records = ["a", null, "b", "b"].map((key) => ({ key, value: "1" }));
-    const latest = new LatestRecords(null);
-    latest.begin(1 as PartitionId, 2 as Offset, 0 as LogIndex);
-    latest.add(entriesOf([{ partition: 1, records, isPacked: false }])[0] as Entry);
-    expect(latest.firstOf(1 as PartitionId)?.offset).toBe(3);
-  });
-
   test("leaves a batch alone that it cannot read", () => {
     const [entry] = entriesOf([
       { partition: 1, records: [{ key: "a", value: "1" }], isPacked: true },

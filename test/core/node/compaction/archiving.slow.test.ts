@@ -295,7 +295,7 @@ test("a merge reports a corrupt record, and keeps its file", () => {
   expect(node.stored("quiet")).toBe(2);
 });
 
-/** A compacted topic with one transactional producer. Its first key stays, so nothing is trimmed. */
+/** A compacted topic with one transactional producer. */
 function startChangelog(more: Partial<NodeOptions> = {}) {
   const node = start({ keys: { cleanup: "compact", tombstoneMs: 10 * ROUND_MS } }, more);
   const [id, by, topic] = ["t", { producerId: 7, epoch: 0 }, { name: "keys", partition: 0 }];
@@ -384,6 +384,28 @@ test("the parts of one compaction follow each other without a round of rest", ()
   node.put("other", 40);
   node.wait(4 * roundMs);
   expect(node.stored("prices")).toBe(1);
+});
+
+test("a compaction of many passes finishes on a node that restarts after a few of them", () => {
+  const logSizes = { keysBytesMax: 1, compactReadBytes: 1000, compactRecordsMin: 1 };
+  const compacted = { cleanup: "compact" } as const;
+  const node = start({ prices: compacted, stock: compacted, other: {} }, { logSizes });
+  for (const name of ["prices", "stock"]) node.put(name, 30, "key");
+  node.put("other", 40);
+  for (let run = 0; run < 30; run++) {
+    node.rounds(4);
+    node.restart();
+  }
+  expect([node.stored("prices"), node.stored("stock")]).toEqual([1, 1]);
+});
+
+test("compaction leaves the start of a partition where it is", () => {
+  const node = start({ prices: { cleanup: "compact" }, other: {} });
+  node.put("prices", 12, "key");
+  node.put("other", 40);
+  node.rounds(30);
+  expect(node.stored("prices")).toBe(1);
+  expect(node.host.partition({ name: "prices", partition: 0 })).toMatchObject({ startOffset: 0 });
 });
 
 test("a checkpoint has a transaction's decision before its records replace others", () => {

@@ -11,14 +11,13 @@ import type {
   PartitionId,
   WallMs,
 } from "../../../../src/core/base/ids.ts";
-import type { Draft, Entry } from "../../../../src/core/entries/entry.ts";
+import type { Entry } from "../../../../src/core/entries/entry.ts";
 import { FRAME_HEADER_BYTES } from "../../../../src/core/entries/entry.ts";
 import { draftOf } from "../../../../src/core/entries/record-batch.ts";
 import { TOPIC_SETTINGS, type TopicSettings } from "../../../../src/core/entries/topics.ts";
 import type { LogRead } from "../../../../src/core/log/protocol.ts";
 import { Compacting } from "../../../../src/core/node/compaction/compaction.ts";
 import type { Replica } from "../../../../src/core/node/replica.ts";
-import { gateOf } from "../fake-gate.ts";
 
 const MINUTE = 60_000_000;
 const P1 = 1 as PartitionId;
@@ -29,7 +28,6 @@ const UPDATES = "abcabcabcab-".split("");
 /** A partition with one record for each letter, a minute apart; "-" deletes the key "a". */
 class OnePartition {
   readonly entries: Entry[] = [];
-  readonly proposed: Draft[] = [];
   readonly notices: unknown[] = [];
   isUnreadable = false;
   fault = "damaged";
@@ -37,7 +35,6 @@ class OnePartition {
   role = "leader";
   leader: MemberId | null = N1;
   startOffset = 0;
-  changedIndex = 1;
   members = [N1, N2];
 
   constructor(settings: Partial<TopicSettings> = {}) {
@@ -67,9 +64,6 @@ class OnePartition {
           committedRecords,
           ranges: { abortedRangeOf: () => null, firstOpen: () => null },
           placeOf: () => ({ topic: "prices", partition: 0 }),
-          get topicsChangedIndex() {
-            return self.changedIndex;
-          },
         },
         get committedMembership() {
           return { members: self.members.map((id) => ({ id })) };
@@ -95,11 +89,9 @@ class OnePartition {
           now,
         );
       },
-      propose: (_: Instant, draft: Draft) => void this.proposed.push(draft),
     };
     this.compacting = new Compacting(
       replica as unknown as Replica,
-      gateOf(replica),
       (...notice) => this.notices.push(notice),
       null,
       MINUTE as Micros,

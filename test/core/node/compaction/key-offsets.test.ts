@@ -15,7 +15,6 @@ test("keeps keys apart that are many enough for their hashes to collide", () => 
     if (before !== (nth < count ? null : nth - count)) wrong++;
   }
   expect(wrong).toBe(0);
-  expect(table.lowest().get(ONE)).toBe(count);
   expect(table.bytes / count).toBeLessThan(key.length + 38);
 });
 
@@ -28,5 +27,5 @@ test("takes empty and huge keys, in each partition for itself", () => {
     table.swap(TWO, key, (2 ** 50 - nth) as Offset);
   }
   expect(keys.map((key) => table.get(ONE, key))).toEqual([0, 1, 2, 3, 4, 5]);
-  expect([...table.lowest().values()]).toEqual([0, 2 ** 50 - 5]);
+  expect(table.get(TWO, keys[5] as Uint8Array)).toBe(2 ** 50 - 5);
 });

@@ -482,7 +482,7 @@ function isOffloaded({ found, next }: Reading): boolean {
   return typeof found !== "number" && found.offloaded !== undefined && next < found.localStart;
 }
 
-/** Compaction moves the start of a partition, which Kafka's consumers do not expect. */
+/** OLD DATA 0.7: its compaction moved the start of a partition, which Kafka's consumers do not expect. */
 function isInRange(
   offset: number,
   { startOffset, endOffset, isCompacted }: FoundPartition,

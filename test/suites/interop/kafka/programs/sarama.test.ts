@@ -1,13 +1,18 @@
-// Sarama 1.45 sends no name, and the same version of Produce as kafkajs. Its retry may have other
-// headers, which must not make it a new batch.
+// Where Sarama 1.45 differs from the other clients.
 
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { OffsetCommit } from "../../../../../src/api/kafka/protocol/group-apis.ts";
+import { ListOffsets } from "../../../../../src/api/kafka/protocol/record-apis.ts";
+import { CreateTopics } from "../../../../../src/api/kafka/protocol/topic-apis.ts";
+import { cairn } from "../../../e2e/program.ts";
 import { requireDriver, useCluster } from "../cluster.ts";
 
 const cluster = await useCluster();
 
+// It sends no name, and the same version of Produce as kafkajs. Its retry may have other headers,
+// which must not make it a new batch.
 test.for([
   ["sarama", "", "2 requests, offset 0\n"],
   ["billing", "", "2 requests, offset 0\n"],
@@ -30,3 +35,37 @@ test.for([
     expect(stdout).toBe(expected);
   },
 );
+
+// A group whose offset is below the earliest one jumps to the end.
+test("a group that is behind gets the current values of a compacted topic", {
+  timeout: 900_000,
+}, async ({ skip }) => {
+  const name = "prices";
+  const program = requireDriver("sarama", skip);
+  const configs = [
+    { name: "cleanup.policy", value: "compact" },
+    { name: "max.compaction.lag.ms", value: "60000" },
+  ];
+  await cluster.ask(CreateTopics, {
+    topics: [{ name, numPartitions: 1, replicationFactor: -1, configs }],
+  });
+  const values = Array.from({ length: 2000 }, (_, nth) => `${nth}`);
+  const lines = values.map((value, nth) => `${nth % 50}:${value}\n`);
+  const args = ["produce", "--topic", name, "--key-separator", ":"];
+  expect(await cairn(args, { cwd: cluster.folder, input: lines.join("") })).toMatchObject({
+    code: 0,
+  });
+  const topics = [{ name, partitions: [{ committedOffset: 50 }] }];
+  await cluster.ask(OffsetCommit, { groupId: name, topics });
+  const firstOffset = async () => {
+    const topics = [{ name, partitions: [{ partitionIndex: 0, timestamp: 1 }] }];
+    return (await cluster.ask(ListOffsets, { topics })).topics[0]?.partitions[0]?.offset;
+  };
+  await expect.poll(firstOffset, { timeout: 600_000, interval: 2000 }).toBe(1950);
+
+  const group = spawn(program, ["group", cluster.bootstrap, name]);
+  onTestFinished(() => void group.kill());
+  let printed = "";
+  group.stdout.on("data", (chunk) => (printed += chunk));
+  await expect.poll(() => printed.split("\n", 50), { timeout: 60_000 }).toEqual(values.slice(-50));
+});

@@ -1,9 +1,11 @@
 // Sends one message with Sarama's default protocol version, and loses the response. An interceptor
 // gives the retry another header. Arguments: BROKERS TOPIC CLIENT-ID TRANSACTIONAL-ID.
 // With the arguments "read" BROKERS TOPIC, it prints the committed records of partition 0 instead.
+// With "group" BROKERS TOPIC, it prints the values that the group of the topic's name gets by default.
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -67,7 +69,25 @@ func readCommitted(brokers []string, topic string) {
 	}
 }
 
+type printer struct{}
+
+func (printer) Setup(sarama.ConsumerGroupSession) error   { return nil }
+func (printer) Cleanup(sarama.ConsumerGroupSession) error { return nil }
+
+func (printer) ConsumeClaim(_ sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for message := range claim.Messages() {
+		fmt.Printf("%s\n", message.Value)
+	}
+	return nil
+}
+
 func main() {
+	if os.Args[1] == "group" {
+		group, err := sarama.NewConsumerGroup(strings.Split(os.Args[2], ","), os.Args[3], sarama.NewConfig())
+		must(err)
+		must(group.Consume(context.Background(), []string{os.Args[3]}, printer{}))
+		return
+	}
 	if os.Args[1] == "read" {
 		readCommitted(strings.Split(os.Args[2], ","), os.Args[3])
 		return
