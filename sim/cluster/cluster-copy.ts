@@ -1,5 +1,5 @@
 // A staging cluster that runs on snapshots of all disks. It has a network of its own and the store of
-// the original, and its nodes cannot tell that they are copies. Checkers see only what it deletes.
+// the original. Checkers see only what it deletes.
 
 import type { RequestId } from "../../src/core/base/ids.ts";
 import { Prng } from "../../src/core/base/prng.ts";
@@ -17,18 +17,22 @@ type Planned = Extract<PlannedFault, { kind: "cluster-copy" }>;
 
 const OPERATOR_MICROS = 700_000;
 /**
- * Guarantees protect only an original with a working leader, which renews its claim. In the plans,
+ * From an undetected copy, Guarantees protect only an original whose leader renews its claim. In the plans,
  * a renewal may be 12 s late. So a bounded plan stops the copy once the original has lacked one this long.
  */
 const LEADERLESS_MICROS_MAX = 10_000_000;
 
 /** Returns what stops the copy. */
-export function startClusterCopy(original: FaultParts, { restartMs }: Planned): () => void {
+export function startClusterCopy(
+  original: FaultParts,
+  { restartMs, isDetected = false }: Planned,
+): () => void {
   const { timeline } = original;
   const parts = partsOfCopy(original);
   const computers = original.computers.map(({ place, disk }) => {
     const computer = new SimComputer(place, parts);
     computer.disk.replace(disk.durableImage());
+    computer.isRolledBack = isDetected;
     parts.network.reuse(computer.address, computer.name);
     return computer;
   });
@@ -46,7 +50,7 @@ export function startClusterCopy(original: FaultParts, { restartMs }: Planned): 
     );
     if (working === undefined) leaderlessMicros += OPERATOR_MICROS;
     committed = working?.raft?.commitIndex ?? committed;
-    if (original.plan.bounded && leaderlessMicros > LEADERLESS_MICROS_MAX) stop();
+    if (original.plan.bounded && !isDetected && leaderlessMicros > LEADERLESS_MICROS_MAX) stop();
     const leader = computers.find(({ raft }) => raft?.role === "leader");
     for (const control of leader === undefined ? [] : changesFor(leader)) {
       const draft = controlDraft(control, (leader as SimComputer).wall);

@@ -67,7 +67,7 @@ export async function runOffloadStatus(flags: OutputFlags): Promise<void> {
 }
 
 export async function runAdopt(
-  flags: OutputFlags & ConfirmFlags & { readonly copy?: boolean },
+  flags: OutputFlags & ConfirmFlags & { readonly copy?: boolean; readonly moved?: boolean },
 ): Promise<void> {
   const target = findTarget(flags);
   await withClient(target, {}, async (client) => {
@@ -80,13 +80,17 @@ export async function runAdopt(
       borrowedBytes = 0,
     } = before ?? {};
     if (before !== null && !isCopy && borrowedObjects === 0) {
-      const hint = "if it was started from copies of another cluster's disks, add --copy";
-      return printResult(flags, before, `this cluster borrows no objects; ${hint}`);
+      const hint = "if it was started from copies of disks, add --copy or --moved";
+      if (flags.moved !== true)
+        return printResult(flags, before, `this cluster borrows no objects; ${hint}`);
+      const effect = "this lets the cluster delete objects that its original would need";
+      await confirm("Is the original gone for good?", effect, flags);
+    } else if (before !== null) {
+      const what = isCopy
+        ? objectsIn(objects, offloadedBytes)
+        : objectsIn(borrowedObjects, borrowedBytes);
+      await confirm(`Copy ${what}?`, `this copies ${what}`, flags);
     }
-    const what = isCopy
-      ? objectsIn(objects, offloadedBytes)
-      : objectsIn(borrowedObjects, borrowedBytes);
-    if (before !== null) await confirm(`Copy ${what}?`, `this copies ${what}`, flags);
     await client.adoptObjects({ isCopy });
     const offload = await untilAdopted(client, target);
     const all = objectsIn(offload.objects, offload.offloadedBytes);

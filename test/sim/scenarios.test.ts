@@ -543,6 +543,9 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(archives.count("offload-held")).toBeGreaterThan(0);
     expect(marks["object-deleted"]).toBeGreaterThan(0);
   },
+  "copy-outlasts-its-original": ({ archives }) => {
+    archives.expectInOrder("n0 uploads", "n0 starts");
+  },
   "copy-lowers-its-grace": ({ archives }) => {
     expect(archives.count("offload-shared")).toBeGreaterThan(0);
   },

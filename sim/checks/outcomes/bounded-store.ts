@@ -3,6 +3,7 @@
 // uploaded.
 
 import type { PartitionId } from "../../../src/core/base/ids.ts";
+import { isMarkedAsCopy } from "../../../src/core/node/settings/copy-mark.ts";
 import type { StoreOperation } from "../../../src/core/ports/object-store.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { mayFoundAgain } from "../../plan/plan.ts";
@@ -20,6 +21,12 @@ export class BoundedStore extends Outcome {
   readonly #deleted = new Set<string>();
   /** Objects have to go if they were expired or dead at the first look. */
   #first: { readonly wallMs: number; readonly index: number } | null = null;
+
+  #hasOlderDisk = false;
+
+  diskReplaced(): void {
+    this.#hasOlderDisk = true;
+  }
 
   storeApplied(_node: Computer, operation: StoreOperation): void {
     if (operation.kind === "delete") this.#deleted.add(operation.name);
@@ -64,6 +71,7 @@ export class BoundedStore extends Outcome {
       topics.settingAt("offload-keep-ms", Infinity),
     );
     if (keepMs > KEEP_MS_MAX || !knowsAges(this.stage.plan)) return null;
+    if (this.#hasOlderDisk && isMarkedAsCopy(topics.settingChanges)) return null;
     // A restored cluster forgets the objects of the former one, but does not delete them.
     if (isSwept && (this.#deleted.has(name) || mayFoundAgain(this.stage.plan))) return null;
     const second = isSwept ? "the log has forgotten it, and the store has it" : "it is not swept";

@@ -272,6 +272,11 @@ export class TopicModel {
     return topic?.partitions[partition.ordinal] === partition ? partition : null;
   }
 
+  /** What all committed entries together have set. */
+  get settingChanges(): SettingChanges {
+    return this.#settings.at(-1)?.value ?? {};
+  }
+
   #control(head: EntryHead): void {
     const { control, index, timestamp } = head;
     this.#offload.apply(head);

@@ -99,6 +99,11 @@ export function addOffload(root: Command): void {
     "Make a restored or copied cluster independent. It copies the objects that it shares with the original, and goes on if this command ends.";
   adderTo(offload)("adopt", adopted, "adopt")
     .option("--copy", "this cluster was started from copies of the original's disks")
+    .addOption(
+      new Option("--moved", "instead: the original is gone for good, so copy nothing").conflicts(
+        "copy",
+      ),
+    )
     .option("--yes", "do not ask")
     .action(async (flags) => (await module()).runAdopt(flags));
   const listed = "List the objects that interrupted uploads have left.";

@@ -218,6 +218,14 @@ export const AGENT_PROBLEMS = {
     "older backups will lack their offloaded records, because offload-keep-ms is shorter than backup-keep",
     "run `cairn settings set offload-keep-ms=default`, which follows backup-keep, or lower backup-keep",
   ),
+  "objects-kept": warning(
+    "the bucket keeps growing: expired objects stay for ever, because backups by hand, or without backup-keep, may need them",
+    "run `cairn settings set offload-keep-ms=TIME` with the age of your oldest backup; if you keep only scheduled ones, set backup-keep and `offload-keep-ms=default`",
+  ),
+  "objects-shared": warning(
+    "the bucket keeps growing: all voters were started from copies, so no object is deleted that their original may need",
+    "run `cairn offload adopt --copy`, or `cairn offload adopt --moved` if the original is gone for good",
+  ),
   "keys-readable": warning(
     "every user of its machine may read files with private keys",
     "run `chmod o=` on them, and make sure that the agent's user or group owns them",

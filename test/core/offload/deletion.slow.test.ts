@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { freeze } from "../../../src/core/base/encoding/bytes.ts";
-import { AWAY, Cluster, isUpload, range } from "./cluster.ts";
+import { AWAY, Cluster, isUpload, type Member, range } from "./cluster.ts";
 
 const KEEP_MS = 8000;
 const DAY_MS = 86_400_000;
@@ -152,6 +152,35 @@ test("a cluster that was started from copies of the disks deletes nothing of the
   expect(original.objects).toEqual(expect.arrayContaining(objects));
   expect(original.offsets("t")).toEqual(range(0, 70));
   expect(copy.logged("offload-shared")).toMatch(/copies of these disks/);
+});
+
+test.each([1, 3])("a detected copy of %i voters deletes nothing until it adopts", (size) => {
+  const original = filled({}, size);
+  const { objects } = original;
+  for (const member of original.members) original.crash(member);
+  const copy = new Cluster(size, { isCopy: true }, original);
+  copy.wait(2000);
+  for (const member of copy.members) member.options = { isCopy: false };
+  copy.restart(copy.members);
+  remove(copy);
+  copy.wait(10 * KEEP_MS);
+  expect(copy.objects).toEqual(objects);
+  expect(copy.ask({ kind: "find-unlisted", names: [] })).toMatchObject({
+    fault: { code: "change-refused" },
+  });
+  expect(copy.ask({ kind: "adopt-objects", isCopy: false }).kind).toBe("done");
+  copy.until(() => copy.objects.length === 0);
+});
+
+test("one moved member does not stop deletions, even if it leads", () => {
+  const cluster = filled({}, 3);
+  const [moved] = cluster.followers as [Member];
+  moved.options = { isCopy: true };
+  cluster.restart([moved]);
+  cluster.ask({ kind: "transfer-leadership", to: moved.name });
+  cluster.until(() => cluster.leader === moved);
+  remove(cluster);
+  cluster.until(() => cluster.objects.length === 0);
 });
 
 test("a copy becomes independent by adopting, and then neither cluster needs the other's objects", () => {

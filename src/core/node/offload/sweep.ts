@@ -9,6 +9,7 @@ import { writerOf } from "../../entries/offload.ts";
 import type { OffloadTable } from "../../state/offload.ts";
 import type { Retention } from "../retention/retention.ts";
 import { nextCheck } from "../retention/topic-retention.ts";
+import { isMarkedAsCopy } from "../settings/copy-mark.ts";
 import type { Task } from "../task.ts";
 import { claimsFolderOf, graceOf, type ListedClaim, listClaims, nonceOf } from "./claims.ts";
 import { Problem } from "./problem.ts";
@@ -65,6 +66,12 @@ export class ObjectSweep {
     );
   }
 
+  /** An entry that adopts counts only once it is committed, and one that marks at once. */
+  get isCopy(): boolean {
+    const { settings, committed } = this.#steps.context.replica.state;
+    return [settings.changesAt(), settings.changesAt(committed.index)].some(isMarkedAsCopy);
+  }
+
   get #table(): OffloadTable {
     return this.#steps.context.replica.state.topics.offload;
   }
@@ -99,7 +106,7 @@ export class ObjectSweep {
     const claim = yield* this.#commitClaim(Math.max(this.#keepMs, inheritedMs));
     const { storeMs, expired } = yield* this.#writeClaim(claim);
     const leastMs = inheritedMs > 0 ? Math.max(inheritedMs, CLAIM_MS_MIN) : 0;
-    const due = this.#rival === null ? this.#dueAt(storeMs, leastMs) : [];
+    const due = this.#rival === null && !this.isCopy ? this.#dueAt(storeMs, leastMs) : [];
     const problem = yield* this.#delete(due, claim);
     yield* this.#forget(due, claim, storeMs);
     yield* this.#deleteClaims(expired);

@@ -4,6 +4,7 @@
 import { once } from "node:events";
 import {
   copyFileSync,
+  cpSync,
   existsSync,
   readdirSync,
   readFileSync,
@@ -397,6 +398,22 @@ test("only old objects of this cluster that no topic lists are removed as orphan
   ]);
 });
 
+const doctor = async () => (await cairn(["doctor"], { cwd })).stdout;
+
+test("a backup by hand keeps its objects, and the doctor says how to end that", async () => {
+  await offloadedTopic("kept");
+  await cluster.run("settings set offload-keep-ms=default --yes");
+  const { members } = await cluster.client.status();
+  const follower = members.find(({ isLeader }) => !isLeader)?.address;
+  expect(await cluster.run(`backup --to by-hand --addr ${follower}`)).toContain(
+    "never deletes them",
+  );
+  await cluster.client.deleteTopic("kept");
+  await expect.poll(doctor, { timeout: 60_000 }).toContain("objects-kept");
+  await cluster.run("settings set offload-keep-ms=1s --yes");
+  await expect.poll(doctor, { timeout: 60_000 }).not.toContain("objects-kept");
+});
+
 test("a restored cluster imports newer objects and adopts the borrowed ones, and that run can be replayed", async () => {
   await offloadedTopic("restored");
   const { writer = "" } = (await cluster.client.status()).offload ?? {};
@@ -443,4 +460,15 @@ test("a restored cluster imports newer objects and adopts the borrowed ones, and
   agent.child.kill();
   await agent.ended;
   await cluster.run("sim --replay recording");
+
+  cpSync(path.join(cwd, "copy"), path.join(cwd, "moved"), { recursive: true });
+  const again = flags.replace("--record recording --data-dir copy", "--data-dir moved");
+  const moved = start(
+    `agent ${again} --offload-to ${store} --offload-key-file ${keys}`.split(" "),
+    { cwd },
+  );
+  onTestFinished(() => void moved.child.kill());
+  await expect.poll(doctor, { timeout: 60_000 }).toContain("objects-shared");
+  await cluster.run("offload adopt --moved --yes");
+  await expect.poll(doctor, { timeout: 60_000 }).not.toContain("objects-shared");
 });
