@@ -194,7 +194,8 @@ export class ArchiveRun {
     }
     while (answer.kind === "frames" && answer.wanted !== null && !this.#prng.chance(1, 40)) {
       const { after, last } = answer.wanted;
-      const read = sender.read({ kind: "kept", after, startOf }, last);
+      const only = target.kind === "repair" ? target.range.only : undefined;
+      const read = sender.read({ kind: "kept", after, startOf, only }, last);
       if (read?.through === undefined) return;
       answer = copy.ask({ kind: "frames", after, through: read.through, entries: read.entries });
     }
@@ -286,9 +287,12 @@ export class ArchiveRun {
     }
     for (let round = 0; copy.log.archiveGaps.length > 0; round++) {
       demand(round < REPAIRS_MAX, "an archive is repaired", { archiveGaps: copy.log.archiveGaps });
-      const range = this.#prng.pick(copy.log.archiveGaps);
+      const { wantedGaps } = copy.log;
+      const range = wantedGaps.length > 0 ? this.#prng.pick(wantedGaps) : null;
       if (this.#prng.chance(1, 3)) this.#merge(copy);
-      this.#transfer(copy, sender, { kind: "repair", range, commitIndex: copy.end });
+      if (range !== null)
+        this.#transfer(copy, sender, { kind: "repair", range, commitIndex: copy.end });
+      copy.host.step({ kind: "mend-archive" });
       copy.host.drain();
       this.reached.add("repair");
     }

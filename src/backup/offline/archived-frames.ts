@@ -6,23 +6,26 @@ import { BackupDamage, framesIn, rangeOfFrames } from "../../api/backup-format/f
 import { BACKUP_MANIFEST_FILE } from "../../api/backup-format/manifest.ts";
 import { Failure } from "../../core/base/failure.ts";
 import type { LogIndex } from "../../core/base/ids.ts";
+import type { ArchiveGap } from "../../core/log/archive/gaps.ts";
 import type { IndexRange, StartOf } from "../../core/log/archive/summary.ts";
+import { listedAs } from "../../core/log/archive/table.ts";
 import type { LogFiles } from "./log-files.ts";
 import { type KeptFrames, OfflineLog, OfflineLogError } from "./offline-log.ts";
 import { trialOptions } from "./trial-opening.ts";
 
-export interface FoundFrames extends KeptFrames {
-  /** Set instead of entries if this range cannot be read. */
-  readonly lost?: IndexRange;
+export interface FoundFrames extends Pick<KeptFrames, "entries" | "through"> {
+  /** What cannot be read up to `through`. The entries may lie within a gap of one partition. */
+  readonly lost: readonly ArchiveGap[];
 }
 
+/** With `range.only`, it reads the frames of that id, and ignores damage in others. */
 export async function* framesOf(
   log: OfflineLog,
-  range: IndexRange,
+  range: ArchiveGap,
   startOf?: StartOf,
 ): AsyncGenerator<FoundFrames> {
   for (let { after } = range; after < range.last; ) {
-    const found = await nextFrames(log, { after, last: range.last }, startOf);
+    const found = await nextFrames(log, { ...range, after }, startOf);
     after = found.through;
     yield found;
   }
@@ -30,14 +33,24 @@ export async function* framesOf(
 
 async function nextFrames(
   log: OfflineLog,
-  range: IndexRange,
+  range: ArchiveGap,
   startOf?: StartOf,
 ): Promise<FoundFrames> {
   const gap = firstGap(log, range);
-  if (gap?.after === range.after) return { entries: [], through: gap.last, lost: gap };
-  const intact = { after: range.after, last: gap?.after ?? range.last };
+  if (gap?.after === range.after) {
+    const { only } = range;
+    const head = log.corruptEntries.find(({ index }) => index === gap.last);
+    const isOfOther = only !== undefined && head !== undefined && listedAs(head) !== only;
+    return { entries: [], through: gap.last, lost: isOfOther ? [] : [gap] };
+  }
+  const intact = { ...range, last: gap?.after ?? range.last };
   try {
-    return await log.frames(intact, startOf);
+    const { entries, through, holes } = await log.frames(intact, startOf);
+    return {
+      entries,
+      through,
+      lost: holes.map((hole) => within({ ...intact, only: hole.id }, hole)),
+    };
   } catch (error) {
     // The read may have found more damage.
     if (firstGap(log, intact) === null) throw error;
@@ -45,15 +58,19 @@ async function nextFrames(
   }
 }
 
-function firstGap(log: OfflineLog, { after, last }: IndexRange): IndexRange | null {
+/** The first part of `range` of which nothing can be read. */
+function firstGap(log: OfflineLog, range: ArchiveGap): ArchiveGap | null {
   const corrupt = log.corruptEntries.map(({ index }) => ({ after: index - 1, last: index }));
-  const gaps = [...log.archiveGaps, ...corrupt]
-    .map(
-      (gap) =>
-        ({ after: Math.max(gap.after, after), last: Math.min(gap.last, last) }) as IndexRange,
-    )
+  const whole = log.archiveGaps.filter(({ only, isUnsound }) => only === undefined && !isUnsound);
+  const gaps = [...whole, ...corrupt]
+    .map((gap) => within(range, gap as IndexRange))
     .filter((gap) => gap.after < gap.last);
   return gaps.sort((a, b) => a.after - b.after)[0] ?? null;
+}
+
+function within(range: ArchiveGap, { after, last }: IndexRange): ArchiveGap {
+  const shared = { after: Math.max(range.after, after), last: Math.min(range.last, last) };
+  return { ...range, ...(shared as IndexRange) };
 }
 
 /** The frames before the first segment of a data directory or a backup, from the entry `from` on. */
@@ -67,7 +84,7 @@ export async function* archivedFrames(
       const through = rangeOfFrames(name)?.last;
       if (through === undefined || through < from) continue;
       const entries = framesIn(name, await files.readWhole(name));
-      yield { entries: entries.filter(({ index }) => index >= from), through };
+      yield { entries: entries.filter(({ index }) => index >= from), through, lost: [] };
     }
     if (files.hasArchive && !files.sizes.has(BACKUP_MANIFEST_FILE))
       yield* fromArchive(files, from, finish);
@@ -102,6 +119,7 @@ async function* fromArchive(
   }
 }
 
-export function describeRange({ after, last }: IndexRange): string {
-  return after + 1 === last ? `entry ${last}` : `entries ${after + 1} to ${last}`;
+export function describeRange({ after, last, only }: ArchiveGap): string {
+  if (after + 1 === last) return `entry ${last}`;
+  return `${only === undefined ? "" : "a pack among "}entries ${after + 1} to ${last}`;
 }

@@ -9,7 +9,8 @@ import type { Membership } from "../../core/entries/cluster-members.ts";
 import type { Entry, EntryHead, LogWrite } from "../../core/entries/entry.ts";
 import type { Codecs } from "../../core/entries/kafka-batch.ts";
 import type { ArchiveLoss } from "../../core/log/archive/file-reader.ts";
-import type { ArchiveSummary, IndexRange, StartOf } from "../../core/log/archive/summary.ts";
+import type { ArchiveGap, Hole } from "../../core/log/archive/gaps.ts";
+import type { ArchiveSummary, StartOf } from "../../core/log/archive/summary.ts";
 import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
 import { Log } from "../../core/log/log.ts";
 import type {
@@ -68,6 +69,7 @@ export class OfflineLogError extends Error {
 export interface KeptFrames {
   readonly entries: readonly Entry[];
   readonly through: LogIndex;
+  readonly holes: readonly Hole[];
 }
 
 export interface OpenedLog {
@@ -120,16 +122,18 @@ export class OfflineLog {
     return (await finish(this.reading({ kind: "index", index: from }, last))).entries;
   }
 
-  /** Some of the frames in a range that an archive keeps; the next ones come after `through`. */
-  async frames({ after, last }: IndexRange, startOf?: StartOf): Promise<KeptFrames> {
-    const { entries, through = last } = await finish(
-      this.reading({ kind: "kept", after, startOf }, last),
-    );
-    return { entries, through };
+  /**
+   * Some of the frames in a range that an archive keeps; the next ones come after `through`. Holes of the
+   * archive are passed, and listed.
+   */
+  async frames({ after, last, only }: ArchiveGap, startOf?: StartOf): Promise<KeptFrames> {
+    const from = { kind: "kept", after, startOf, only, passesHoles: true } as const;
+    const { entries, through = last, holes = [] } = await finish(this.reading(from, last));
+    return { entries, through, holes };
   }
 
-  /** The ranges of the archive that are known to be lost or corrupt. */
-  get archiveGaps(): readonly IndexRange[] {
+  /** What the archive is known to lack. */
+  get archiveGaps(): readonly ArchiveGap[] {
     return this.#log.archiveGaps;
   }
 

@@ -93,7 +93,7 @@ async function statsOf(files: LogFiles, advance: (bytes: number) => void): Promi
   });
   for await (const { entries, lost } of frames) {
     for (const entry of entries) counts.add(entry, false);
-    if (lost !== undefined) missing.push(`${describeRange(lost)} of the archive`);
+    for (const gap of lost) missing.push(`${describeRange(gap)} of the archive`);
   }
   let before = archive.bytes;
   for (const base of files.bases) {

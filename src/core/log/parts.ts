@@ -3,6 +3,7 @@
 
 import type { LogIndex } from "../base/ids.ts";
 import { Archive } from "./archive/archive.ts";
+import { Mender } from "./archive/mender.ts";
 import { Merger } from "./archive/merger.ts";
 import { Reception } from "./archive/reception.ts";
 import { Bounds } from "./bounds.ts";
@@ -40,6 +41,7 @@ export interface LogParts extends LogContext {
   readonly tail: Tail;
   readonly room: RoomWatch;
   readonly merger: Merger;
+  readonly mender: Mender;
   readonly reception: Reception;
 }
 
@@ -73,10 +75,11 @@ export function buildParts(log: Sees<"lifecycle" | "pace">, directory: OpenDirec
   const tail = new Tail({ ...context, reader, maintenance, writer });
   const room = new RoomWatch({ ...context, maintenance, writer });
   const merger = new Merger({ ...context, archive, damage, headroom, maintenance });
-  const reception = new Reception({ ...context, archive, merger, refill });
+  const mender = new Mender({ ...context, archive, headroom, merger });
+  const reception = new Reception({ ...context, archive, merger, mender, refill });
 
   const writing = { tail, writer, room, headroom, maintenance };
-  const receiving = { incoming, reception, refill };
+  const receiving = { incoming, reception, mender, refill };
   return { ...context, ...writing, ...receiving, reader, archive, merger, scrub, damage };
 }
 

@@ -5,7 +5,8 @@ import type { Fault } from "../base/faults.ts";
 import type { LogIndex, Micros, WallMs } from "../base/ids.ts";
 import type { Entry, LogPoint, SegmentDigest } from "../entries/entry.ts";
 import type { ArchiveLoss } from "./archive/file-reader.ts";
-import type { Absence, ArchiveSummary, IndexRange } from "./archive/summary.ts";
+import type { ArchiveGap } from "./archive/gaps.ts";
+import type { Absence, ArchiveSummary } from "./archive/summary.ts";
 import type { LogRoom, LogStatus, SpaceFigures, WantedEntries } from "./protocol.ts";
 import type { CorruptEntry } from "./repair/corrupt-entries.ts";
 import type { Retained, RetentionLimits, SegmentExtent } from "./retention/retention.ts";
@@ -84,8 +85,12 @@ export interface LogView {
   readonly lacksStart: boolean;
   /** The entries that the refill needs next; null if it needs none now. */
   readonly wanted: WantedEntries | null;
-  /** The ranges that peers must send to the archive, ascending. A lost start is the last one. */
-  readonly archiveGaps: readonly IndexRange[];
+  /** What the archive cannot read, ascending. A lost start is the last one. */
+  readonly archiveGaps: readonly ArchiveGap[];
+  /** The same without what peers have sent already. */
+  readonly wantedGaps: readonly ArchiveGap[];
+  /** Whether a damaged file has all that it needs from peers, and waits for "mend-archive". */
+  readonly isRepairCopyDue: boolean;
   /** The records in damaged archive files. */
   readonly archiveLosses: readonly ArchiveLoss[];
   /** Whether there is anything to scrub. */

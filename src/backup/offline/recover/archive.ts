@@ -1,9 +1,16 @@
-// Recovers the frames before the newest checkpoint of a log with an archive. A damaged range is taken
-// from another directory. If none has it, each partition that lacks records begins after them.
+// Recovers the frames before the newest checkpoint of a log with an archive. What is damaged is taken
+// from the other directories, pack by pack. If none has it, a named topic keeps its other records, with
+// a gap between their offsets. `default` cannot have gaps, so it begins after its last lost record.
 
 import { hasTopicRecords } from "../../../api/backup-format/files.ts";
-import type { LogIndex } from "../../../core/base/ids.ts";
-import { recordCount } from "../../../core/entries/entry.ts";
+import { DEFAULT_PARTITION, type LogIndex } from "../../../core/base/ids.ts";
+import {
+  type Entry,
+  type PartitionSpan,
+  partitionOf,
+  recordCount,
+} from "../../../core/entries/entry.ts";
+import type { ArchiveGap } from "../../../core/log/archive/gaps.ts";
 import {
   type ArchiveSummary,
   type IndexRange,
@@ -12,6 +19,7 @@ import {
   type StartOf,
 } from "../../../core/log/archive/summary.ts";
 import type { Checkpoint } from "../../../core/log/format/checkpoint.ts";
+import { describeSpan, placeSpans } from "../../../core/state/placed-spans.ts";
 import { PRODUCERS_MAX } from "../../../core/state/producers.ts";
 import { startsIn } from "../../../core/state/starts.ts";
 import { State } from "../../../core/state/state.ts";
@@ -19,15 +27,18 @@ import { describeRange, type FoundFrames, framesOf } from "../archived-frames.ts
 import { describeTrims, FrameRuns, type TopicTrim } from "../base-records.ts";
 import type { NewLog } from "../new-log.ts";
 import { finish } from "../procedure.ts";
+import { baseOf } from "../salvage/base.ts";
+import { MissingRecords } from "./missing-records.ts";
 import type { SurveyedLog } from "./survey.ts";
 
 export class RecoveredArchive {
   readonly #chosen: SurveyedLog;
   readonly #others: readonly SurveyedLog[];
   readonly #startOf: StartOf;
-  readonly base: Checkpoint;
+  /** The newest checkpoint, changed so that it claims no record that is lost. */
+  base: Checkpoint;
   summary: ArchiveSummary;
-  /** Trims that let partitions begin after their lost records. */
+  /** Trims that let partitions begin after lost records that readers could not pass. */
   trims: readonly TopicTrim[] = [];
   /** What no directory has, as text for people. */
   losses: readonly string[] = [];
@@ -56,23 +67,45 @@ export class RecoveredArchive {
   }
 
   async #survey(): Promise<void> {
-    const runs = new FrameRuns();
-    const ranges: string[] = [];
-    for await (const { entries, lost } of this.#all()) {
-      runs.add(entries);
-      for (const entry of entries.filter(hasTopicRecords)) this.topicRecords += recordCount(entry);
-      if (lost !== undefined) ranges.push(describeRange(lost));
+    const [runs, missing] = [new FrameRuns(), new MissingRecords()];
+    for await (const found of this.#all()) {
+      runs.add(found.entries);
+      missing.add(found);
+      for (const entry of found.entries.filter(hasTopicRecords))
+        this.topicRecords += recordCount(entry);
     }
-    const state = State.restore(PRODUCERS_MAX, this.base.at, this.base.state) as State;
-    this.trims = runs.trims(state, ranges.length > 0);
-    const compacted = ranges.length === 0 ? [] : state.topics.compacted;
+    const before = stateIn(this.base);
+    const gaps = missing.ofNamedTopics(before);
+    if (gaps.length > 0) this.base = this.#baseWith(gaps);
+    const state = stateIn(this.base);
+    const isOfDefault = (control: TopicTrim) => partitionOf({ control }) === DEFAULT_PARTITION;
+    this.trims = [
+      ...runs.trims(state, missing.lost.length > 0).filter(isOfDefault),
+      ...runs.trims(state).filter((trim) => !isOfDefault(trim)),
+    ];
+    const compacted = state.topics.compacted.filter(({ partitions }) =>
+      gaps.some(({ id }) => partitions.includes(id)),
+    );
     this.losses = [
-      ...ranges.map((range) => `${range}, damaged in every directory`),
+      ...missing.lost.map((range) => `${describeRange(range)}, damaged in every directory`),
+      ...placeSpans(state, gaps).map((span) => `${describeSpan(span)}, which readers will skip`),
       ...describeTrims(this.trims, state).map(
         (where) => `records ${where}, up to a gap; the intact ones stay only in the old directory`,
       ),
       ...compacted.map(({ name }) => `values and tombstones of ${name} in those entries`),
     ];
+  }
+
+  #baseWith(gaps: readonly PartitionSpan[]): Checkpoint {
+    const state = stateIn(this.base);
+    const machine = state.takeMachine();
+    const run = { startOffset: state.startOffset, endOffset: this.base.at.endOffset };
+    const unchanged = {
+      run,
+      aborts: { rangesOf: <Ranges>(ranges: Ranges) => ranges },
+      isTableStale: false,
+    };
+    return baseOf(state, { ...unchanged, gaps, originIndex: this.summary.origin.index }, machine);
   }
 
   async copy(to: NewLog): Promise<void> {
@@ -90,22 +123,39 @@ export class RecoveredArchive {
   async *#frames(
     { log }: SurveyedLog,
     others: readonly SurveyedLog[],
-    range: IndexRange,
+    range: ArchiveGap,
   ): AsyncGenerator<FoundFrames> {
     for await (const found of framesOf(log, range, this.#startOf)) {
-      const { lost } = found;
-      const other = lost && others.find((each) => this.#canSupply(each, lost));
-      if (lost === undefined || other === undefined) {
-        yield found;
-        continue;
-      }
-      this.summary = { ...joined(this.summary, other.log.summary), origin: this.summary.origin };
-      yield* this.#frames(
-        other,
-        others.filter((each) => each !== other),
-        lost,
-      );
+      const [first] = found.lost;
+      if (first === undefined) yield found;
+      // Nothing was read of this range, which may be as large as a file.
+      else if (first.only === undefined) yield* this.#supplied(others, first);
+      else yield await this.#filled(others, found);
     }
+  }
+
+  /** The frames that the other directories have of a gap. */
+  async *#supplied(others: readonly SurveyedLog[], gap: ArchiveGap): AsyncGenerator<FoundFrames> {
+    const other = others.find((each) => this.#canSupply(each, gap));
+    if (other === undefined) {
+      yield { entries: [], through: gap.last, lost: [gap] };
+      return;
+    }
+    this.summary = { ...joined(this.summary, other.log.summary), origin: this.summary.origin };
+    const rest = others.filter((each) => each !== other);
+    yield* this.#frames(other, rest, gap);
+  }
+
+  /** Adds the frames that the other directories have of the holes among these. */
+  async #filled(others: readonly SurveyedLog[], found: FoundFrames): Promise<FoundFrames> {
+    const [entries, lost]: [Entry[], ArchiveGap[]] = [[...found.entries], []];
+    for (const hole of found.lost) {
+      for await (const supplied of this.#supplied(others, hole)) {
+        entries.push(...supplied.entries);
+        lost.push(...supplied.lost);
+      }
+    }
+    return { entries: entries.sort((a, b) => a.index - b.index), through: found.through, lost };
   }
 
   /** Whether that log has the committed entries of the range, and lacks nothing that is needed. */
@@ -119,4 +169,8 @@ export class RecoveredArchive {
       isInReach && summary.asOf <= own.index && mayJoin(this.#chosen.log.summary, summary, range)
     );
   }
+}
+
+function stateIn({ at, state }: Checkpoint): State {
+  return State.restore(PRODUCERS_MAX, at, state) as State;
 }

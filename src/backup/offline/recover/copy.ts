@@ -62,7 +62,11 @@ export async function filledFrom(
 
 async function entryIn(log: SurveyedLog["log"], index: LogIndex): Promise<Entry | null> {
   try {
-    const [entry] = await log.entries(index, index);
+    // That directory may have archived it.
+    const [entry] =
+      index < log.status.startIndex
+        ? (await log.frames({ after: (index - 1) as LogIndex, last: index })).entries
+        : await log.entries(index, index);
     return entry?.index === index ? entry : null;
   } catch (error) {
     // It is trimmed or corrupt there, too.
@@ -153,7 +157,7 @@ export class PartCopy {
     const { offload } = this.#state.topics;
     const afterObjects = needed.filter((control) => offload.isIn(partitionOf({ control })));
     this.gaps = describeTrims(afterObjects, this.#state);
-    const { checkpoint } = opened;
+    const checkpoint = archive?.base ?? opened.checkpoint;
     if (checkpoint === null || machineIn(checkpoint) === 0) {
       return { at: this.#state.committed, state: this.#state.encodeCommitted() };
     }

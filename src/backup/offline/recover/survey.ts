@@ -130,7 +130,7 @@ async function surveyAs(
     for await (const { lost } of hasArchive
       ? framesOf(log, { after: log.summary.origin.index, last: base.index })
       : []) {
-      hasGaps ||= lost !== undefined;
+      hasGaps ||= lost.length > 0;
     }
     return {
       ...found,

@@ -1,7 +1,7 @@
 // Makes the checkpoint with which a salvaged log begins: the state at the end of the old one, changed
 // so that it claims no record that is lost.
 
-import { EMPTY_BYTES } from "../../../core/base/encoding/bytes.ts";
+import { EMPTY_BYTES, type FrozenBytes } from "../../../core/base/encoding/bytes.ts";
 import {
   DEFAULT_PARTITION,
   type LogIndex,
@@ -19,13 +19,17 @@ import type { DefaultRun } from "./default-run.ts";
 export interface Losses {
   readonly gaps: readonly PartitionSpan[];
   readonly run: DefaultRun;
-  readonly aborts: RebuiltAborts;
+  readonly aborts: Pick<RebuiltAborts, "rangesOf">;
   readonly isTableStale: boolean;
   /** Trims have removed all files up to this entry. */
   readonly originIndex: LogIndex;
 }
 
-export function baseOf(state: State, losses: Losses): Checkpoint {
+export function baseOf(
+  state: State,
+  losses: Losses,
+  machine: FrozenBytes = EMPTY_BYTES,
+): Checkpoint {
   const { topics, committed } = state;
   const { startOffset, endOffset } = losses.run;
   const at = { ...committed, endOffset };
@@ -64,7 +68,7 @@ export function baseOf(state: State, losses: Losses): Checkpoint {
     },
     transactions: { ...table, ranges },
   };
-  return { at, state: encodeStateAt(changed, EMPTY_BYTES) };
+  return { at, state: encodeStateAt(changed, machine) };
 }
 
 /** A position beyond the end of `default` would skip the new records that get those offsets. */

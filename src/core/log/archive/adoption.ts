@@ -22,6 +22,7 @@ import type { Segment } from "../segment.ts";
 import type { Archive } from "./archive.ts";
 import { Unreadable } from "./file-reader.ts";
 import { removeExisting } from "./file-writer.ts";
+import { bodyHole } from "./holes.ts";
 import { assertDeadSegment } from "./invariants.ts";
 import type { ArchiveFile } from "./manifest.ts";
 import { isLive, scanFrames } from "./runs.ts";
@@ -122,7 +123,7 @@ function* commit(
     parts.maintenance.adopted(file.last);
   });
   for (const { head, position } of corrupt) {
-    if (isLive(head, starts.startOf)) archive.reader.noteDamage(file, position, head);
+    if (isLive(head, starts.startOf)) archive.reader.noteHoles(file, [bodyHole(head, position)]);
   }
   const { store, indexName, seal, topicName } = segment;
   yield* removeExisting([indexName, seal, topicName, store]);

@@ -17,8 +17,9 @@ import { DiskError, type Flow, Mutex } from "../flow.ts";
 import { tableFile } from "../format/file-names.ts";
 import { Packer } from "../packs/packer.ts";
 import { isTrimmed, mayDrop, type Trimmed } from "../retention/trimmed.ts";
-import { FileReader, rangeOf } from "./file-reader.ts";
+import { type ArchiveDamage, FileReader, gapOf } from "./file-reader.ts";
 import { FileWriter, removeFiles, type WriterOptions } from "./file-writer.ts";
+import type { ArchiveGap } from "./gaps.ts";
 import { assertChange, type Removal } from "./invariants.ts";
 import {
   type ArchiveFile,
@@ -73,7 +74,7 @@ export class Archive {
         parts.reports.next.hasFoundCorrupt = true;
       },
     );
-    for (const file of lost) this.reader.noteDamage(file, 0, null);
+    for (const file of lost) this.reader.noteLost(file, 0);
   }
 
   get manifest(): ArchiveManifest {
@@ -146,12 +147,29 @@ export class Archive {
     if (this.#unsaved === unsaved) this.#unsaved = null;
   }
 
-  /** What peers must send again. */
-  get gaps(): readonly IndexRange[] {
+  /** What cannot be read. */
+  get gaps(): readonly ArchiveGap[] {
+    return this.gapsOf((damage) => [gapOf(damage)]);
+  }
+
+  /** The gaps that `lacking` gives for the damage, ascending, and then a lost start of the log. */
+  gapsOf(lacking: (damage: ArchiveDamage) => readonly ArchiveGap[]): readonly ArchiveGap[] {
     const { lacksStart, start } = this.#parts.bounds;
     if (this.reader.damage.length === 0 && !lacksStart) return NO_GAPS;
-    const gaps = this.reader.damage.map(rangeOf).sort((a, b) => a.after - b.after);
+    const gaps = this.reader.damage.flatMap(lacking);
+    gaps.sort((a, b) => a.after - b.after || b.last - a.last);
     return lacksStart ? [...gaps, { after: this.#manifest.end.index, last: start.index }] : gaps;
+  }
+
+  /**
+   * The summary of the frames that a peer sends to repair `range`. Null if the peer has trimmed some of
+   * them that this log must still keep.
+   */
+  summaryOfRepair(theirs: ArchiveSummary, { after, last }: IndexRange): ArchiveSummary | null {
+    const { origin } = this.summary;
+    if (theirs.origin.index <= Math.max(after, origin.index)) return { ...theirs, origin };
+    const isTrimmed = mayDrop(this.#parts.bounds.trimmed, theirs.origin);
+    return isTrimmed && theirs.origin.index <= last ? theirs : null;
   }
 
   /**

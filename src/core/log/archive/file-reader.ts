@@ -11,12 +11,13 @@ import {
   type Entry,
   type EntryHead,
   FRAME_HEADER_BYTES,
+  ownerOf,
   type PartitionSpan,
   spanOf,
 } from "../../entries/entry.ts";
 import { attempt, DiskError, diskFault, type Flow, type Operation } from "../flow.ts";
 import { archiveFile, tableFile } from "../format/file-names.ts";
-import { decodeFrame, decodeHead, FRAME_LIMITS, isBodyWhole } from "../format/frame.ts";
+import { decodeFrame, decodeHead, FRAME_LIMITS } from "../format/frame.ts";
 import { type Pace, UNPACED, workOfFrame } from "../pace.ts";
 import { OpenPacks } from "../packs/open-packs.ts";
 import type { Unpacked } from "../packs/pack.ts";
@@ -26,6 +27,7 @@ import { BlockCache, type BlockFile, Cache } from "../reads/caches.ts";
 import {
   FileTable,
   findById,
+  itemAt,
   itemsOf,
   type Part,
   type Searched,
@@ -34,10 +36,10 @@ import {
   type Table,
 } from "../reads/tables.ts";
 import { SCAN_CHUNK_BYTES } from "../recovery/store-scan.ts";
-import { CORRUPT_ENTRIES_MAX } from "../repair/corrupt-entries.ts";
+import type { ArchiveGap, Hole } from "./gaps.ts";
+import { bodyHole, isEntryAt, isWhole, type RunContent, sift } from "./holes.ts";
 import { type ArchiveFile, storedBytesOf } from "./manifest.ts";
-import { type FoundFrame, framesIn, type PackKey, scanFrames } from "./runs.ts";
-import type { IndexRange } from "./summary.ts";
+import { areFramesOf, type FoundFrame, framesIn, type PackKey, scanFrames } from "./runs.ts";
 import {
   BLOCK_SLOTS,
   blockBytesOf,
@@ -55,6 +57,8 @@ import {
 } from "./table.ts";
 
 const EXTENT_TABLES_MAX = 64;
+/** The holes of one file that are repaired at a time. */
+const HOLES_MAX = 64;
 
 /** A read has failed. Unlike a failed write, it does not stop the log. */
 export class Unreadable extends DiskError {}
@@ -95,31 +99,52 @@ export function* readOrNone(
 export interface ArchiveDamage {
   readonly file: ArchiveFile;
   readonly position: Position;
-  /** The header of a frame of which only the body is corrupt; null if the file must be replaced. */
-  readonly head: EntryHead | null;
+  /** Null if the damage is not that of one pack or frame, so that the file must be replaced. */
+  readonly hole: Hole | null;
+  /** Nothing in the file can be found or trusted. Otherwise a copy can take its intact frames. */
+  readonly isLost: boolean;
 }
 
 /** What one damage costs. */
 export interface ArchiveLoss {
   readonly file: string;
   readonly position: Position;
-  readonly range: IndexRange;
+  readonly range: ArchiveGap;
   /** Empty for an entry without records, and for a file whose table was not read. */
   readonly spans: readonly PartitionSpan[];
   /** The spans are those of the whole file, and some of their records may be intact. */
   readonly isWholeFile: boolean;
 }
 
-interface ReadRun {
+interface ReadRun extends RunContent {
   readonly id: number;
   readonly position: Position;
-  readonly frames: readonly FoundFrame[];
+  /** Whether the bodies of its frames are verified. */
+  readonly isSifted: boolean;
+}
+
+export interface ExaminedRun extends RunContent {
+  /** False also if it has no hole, but is wrong between its frames. */
+  readonly isIntact: boolean;
+}
+
+/** Where a pack or a plain frame is stored, and one of its entries. */
+type Place = Pick<Row, "index" | "position">;
+
+/** What a read of a run asks for. */
+export interface Wanted {
+  readonly after: LogIndex;
+  isWanted(head: EntryHead): boolean;
+  /** Whether the read must end before a hole. */
+  isNeeded(hole: Hole): boolean;
 }
 
 /** Entries in log order. The read has looked at all entries up to `through`. */
 export interface KeptEntries {
   readonly entries: readonly Entry[];
   readonly through: LogIndex;
+  /** Only if the read was to pass holes: those that it has passed. */
+  readonly holes?: readonly Hole[];
 }
 
 export class FileReader {
@@ -156,11 +181,13 @@ export class FileReader {
   }
 
   get losses(): readonly ArchiveLoss[] {
-    return this.#damage.map((damage) => {
-      const { file, position, head } = damage;
-      const spans = head === null ? (this.#contents.get(file) ?? []) : [spanOf(head) ?? []].flat();
-      const place = { file: archiveFile(file.id), position, range: rangeOf(damage) };
-      return { ...place, spans, isWholeFile: head === null };
+    const whole = new Set(this.#damage.flatMap(({ file, hole }) => (hole ? [] : file.id)));
+    return this.#damage.flatMap((damage) => {
+      const { file, position, hole } = damage;
+      if (hole !== null && whole.has(file.id)) return [];
+      const spans = hole === null ? (this.#contents.get(file) ?? []) : recordsIn(hole);
+      const place = { file: archiveFile(file.id), position, range: gapOf(damage) };
+      return { ...place, spans, isWholeFile: hole === null };
     });
   }
 
@@ -179,21 +206,55 @@ export class FileReader {
     this.#begun = null;
   }
 
-  /** Records damage, and returns the error for the reader. */
-  noteDamage(file: ArchiveFile, position: number, head: EntryHead | null): Unreadable {
-    const known = this.#damage.filter((damage) => damage.file.id === file.id);
-    const isKnown = known.some((each) => each.head === null || each.head.index === head?.index);
-    if (!isKnown && this.#isListed(file.id)) {
-      const isWhole = head === null || known.length >= CORRUPT_ENTRIES_MAX;
-      if (isWhole) this.forgetDamage((damage) => damage.file.id === file.id);
-      this.#damage = [
-        ...this.#damage,
-        { file, position: position as Position, head: isWhole ? null : head },
-      ];
-      this.#damaged();
+  /** Records that a file is missing, or that its frames cannot be found. Returns the error for the reader. */
+  noteLost(file: ArchiveFile, position: number): Unreadable {
+    if (!this.#damageOf(file).some(({ isLost }) => isLost)) {
+      this.forgetDamage((damage) => damage.file.id === file.id);
+      this.#add({ file, position: position as Position, hole: null, isLost: true });
     }
+    return this.#errorAt(file, position);
+  }
+
+  /** Records damage that writing to holes will not repair: the file is cut short, or wrong between its frames. */
+  noteUnsound(file: ArchiveFile, position: number): void {
+    if (this.#damageOf(file).some(({ hole }) => hole === null)) return;
+    this.#add({ file, position: position as Position, hole: null, isLost: false });
+  }
+
+  /**
+   * Records holes. A file with too many is unsound, because one transfer of it is quicker. With `isForced`,
+   * those that are known already do not count.
+   */
+  noteHoles(file: ArchiveFile, holes: readonly Hole[], isForced = false): void {
+    const known = this.#damageOf(file);
+    if (known.some(({ isLost }) => isLost)) return;
+    const positions = new Set(known.map(({ hole }) => hole?.position));
+    const added = holes.filter(({ position }) => !positions.has(position));
+    const room = Math.max(0, HOLES_MAX - (isForced ? 0 : known.length));
+    for (const hole of added.slice(0, room))
+      this.#add({ file, position: hole.position, hole, isLost: false });
+    if (added[room] !== undefined) this.noteUnsound(file, added[room].position);
+  }
+
+  #damageOf({ id }: ArchiveFile): readonly ArchiveDamage[] {
+    return this.#damage.filter(({ file }) => file.id === id);
+  }
+
+  #add(damage: ArchiveDamage): void {
+    if (!this.#isListed(damage.file.id)) return;
+    this.#damage = [...this.#damage, damage];
+    this.#damaged();
+  }
+
+  /** Records a hole, and returns the error for a reader that needs it. */
+  #errorFor(file: ArchiveFile, hole: Hole): Unreadable {
+    this.noteHoles(file, [hole]);
+    return this.#errorAt(file, hole.position, hole.head);
+  }
+
+  #errorAt(file: ArchiveFile, position: number, head?: EntryHead): Unreadable {
     const what =
-      head === null
+      head === undefined
         ? "the file is missing, cut short or corrupt"
         : `the body of entry ${head.index} does not match its checksum`;
     const fault: Fault = this.#options.mayRepairOnline?.()
@@ -243,13 +304,16 @@ export class FileReader {
   }
 
   runs(file: ArchiveFile): Flow<readonly Run[]> {
-    return itemsOf(this.#table(file, RUN_SLOTS, file.extents + file.rows, file.runs));
+    return itemsOf(this.#runsOf(file));
+  }
+
+  #runsOf(file: ArchiveFile): FileTable<Run> {
+    return this.#table(file, RUN_SLOTS, file.extents + file.rows, file.runs);
   }
 
   /** The first run with entries after `index`. */
   *runAfter(file: ArchiveFile, index: LogIndex): Flow<Run | null> {
-    const runs = this.#table(file, RUN_SLOTS, file.extents + file.rows, file.runs);
-    return (yield* search(runs, (run) => run.lastIndex > index)).found;
+    return (yield* search(this.#runsOf(file), (run) => run.lastIndex > index)).found;
   }
 
   #table<Item>(
@@ -299,7 +363,7 @@ export class FileReader {
       if (this.#isListed(file.id)) this.unsaved.set(file.id, bytes);
       return bytes;
     }
-    throw this.noteDamage(file, 0, null);
+    throw this.noteLost(file, 0);
   }
 
   // ---- packs ----
@@ -312,34 +376,41 @@ export class FileReader {
     const { position, length } = stored.slot;
     let unpacked = this.packs.cached(file, stored);
     for (let looks = 0; unpacked === null; looks++) {
-      if (looks === 2) throw yield* this.damagedFile(file, position);
+      if (looks === 2) throw yield* this.damagedAt(file, stored.slot);
       const bytes = yield* readOrNone(archiveFile(file.id), position, length);
       unpacked = this.packs.open(file, stored, bytes, 0);
     }
     return unpacked;
   }
 
-  /** Records damage in a header or a pack, for which a peer must send the whole file. */
-  *damagedFile(file: ArchiveFile, position: Position): Flow<Unreadable> {
-    yield* this.readContents(file);
-    return this.noteDamage(file, position, null);
-  }
-
   // ---- frames ----
 
-  /** The wanted entries of a run, as far as they are intact and fit. Throws if none is intact. */
+  /**
+   * Finds the hole at a pack or frame that two reads have failed to verify. Returns the error for the
+   * reader.
+   */
+  *damagedAt(file: ArchiveFile, { index, position }: Place): Flow<Unreadable> {
+    const isKnown = ({ hole, isLost }: ArchiveDamage) => isLost || hole?.position === position;
+    if (!this.#damageOf(file).some(isKnown)) yield* this.examineRunOf(file, index);
+    return this.#errorAt(file, position);
+  }
+
+  /** The wanted entries of a run, as far as they are intact and fit. Throws if it gets nowhere. */
   *readRun(
     file: ArchiveFile,
     run: Run,
-    isWanted: (head: EntryHead) => boolean,
+    { after, isWanted, isNeeded }: Wanted,
     bytesMax: number,
     pace: Pace = UNPACED,
   ): Flow<KeptEntries> {
     const read = yield* this.#framesOf(file, run, pace);
+    const hole = read.holes.find((each) => each.last > after && isNeeded(each));
+    const through = hole === undefined ? run.lastIndex : endBefore(hole, after, read.frames);
+    if (hole !== undefined && through === after) throw this.#errorFor(file, hole);
     const entries: Entry[] = [];
     let bytes = 0;
     for (const { head, bytes: source, view, at, position } of read.frames) {
-      if (!isWanted(head)) continue;
+      if (head.index <= after || head.index > through || !isWanted(head)) continue;
       const decoded = decodeFrame(source, at, FRAME_LIMITS, view);
       const length = FRAME_HEADER_BYTES + head.bodyLength;
       bytes += length;
@@ -355,21 +426,27 @@ export class FileReader {
       if (entry.control === undefined || isWanted(entry)) entries.push(entry);
       if (pace.spend(workOfFrame(head))) yield* pace.rest();
     }
-    return { entries, through: run.lastIndex };
+    return { entries, through };
   }
 
-  /** Records all corrupt frames of a run; true if there are none. */
-  *verifyRun(file: ArchiveFile, run: Run, pace: Pace): Flow<boolean> {
+  /** Reads a run from the disk, verifies all its frames, and records its holes. */
+  *examine(file: ArchiveFile, run: Run, pace: Pace): Flow<ExaminedRun> {
     this.#begun = null;
-    const { frames } = yield* this.#framesOf(file, run, pace);
-    let isIntact = true;
-    for (const { head, bytes, view, at, position } of frames) {
-      if (pace.spend(workOfFrame(head))) yield* pace.rest();
-      if (isBodyWhole(bytes, at, head, view)) continue;
-      const place = { index: head.index, position, length: FRAME_HEADER_BYTES + head.bodyLength };
-      if ((yield* ifReadable(this.readAgain(file, place))) === null) isIntact = false;
+    const read = yield* this.#framesOf(file, run, pace);
+    if (read.isSifted) return { ...read, isIntact: false };
+    for (const frame of read.frames) {
+      if (pace.spend(workOfFrame(frame.head))) yield* pace.rest();
+      if (isWhole(frame)) continue;
+      const sifted = yield* this.#sift(file, run, pace);
+      return { ...sifted, isIntact: sifted.holes.length === 0 };
     }
-    return isIntact;
+    return { ...read, isIntact: true };
+  }
+
+  /** Examines the run with this entry, which the file has. */
+  *examineRunOf(file: ArchiveFile, index: LogIndex): Flow<ExaminedRun> {
+    const run = yield* this.runAfter(file, (index - 1) as LogIndex);
+    return yield* this.examine(file, run as Run, UNPACED);
   }
 
   *#framesOf(file: ArchiveFile, run: Run, pace: Pace): Flow<ReadRun> {
@@ -378,23 +455,57 @@ export class FileReader {
     for (let looks = 0; looks < 2; looks++) {
       const bytes = yield* readOrNone(archiveFile(id), position, run.length);
       const frames = yield* framesIn(bytes, run, this.#keyOf(file), pace);
-      if (frames !== null) return { id, position, frames };
+      if (frames !== null) return { id, position, frames, holes: [], isSifted: false };
     }
-    throw yield* this.damagedFile(file, position);
+    const sifted = yield* this.#sift(file, run, pace);
+    if (sifted.holes.length === 0) {
+      yield* this.readContents(file);
+      if (!areFramesOf(run, sifted.frames)) throw this.noteLost(file, position);
+      this.noteUnsound(file, position);
+    }
+    return { id, position, ...sifted, isSifted: true };
+  }
+
+  *#sift(file: ArchiveFile, run: Run, pace: Pace): Flow<RunContent> {
+    const name = archiveFile(file.id);
+    const size = yield* attempt({ kind: "size", file: name });
+    if (size.kind === "failed" && size.code === "ENOENT") {
+      yield* this.readContents(file);
+      throw this.noteLost(file, run.position);
+    }
+    const end = size.kind === "sized" ? size.bytes : Infinity;
+    const runs = this.#runsOf(file);
+    const { nth } = yield* search(runs, ({ position }) => position >= run.position);
+    const content = yield* sift(
+      {
+        run,
+        after: nth === 0 ? file.after : (yield* itemAt(runs, nth - 1)).lastIndex,
+        extents: yield* this.extents(file),
+        key: this.#keyOf(file),
+        slotsOf: (extent) => this.slots(file, extent),
+        *read(position, length) {
+          return position < end ? yield* readOrNone(name, position, length) : EMPTY_BYTES;
+        },
+      },
+      pace,
+    );
+    this.noteHoles(file, content.holes);
+    if (this.#damageOf(file).some(({ hole }) => hole === null)) yield* this.readContents(file);
+    return content;
   }
 
   /** The second read of a frame that was not intact. */
   *readAgain(
     file: ArchiveFile,
-    { index, position, length }: Pick<Row, "index" | "position" | "length">,
+    { index, position, length }: Place & Pick<Row, "length">,
   ): Flow<Entry> {
     const bytes = yield* readOrNone(archiveFile(file.id), position, length);
     const decoded = decodeFrame(bytes, 0, FRAME_LIMITS);
     if (decoded.kind === "entry" && isEntryAt(decoded.entry, index, length)) return decoded.entry;
     const header = decodeHead(bytes, 0, FRAME_LIMITS);
-    const isBodyOnly = header.kind === "head" && isEntryAt(header.head, index, bytes.length);
-    if (!isBodyOnly) yield* this.readContents(file);
-    throw this.noteDamage(file, position, isBodyOnly ? header.head : null);
+    if (header.kind === "head" && isEntryAt(header.head, index, bytes.length))
+      throw this.#errorFor(file, bodyHole(header.head, position));
+    throw yield* this.damagedAt(file, { index, position });
   }
 
   checkBounds(): void {
@@ -407,9 +518,22 @@ export class FileReader {
   }
 }
 
-export function rangeOf({ file, head }: ArchiveDamage): IndexRange {
-  if (head === null) return { after: file.after, last: file.last.index };
-  return { after: (head.index - 1) as LogIndex, last: head.index };
+export function gapOf({ file, hole, isLost }: ArchiveDamage): ArchiveGap {
+  if (hole !== null) return { after: hole.after, last: hole.last, only: hole.id };
+  return { after: file.after, last: file.last.index, ...(!isLost && { isUnsound: true }) };
+}
+
+/** Empty for control entries and abort lists. */
+function recordsIn({ id, offset, endOffset, head }: Hole): PartitionSpan[] {
+  if (head !== undefined) return [spanOf(head) ?? []].flat();
+  return id === ownerOf(id) ? [{ id, offset, count: endOffset - offset }] : [];
+}
+
+/** How far a read that begins after `after` gets before the hole. An entry that is intact is not in it. */
+function endBefore(hole: Hole, after: LogIndex, frames: readonly FoundFrame[]): LogIndex {
+  let end = Math.max(after, hole.after);
+  for (const { head } of frames) if (head.index === end + 1) end++;
+  return end as LogIndex;
 }
 
 function blockKey({ id }: ArchiveFile, number: number): string {
@@ -428,13 +552,4 @@ function blocksOf(file: ArchiveFile, blockSlots: number): BlockFile {
       ),
     isIntact: (block, number) => isBlockOf(block, file, number, blockSlots),
   };
-}
-
-/** A write that the disk put in the wrong place leaves intact frames of other entries. */
-export function isEntryAt(head: EntryHead, index: LogIndex, length: number): boolean {
-  return (
-    head.index === index &&
-    head.kind !== "marker" &&
-    FRAME_HEADER_BYTES + head.bodyLength === length
-  );
 }

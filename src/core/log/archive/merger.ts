@@ -137,14 +137,14 @@ export class Merger implements MergeView {
   *adopt(upTo: LogIndex, trimIndex = NO_INDEX): Flow<void> {
     const { archive, segments } = this.#parts;
     if ((segments.endOfFirst?.index ?? Infinity) > upTo) return;
-    const starts = yield* this.#newestStarts();
+    const starts = yield* this.newestStarts();
     if (starts === null) return;
     const adopt = () => this.#ifPossible(adoptFirst(this.#parts, upTo, starts, trimIndex));
     while (yield* archive.preparing.around(adopt));
   }
 
   /** Null if the checkpoint cannot be read, as when a newer one has just replaced it. */
-  *#newestStarts(): Flow<Starts | null> {
+  *newestStarts(): Flow<Starts | null> {
     const { checkpoints, options } = this.#parts;
     const at = checkpoints.newestIndex;
     if (at === NO_INDEX || this.#starts?.at === at) return this.#starts;
@@ -171,7 +171,7 @@ export class Merger implements MergeView {
     this.compactedTo = NO_INDEX;
     this.mergedAt = NO_INDEX;
     this.hasMoreToPack = false;
-    const starts = yield* this.#newestStarts();
+    const starts = yield* this.newestStarts();
     if (starts === null || archive.isFrozen) return;
     const { index: end } = this.#parts.bounds.start;
     const measures = yield* this.#dropDead(starts, request);
@@ -307,7 +307,7 @@ export class Merger implements MergeView {
         const read = yield* archive.reader.readRun(
           file,
           run,
-          (head) => head.index > through && isWanted(head),
+          { after: through, isWanted, isNeeded: () => true },
           Infinity,
           pace,
         );
@@ -455,7 +455,7 @@ export class Merger implements MergeView {
 }
 
 /** Files are joined only up to the size of a segment, which is less. */
-function mayHavePacks({ bytes, packedBytes }: ArchiveFile): boolean {
+export function mayHavePacks({ bytes, packedBytes }: ArchiveFile): boolean {
   return packedBytes !== undefined || bytes <= PACKED_FILE_BYTES_MAX;
 }
 

@@ -9,17 +9,20 @@ import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batc
 import type { Flow } from "../flow.ts";
 import { archiveFile } from "../format/file-names.ts";
 import { FRAME_LIMITS } from "../format/frame.ts";
+import { UNPACED } from "../pace.ts";
 import { PackedRead } from "../packs/packed-read.ts";
 import { PackedRows } from "../packs/packed-rows.ts";
+import type { ReadFrom } from "../protocol.ts";
 import type { RowBatch } from "../reads/row-batch.ts";
 import { findRow, type RowPlace, RowRead, type RowSource } from "../reads/rows.ts";
 import { itemsOf, type Part } from "../reads/tables.ts";
 import type { Archive } from "./archive.ts";
 import { type FileReader, type KeptEntries, readOrNone } from "./file-reader.ts";
+import type { Hole } from "./gaps.ts";
+import { isDead } from "./holes.ts";
 import type { ArchiveFile } from "./manifest.ts";
-import { isLive } from "./runs.ts";
-import type { IndexRange, StartOf } from "./summary.ts";
-import { CLOCKS, type Row } from "./table.ts";
+import { entryOf, isLive } from "./runs.ts";
+import { CLOCKS, listedAs, type Row } from "./table.ts";
 
 export class ArchiveRows implements RowSource<ArchiveFile, Row> {
   readonly #reader: FileReader;
@@ -64,23 +67,43 @@ export function* readRows(
   return yield* read.entries();
 }
 
-/** The next entries of all partitions. `range` begins before the archive's end. */
+/** The next entries in log order. The read begins before the archive's end. */
 export function* readKept(
   archive: Archive,
-  { after, last }: IndexRange,
-  startOf: StartOf | undefined,
+  from: Extract<ReadFrom, { kind: "kept" }>,
+  last: LogIndex,
   bytesMax: number,
 ): Flow<KeptEntries> {
+  const { reader } = archive;
+  const { after, startOf, only } = from;
   const upTo = (index: LogIndex) => Math.min(index, last) as LogIndex;
   const file = archive.files.find((each) => each.last.index > after);
   if (file === undefined || file.after >= last)
     return { entries: [], through: upTo(archive.manifest.end.index) };
-  const run = yield* archive.reader.runAfter(file, after);
+  const run = yield* reader.runAfter(file, after);
   if (run === null) return { entries: [], through: upTo(file.last.index) };
   const isWanted = (head: EntryHead) =>
-    head.index > after && head.index <= last && isLive(head, startOf);
-  const { entries, through } = yield* archive.reader.readRun(file, run, isWanted, bytesMax);
-  return { entries, through: upTo(through) };
+    head.index > after && head.index <= last && isKept(head, from);
+  const isNeeded = (hole: Hole) =>
+    hole.last > after &&
+    hole.after < last &&
+    (only ?? hole.id) === hole.id &&
+    !isDead(hole, startOf);
+  if (from.passesHoles !== true) {
+    const read = yield* reader.readRun(file, run, { after, isWanted, isNeeded }, bytesMax);
+    return { entries: read.entries, through: upTo(read.through) };
+  }
+  const { frames, holes } = yield* reader.examine(file, run, UNPACED);
+  const entries = frames.map(entryOf).filter(isWanted);
+  return { entries, through: upTo(run.lastIndex), holes: holes.filter(isNeeded) };
+}
+
+/** Whether a "kept" read returns this entry. */
+export function isKept(
+  head: EntryHead,
+  { startOf, only }: Extract<ReadFrom, { kind: "kept" }>,
+): boolean {
+  return isLive(head, startOf) && (only === undefined || listedAs(head) === only);
 }
 
 /** The partition's first entry from `since` on whose time is `time` or later. */

@@ -1,26 +1,25 @@
 // Receives frames from another copy of the log, for a snapshot or to repair the archive. They go
 // into new files, and nothing old is removed before all of them are durable. The manifest lists the
 // finished files of a snapshot as staged, so that a restart of either side loses one file at most.
+// The frames of a single hole go to mender.ts instead.
 
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/encoding/bytes.ts";
-import type { Fault } from "../../base/faults.ts";
-import { type LogIndex, NO_INDEX, type Position } from "../../base/ids.ts";
-import { type Entry, FRAME_HEADER_BYTES, type LogPoint } from "../../entries/entry.ts";
+import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
+import type { LogPoint } from "../../entries/entry.ts";
 import type { Sees } from "../context.ts";
 import { isFull } from "../disk-space.ts";
-import { type Flow, Mutex, perform } from "../flow.ts";
-import { archiveFile } from "../format/file-names.ts";
+import { type Flow, Mutex } from "../flow.ts";
 import { UNPACED } from "../pace.ts";
 import type { Packer } from "../packs/packer.ts";
 import type { FramesTarget, LogEvent } from "../protocol.ts";
-import { isFrameOf } from "../repair/corrupt-entries.ts";
 import type { Refill } from "../repair/refill.ts";
 import { mayDrop } from "../retention/trimmed.ts";
 import { type Archive, ifRoom } from "./archive.ts";
-import { type ArchiveDamage, ifReadable } from "./file-reader.ts";
 import { type FileWriter, removeFiles } from "./file-writer.ts";
+import type { ArchiveGap } from "./gaps.ts";
 import { type ArchiveFile, filesOf } from "./manifest.ts";
+import { type HoleTransfer, type Mender, NOT_NOW, type TransferAnswer } from "./mender.ts";
 import type { Merger } from "./merger.ts";
 import { isLive } from "./runs.ts";
 import { type ArchiveSummary, encodeSummary, type IndexRange, joined, mayJoin } from "./summary.ts";
@@ -29,12 +28,12 @@ import { PACKED_FILE_BYTES_MAX } from "./table.ts";
 interface ReceptionParts extends Sees<"bounds" | "space"> {
   readonly archive: Archive;
   readonly merger: Pick<Merger, "adopt">;
+  readonly mender: Pick<Mender, "begin" | "rest" | "take">;
   readonly refill: Pick<Refill, "giveUp">;
 }
 
 type Begin = Extract<LogEvent, { kind: "begin-frames" }>;
 type Piece = Extract<LogEvent, { kind: "frames" }>;
-type Answer = IndexRange | Fault | null;
 
 /** What is asked of the sender. */
 interface Plan extends IndexRange {
@@ -44,8 +43,6 @@ interface Plan extends IndexRange {
   readonly summary: ArchiveSummary;
   /** The frames up to here are left out, because this log has already trimmed them. */
   readonly trimmedTo?: LogIndex;
-  /** A corrupt frame that is written over in place. */
-  readonly corrupt?: ArchiveDamage;
   readonly packer?: Packer | null;
 }
 
@@ -55,13 +52,13 @@ interface Transfer extends Plan {
   writer: FileWriter | null;
 }
 
-const NOT_NOW: Fault = { code: "not-serving", state: "mending" };
-
 export class Reception {
   readonly #parts: ReceptionParts;
   /** Keeps the events in order. */
   readonly #queue = new Mutex();
   #transfer: Transfer | null = null;
+  /** Set while the frames that arrive are those of a hole. The other transfer keeps what it has. */
+  #ofHole: HoleTransfer | null = null;
 
   constructor(parts: ReceptionParts) {
     this.#parts = parts;
@@ -89,8 +86,7 @@ export class Reception {
 
   #setTransfer(transfer: Transfer | null): void {
     this.#transfer = transfer;
-    const replacesFiles = transfer?.at === null && transfer.corrupt === undefined;
-    this.#parts.archive.repairEnd = replacesFiles ? transfer.last : null;
+    this.#parts.archive.repairEnd = transfer?.at === null ? transfer.last : null;
   }
 
   #enqueue(work: () => Flow<void>): void {
@@ -99,7 +95,7 @@ export class Reception {
 
   *#answer(event: Begin | Piece): Flow<void> {
     const { reports, space, bounds } = this.#parts;
-    let answer: Answer = NOT_NOW;
+    let answer: TransferAnswer = NOT_NOW;
     try {
       if (event.kind === "begin-frames") answer = yield* this.#begin(event);
       else answer = yield* this.#take(event);
@@ -118,12 +114,18 @@ export class Reception {
   }
 
   #snapshotPointOf(event: Begin | Piece): LogPoint | null {
+    if (this.#ofHole !== null) return null;
     if (event.kind === "frames") return this.#transfer?.at ?? null;
     return event.target.kind === "snapshot" ? event.target.at : null;
   }
 
-  *#begin({ target, summary }: Begin): Flow<Answer> {
-    const { archive, merger, bounds } = this.#parts;
+  *#begin({ target, summary }: Begin): Flow<TransferAnswer> {
+    const { archive, merger, mender, bounds } = this.#parts;
+    this.#ofHole = null;
+    if (target.kind === "repair" && target.range.only !== undefined) {
+      this.#ofHole = mender.begin(target.range, summary, target.commitIndex);
+      return this.#ofHole === null ? NOT_NOW : mender.rest(this.#ofHole);
+    }
     // What this log has need not be sent, nor be on this disk twice.
     if (target.kind === "snapshot") yield* merger.adopt((target.at.index - 1) as LogIndex);
     yield* archive.preparing.lock();
@@ -174,26 +176,16 @@ export class Reception {
     theirs: ArchiveSummary,
   ): Plan | null {
     const { archive, bounds } = this.#parts;
-    if (!archive.gaps.some(({ after, last }) => after === range.after && last === range.last))
-      return null;
-    const corrupt = archive.reader.damage.find(({ head }) => head?.index === range.last);
-    if (corrupt !== undefined) return { ...range, at: null, summary: theirs, corrupt };
+    const isGap = ({ after, last, only }: ArchiveGap) =>
+      after === range.after && last === range.last && only === undefined;
+    if (!archive.gaps.some(isGap)) return null;
     // The sender may lack records because of entries that do not count here yet.
     if (theirs.asOf > commitIndex || archive.isFrozen) return null;
-    const own = archive.summary;
-    const { after, last } = mayJoin(own, theirs, range)
+    const { after, last } = mayJoin(archive.summary, theirs, range)
       ? range
       : { after: NO_INDEX, last: bounds.start.index };
-    const beginsLater = theirs.origin.index > Math.max(after, own.origin.index);
-    if (beginsLater && (theirs.origin.index > last || !mayDrop(bounds.trimmed, theirs.origin)))
-      return null;
-    return {
-      after,
-      last,
-      at: null,
-      packer: archive.packer(),
-      summary: beginsLater ? theirs : { ...theirs, origin: own.origin },
-    };
+    const summary = archive.summaryOfRepair(theirs, { after, last });
+    return summary && { after, last, at: null, packer: archive.packer(), summary };
   }
 
   /** The transfer that is under way or staged, if this sender can continue it. */
@@ -218,24 +210,20 @@ export class Reception {
     return { ...plan, through, files, writer, summary: joined(old.summary, plan.summary) };
   }
 
-  *#take({ after, through, entries }: Piece): Flow<Answer> {
-    const { archive, space } = this.#parts;
+  *#take(piece: Piece): Flow<TransferAnswer> {
+    const { archive, mender, space } = this.#parts;
+    const { through, entries } = piece;
+    if (this.#ofHole !== null) {
+      const refusal = refusalOf(piece, mender.rest(this.#ofHole));
+      return refusal ?? (yield* mender.take(this.#ofHole, through, entries));
+    }
     const transfer = this.#transfer;
     if (transfer === null) {
       const index = archive.manifest.staged?.at.index ?? NO_INDEX;
       return archive.hasFramesFor(index) ? null : NOT_NOW;
     }
-    const { last, corrupt } = transfer;
-    if (after !== transfer.through) return { after: transfer.through, last };
-    const isInOrder = entries.every(
-      ({ index }, nth) => index > (entries[nth - 1]?.index ?? after) && index <= through,
-    );
-    if (!isInOrder || through < after || through > last)
-      return { code: "malformed", what: "frames are out of order" };
-    if (corrupt !== undefined) {
-      this.#setTransfer(null);
-      return yield* archive.locked(() => this.#overwrite(corrupt, entries[0]));
-    }
+    const refusal = refusalOf(piece, { after: transfer.through, last: transfer.last });
+    if (refusal !== null) return refusal;
     const { at, packer = null } = transfer;
     const reserve = at === null ? undefined : space;
     transfer.writer ??= yield* archive.newWriter({ pace: UNPACED, reserve, packer });
@@ -245,7 +233,7 @@ export class Reception {
   }
 
   /** Ends the current file if it is full or the last one, and the transfer if it is complete. */
-  *#advance(transfer: Transfer): Flow<Answer> {
+  *#advance(transfer: Transfer): Flow<TransferAnswer> {
     const { archive, options, space } = this.#parts;
     const { through, last, writer, at } = transfer;
     const wanted = through < last ? { after: through, last } : null;
@@ -305,28 +293,6 @@ export class Reception {
     return true;
   }
 
-  /** If the sender has compacted or removed the frame, the whole file must be replaced instead. */
-  *#overwrite(corrupt: ArchiveDamage, entry: Entry | undefined): Flow<Answer> {
-    const { reader } = this.#parts.archive;
-    const { file, head, position } = corrupt;
-    if (!reader.damage.includes(corrupt)) return null;
-    if (head !== null && entry !== undefined && isFrameOf(head, entry.frame)) {
-      const name = archiveFile(file.id);
-      const body = {
-        position: (position + FRAME_HEADER_BYTES) as Position,
-        parts: [entry.frame.subarray(FRAME_HEADER_BYTES)],
-      };
-      yield* perform({ kind: "write-at", file: name, ...body }, { kind: "sync", file: name });
-      const place = { index: head.index, position, length: entry.frame.length };
-      if ((yield* ifReadable(reader.readAgain(file, place))) !== null) {
-        reader.forgetDamage((damage) => damage === corrupt);
-        return null;
-      }
-    }
-    reader.noteDamage(file, position, null);
-    return NOT_NOW;
-  }
-
   /** Ends the transfer, and removes those of its files that the manifest does not list. */
   *#abandon(): Flow<void> {
     const { files = [], writer = null } = this.#transfer ?? {};
@@ -346,4 +312,14 @@ export class Reception {
       if (!bounds.isInstalling) yield* archive.commit({ staged: null });
     });
   }
+}
+
+/** The answer to frames that do not continue what is wanted; null if they do. */
+function refusalOf({ after, through, entries }: Piece, wanted: IndexRange): TransferAnswer {
+  if (after !== wanted.after) return wanted;
+  const isInOrder = entries.every(
+    ({ index }, nth) => index > (entries[nth - 1]?.index ?? after) && index <= through,
+  );
+  const isWithin = through >= after && through <= wanted.last;
+  return isInOrder && isWithin ? null : { code: "malformed", what: "frames are out of order" };
 }

@@ -3,9 +3,11 @@
 // partition and followed by eight zeros. So a partition is read in long pieces, and one run in
 // memory is enough to read or write in log order. Such a run may have packs among its frames (../packs).
 
+import { assert } from "../../base/assert.ts";
 import { type FrozenBytes, viewOf } from "../../base/encoding/bytes.ts";
 import type { Position } from "../../base/ids.ts";
 import {
+  type Entry,
   type EntryHead,
   FRAME_HEADER_BYTES,
   partitionOf,
@@ -13,7 +15,13 @@ import {
 } from "../../entries/entry.ts";
 import type { Codecs } from "../../entries/kafka-batch.ts";
 import type { Flow } from "../flow.ts";
-import { decodeHead, FRAME_ALIGNMENT, FRAME_LIMITS, paddedLength } from "../format/frame.ts";
+import {
+  decodeFrame,
+  decodeHead,
+  FRAME_ALIGNMENT,
+  FRAME_LIMITS,
+  paddedLength,
+} from "../format/frame.ts";
 import { SEGMENT_HEADER_BYTES } from "../format/segment-header.ts";
 import { type Pace, UNPACED, workOfBytes } from "../pace.ts";
 import { PACK_HEADER_BYTES, packAt, packLengthAt, packSalt, unpack } from "../packs/pack.ts";
@@ -45,6 +53,13 @@ export interface FoundFrame {
   readonly at: number;
   /** Where it or its pack begins in the file. */
   readonly position: Position;
+}
+
+/** Decodes a frame whose body has been verified. */
+export function entryOf({ bytes, at, view }: FoundFrame): Entry {
+  const decoded = decodeFrame(bytes, at, FRAME_LIMITS, view);
+  assert(decoded.kind === "entry", "a verified frame is an entry", decoded.kind);
+  return decoded.entry;
 }
 
 /** What opens the packs of a file. */
@@ -101,12 +116,16 @@ export function* framesIn(
     at += paddedLength(decoded.length);
     if (pace.spend(HEADER_WORK)) yield* pace.rest();
   }
-  const digest = frames.reduce((sum, frame) => digestWith(sum, frame.bytes, frame.at), 0);
-  if (frames.length !== run.frames || digest !== run.digest) return null;
-  return frames.sort((a, b) => a.head.index - b.head.index);
+  return areFramesOf(run, frames) ? frames.sort((a, b) => a.head.index - b.head.index) : null;
 }
 
-function workOfUnpacking(frames: readonly FoundFrame[]): number {
+/** Whether these are all frames of the run, with the headers that were written. */
+export function areFramesOf(run: Run, frames: readonly FoundFrame[]): boolean {
+  const digest = frames.reduce((sum, frame) => digestWith(sum, frame.bytes, frame.at), 0);
+  return frames.length === run.frames && digest === run.digest;
+}
+
+export function workOfUnpacking(frames: readonly FoundFrame[]): number {
   return 30 + 2 * HEADER_WORK * frames.length + 4 * workOfBytes(frames[0]?.bytes.length ?? 0);
 }
 

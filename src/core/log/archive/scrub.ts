@@ -67,10 +67,12 @@ export class ArchiveScrub {
       return (yield* reader.readBlock(file, work.block++)).length;
     const run = yield* reader.runAfter(file, work.through);
     if (run === null) {
-      if (work.isIntact) reader.forgetDamage((damage) => work.suspected.includes(damage));
+      const isCleared = work.isIntact && work.suspected.length > 0;
+      if (isCleared && (yield* this.#hasItsSize(file, yield* listFiles())))
+        reader.forgetDamage((damage) => work.suspected.includes(damage));
       return null;
     }
-    if (!(yield* reader.verifyRun(file, run, this.#pace))) work.isIntact = false;
+    if (!(yield* reader.examine(file, run, this.#pace)).isIntact) work.isIntact = false;
     work.through = run.lastIndex;
     // The work depends on the frames, however small their packs are.
     return Math.ceil((run.length * file.bytes) / storedBytesOf(file));
@@ -81,15 +83,21 @@ export class ArchiveScrub {
     const { files, reader } = this.#archive;
     if (files.length === 0) return;
     const names = yield* listFiles();
-    for (const file of files) {
-      const name = archiveFile(file.id);
-      if (!names.has(name)) reader.noteDamage(file, 0, null);
-      else {
-        const size = yield* attempt({ kind: "size", file: name });
-        if (size.kind === "sized" && paddedLength(size.bytes) < storedBytesOf(file))
-          reader.noteDamage(file, size.bytes, null);
-      }
+    for (const file of files) yield* this.#hasItsSize(file, names);
+    for (const { file, hole } of reader.damage) if (hole === null) yield* reader.readContents(file);
+  }
+
+  /** Records the damage if it has not. */
+  *#hasItsSize(file: ArchiveFile, names: ReadonlySet<string>): Flow<boolean> {
+    const { reader } = this.#archive;
+    const name = archiveFile(file.id);
+    if (!names.has(name)) {
+      reader.noteLost(file, 0);
+      return false;
     }
-    for (const { file, head } of reader.damage) if (head === null) yield* reader.readContents(file);
+    const size = yield* attempt({ kind: "size", file: name });
+    if (size.kind !== "sized" || paddedLength(size.bytes) >= storedBytesOf(file)) return true;
+    reader.noteUnsound(file, size.bytes);
+    return false;
   }
 }

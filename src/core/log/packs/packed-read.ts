@@ -138,7 +138,7 @@ export class PackedRead {
     this.#bytesLeft = 0;
     this.#takeUnpacked(unpacked, skipped);
     assert(this.#batches.length <= 1, "only the first entry exceeds the limit");
-    if (this.#batches.length === 0) throw yield* reader.damagedFile(file, slot.position);
+    if (this.#batches.length === 0) throw yield* reader.damagedAt(file, slot);
     return this.#batches;
   }
 }

@@ -12,8 +12,7 @@ import { assertAtMost } from "../../base/assert.ts";
 import type { Fault } from "../../base/faults.ts";
 import { DEFAULT_PARTITION, type LogIndex } from "../../base/ids.ts";
 import type { FetchedBatch, JoinFormat } from "../../entries/joining/joined-batch.ts";
-import { readKept } from "../archive/reads.ts";
-import { isLive } from "../archive/runs.ts";
+import { isKept, readKept } from "../archive/reads.ts";
 import type { Sees } from "../context.ts";
 import { DiskError, type Flow, Gate, Mutex } from "../flow.ts";
 import type { LogEvent, ReadFrom } from "../protocol.ts";
@@ -204,13 +203,13 @@ export class LogReader {
     if (after >= last) return { kind: "entries", entries: [], through: last };
     if (after < bounds.start.index) {
       if (archive.isInstalling || after >= archive.manifest.end.index) return MISSING;
-      const kept = yield* readKept(archive, { after, last }, from.startOf, bytesMax);
+      const kept = yield* readKept(archive, { ...from, after }, last, bytesMax);
       return { kind: "entries", ...kept };
     }
     const index = (after + 1) as LogIndex;
     const read = yield* this.#ranges.read({ from: { kind: "index", index }, last, bytesMax });
     if (read.kind !== "entries") return read;
-    const entries = read.entries.filter((entry) => isLive(entry, from.startOf));
+    const entries = read.entries.filter((entry) => isKept(entry, from));
     return { kind: "entries", entries, through: read.entries.at(-1)?.index ?? after };
   }
 

@@ -10,7 +10,7 @@ import {
   JOINED_ENTRIES_MIN,
   type JoinFormat,
 } from "../../entries/joining/joined-batch.ts";
-import { isEntryAt } from "../archive/file-reader.ts";
+import { isEntryAt } from "../archive/holes.ts";
 import { decodeFrame, type FrameLimits } from "../format/frame.ts";
 import { type FramePlaces, joinFrames, runEnd } from "../format/frame-run.ts";
 import type { Row } from "./tables.ts";

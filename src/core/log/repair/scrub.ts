@@ -98,9 +98,9 @@ export class Scrub {
 
   *#recheckArchive(): Flow<void> {
     const { archive, pace } = this.#parts;
-    const damaged = new ArchiveScrub(archive, pace, ({ id }) =>
-      archive.reader.damage.some(({ file }) => file.id === id),
-    );
+    // A file whose first hole is repaired meanwhile may have more.
+    const ids = new Set(archive.reader.damage.map(({ file }) => file.id));
+    const damaged = new ArchiveScrub(archive, pace, ({ id }) => ids.has(id));
     while ((yield* damaged.advance()) !== null) if (pace.spend(0)) yield* pace.rest();
     this.#isRechecking = false;
   }

@@ -25,6 +25,7 @@ import {
   type Micros,
   NEVER,
 } from "../../base/ids.ts";
+import type { ArchiveGap } from "../../log/archive/gaps.ts";
 import type { ArchiveSummary, IndexRange } from "../../log/archive/summary.ts";
 import type { FramesTarget, LogBase } from "../../log/protocol.ts";
 import type { Replica } from "../replica.ts";
@@ -40,7 +41,7 @@ export interface DownloadOptions {
   readonly id: number;
   readonly from: MemberId;
   readonly opening: Extract<TransferMessage["kind"], `open-${string}`>;
-  readonly range: IndexRange;
+  readonly range: ArchiveGap;
   /** Called when the offer arrives. */
   readonly target: (offered: ArchiveSummary) => FramesTarget;
   readonly timeout: Micros;
@@ -172,8 +173,10 @@ export class Download {
   }
 
   #send(kind: TransferMessage["kind"]): void {
-    const { from, id: download } = this.options;
-    this.#sendTo(from, { ...this.#wanted, kind, download, upload: this.#upload });
+    const { from, id: download, range } = this.options;
+    const { after, last } = this.#wanted;
+    const message = { after, last, kind, download, upload: this.#upload };
+    this.#sendTo(from, kind === "open-repair" ? { ...message, only: range.only } : message);
   }
 
   checkBounds(): void {

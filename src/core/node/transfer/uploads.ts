@@ -14,8 +14,10 @@ import {
   type MemberId,
   type Micros,
   NEVER,
+  type PartitionId,
 } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
+import type { ArchiveGap } from "../../log/archive/gaps.ts";
 import type { ArchiveSummary, StartOf } from "../../log/archive/summary.ts";
 import type { LogRead } from "../../log/protocol.ts";
 import type { NodeContext } from "../context.ts";
@@ -37,6 +39,8 @@ const FIRST_WINDOW_PARTS = 2;
 export interface FrameSource {
   readonly summary: ArchiveSummary;
   readonly startOf?: StartOf;
+  /** The receiver repairs a hole, and needs only the frames that are listed under this id. */
+  readonly only?: PartitionId | undefined;
 }
 
 interface Upload extends FrameSource {
@@ -129,11 +133,8 @@ export class Uploads implements Duty {
     return upload;
   }
 
-  #sourceFor(
-    now: Instant,
-    to: MemberId,
-    { kind, after: before, last }: TransferMessage,
-  ): FrameSource | null {
+  #sourceFor(now: Instant, to: MemberId, message: TransferMessage): FrameSource | null {
+    const { kind, after: before, last, only } = message;
     const { log, checkpoints } = this.#context.replica;
     if (kind === "open-snapshot") {
       // The receiver refuses a checkpoint that is older than a merge, as after a newer one was lost.
@@ -142,8 +143,8 @@ export class Uploads implements Duty {
     }
     // A refill serves entries that are still in the log here.
     if (kind === "open-start" && log.start.index <= Math.max(before, log.origin.index)) return null;
-    const isLost = log.archiveGaps.some((gap) => gap.after < last && before < gap.last);
-    return isLost || last > checkpoints.stableIndex ? null : { summary: log.summary };
+    const isLost = log.archiveGaps.some((gap) => prevents(gap, message));
+    return isLost || last > checkpoints.stableIndex ? null : { summary: log.summary, only };
   }
 
   #continue(now: Instant, upload: Upload, { kind, after: written, last }: TransferMessage): void {
@@ -167,10 +168,10 @@ export class Uploads implements Duty {
   }
 
   #maybeRead(now: Instant, upload: Upload): void {
-    const { sent, last: lastIndex, startOf, inFlight, window } = upload;
+    const { sent, last: lastIndex, startOf, only, inFlight, window } = upload;
     if (upload.isReading || sent >= lastIndex || inFlight.length >= (window?.parts ?? 0)) return;
     const { replica, options, duties } = this.#context;
-    const from = { kind: "kept", after: sent, startOf } as const;
+    const from = { kind: "kept", after: sent, startOf, only } as const;
     const bytesMax = options.refillBytesMax ?? PART_BYTES;
     upload.isReading = true;
     replica.read(now, { from, lastIndex, bytesMax }, (read, then) => {
@@ -185,6 +186,8 @@ export class Uploads implements Duty {
   #hasRead(now: Instant, upload: Upload, read: LogRead): void {
     const { replica, output } = this.#context;
     if (read.kind === "failed") {
+      // A refusal would overtake the parts, which the receiver needs even if another peer must send the rest.
+      if (upload.only !== undefined && upload.inFlight.length > 0) return;
       output.notice("warn", "archive-not-sent", { peer: upload.to, why: read.fault.code });
       // This node may have to repair its own archive, which it cannot while that is pinned.
       this.#pins.interrupt(now);
@@ -223,6 +226,13 @@ export class Uploads implements Duty {
   checkBounds(live: Live): void {
     assertAtMost("uploads", this.#uploads, 2 * live.nodeCount);
   }
+}
+
+/** Whether a gap of this node makes a repair useless. A part of a hole helps, but a file must come whole. */
+function prevents(gap: ArchiveGap, { after: before, last, only }: TransferMessage): boolean {
+  if (only === undefined) return gap.after < last && before < gap.last;
+  const lacksThem = gap.isUnsound !== true && (gap.only ?? only) === only;
+  return lacksThem && gap.after <= before && before < gap.last;
 }
 
 /** Whether the archive has neither lost nor regained records since it was offered. */
