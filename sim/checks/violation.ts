@@ -83,6 +83,7 @@ export const PROPERTIES = {
   "state-agrees": "Nodes that have applied the same entries have the same state.",
   "solo-run": "A part of a node keeps its promises when it runs alone, with drawn inputs.",
   "damage-repaired": "A member repairs the damage that it has found, if a peer's disk is intact.",
+  "packs-repaired": "An archived record that is intact on any member is repaired on all.",
   "work-ends": "Work in a node ends when there is nothing left to wait for.",
   "machine-fed": "A user's state machine gets every committed record, once and in order.",
   "trimmed-read": "Reads return all records from the start of the log on, and none before it.",

@@ -8,6 +8,7 @@ import type { Entry } from "../../src/core/entries/entry.ts";
 import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
 import { findFalselyAlive, findFalselyDead } from "../checks/clusters/discovery-watch.ts";
 import type { FoundingTracker } from "../checks/clusters/foundings.ts";
+import { canRepairEachOther } from "../checks/disk/archive-holes.ts";
 import type { ClientPath } from "../clients/client-path.ts";
 import { FinalChanges } from "../clients/final-changes.ts";
 import type { Call, History } from "../clients/history.ts";
@@ -267,6 +268,9 @@ export class SimCluster {
     const left = this.#ours.filter(({ isLost, isOutside }) => !isLost && !isOutside);
     // While all nodes are there, a trim must free any number of full disks.
     const spareBytes = left.length === this.#ours.length ? Infinity : reserveBytesOf(options);
+    // Members whose archives can repair each other have to recover, although no disk is intact.
+    const isRepairable =
+      left.length === this.#ours.length && canRepairEachOther(left.map(({ disk }) => disk));
     const disks = left.flatMap((computer): LeftDisk[] => {
       const { disk, isRolledBack: isCopy, replacedAtIndex, raft } = computer;
       const log = logIn(disk.writtenImage(), options.producersMax);
@@ -276,7 +280,9 @@ export class SimCluster {
         isCopy &&
         (log?.end.index ?? 0) < Math.max(replacedAtIndex + 1, furthestIndexOn(this.#ours));
       const isDamaged =
-        disk.isDamaged || disk.hasWrongNames || hasLostTrim(disk.readImage(), disk.writtenImage());
+        (disk.isDamaged && !isRepairable) ||
+        disk.hasWrongNames ||
+        hasLostTrim(disk.readImage(), disk.writtenImage());
       const committedIndex = bounded ? undefined : raft?.commitIndex;
       return log === null ? [] : [{ ...log, isDamaged, isRolledBack, committedIndex, hasRoomFor }];
     });

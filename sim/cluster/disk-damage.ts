@@ -13,6 +13,9 @@ export class DiskDamage {
   /** The places of the disks that may lack something. */
   readonly #damaged = new Set<number>();
 
+  /** Disks whose archives have rotted on the condition that other disks keep those entries. */
+  readonly #dependent = new Set<SimComputer>();
+
   constructor(nodes: number, quorums: Pick<Quorums, "hasQuorum">, isBounded: boolean) {
     this.#damagedMax = Math.floor((nodes - 1) / 2);
     this.#quorums = quorums;
@@ -22,10 +25,18 @@ export class DiskDamage {
   /** Records damage to a disk. False if it is not allowed. */
   maybeLose(place: number): boolean {
     if (!this.#isBounded) return true;
+    if ([...this.#dependent].some(({ disk }) => disk.isDamaged)) return false;
     const damaged = new Set([...this.#damaged, place]);
     if (damaged.size > this.#damagedMax) return false;
     if (!this.#quorums.hasQuorum((computer) => !damaged.has(computer.place))) return false;
     this.#damaged.add(place);
+    return true;
+  }
+
+  /** Records damage that other disks can repair. False if one of them may have lost something. */
+  maybeRelyOnPeers(computer: SimComputer): boolean {
+    if (this.#isBounded && this.#damaged.size > 0) return false;
+    this.#dependent.add(computer);
     return true;
   }
 

@@ -1,8 +1,11 @@
 // Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
 
+import { nameOf } from "../../src/core/entries/cluster-members.ts";
 import { RESERVE_FILE } from "../../src/core/log/format/file-names.ts";
 import { INDEX_SLOT_BYTES } from "../../src/core/log/format/index-file.ts";
 import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
+import { intactEntriesOn } from "../checks/disk/archive-holes.ts";
+import { framesIn, isArchiveFile } from "../checks/disk/archived-frames.ts";
 import type { Observers } from "../observe/observers.ts";
 import type { Plan, PlannedFault } from "../plan/plan.ts";
 import type { CommonFaults } from "../world/common-faults.ts";
@@ -191,7 +194,9 @@ export class DiskFaults {
         ? rotBodies(computer, file, bits, mayDamage)
         : file === "last-header"
           ? rotLastHeaders(computer, bits, mayDamage)
-          : disk.rot(file, bits, mayDamage);
+          : file === "packs"
+            ? rotPacks(computer, this.#parts.clusterOf(computer), bits)
+            : disk.rot(file, bits, mayDamage);
     if (flipped === 0) return;
     this.#observers.notify("bitsRotted", computer, flipped);
     // A node that is opening its log may not have read these bytes yet, so it would miss the damage
@@ -288,6 +293,31 @@ function rotBodies(
     left--;
     return true;
   });
+}
+
+/** Flips a bit in up to `bits` archived packs or frames, of which other voters have all entries. */
+function rotPacks(computer: SimComputer, { computers, damage }: SimCluster, bits: number): number {
+  const { disk, raft } = computer;
+  const voters = raft?.membership.voters.map(nameOf) ?? [];
+  const peers = computers.filter(
+    (each) => each !== computer && voters.includes(each.name) && !each.isLost && !each.isOutside,
+  );
+  const intact = intactEntriesOn(peers.map((each) => each.disk));
+  const files = [...disk.writtenImage()].filter(([file]) => isArchiveFile(file));
+  let left = bits;
+  for (const [nth, [file, bytes]] of files.entries()) {
+    const frames = framesIn(file, bytes);
+    let share = Math.ceil(left / (files.length - nth));
+    const mayRot = ({ position: at }: PlaceOfRot) => {
+      const hit = frames.filter(({ position, end }) => position <= at && at < end);
+      const isCovered = hit.length > 0 && hit.every(({ head }) => intact.has(head.index));
+      if (share === 0 || !isCovered || !damage.maybeRelyOnPeers(computer)) return false;
+      share--;
+      return true;
+    };
+    left -= disk.rot("archive", PLACES_TRIED, mayRot, file);
+  }
+  return bits - left;
 }
 
 /** Flips up to `bits` bits in headers of records in the last store, before the last commit. */

@@ -9,6 +9,8 @@ export interface DiskView {
   readonly crashes: number;
   /** Something that the node needs cannot be read as it was written. */
   readonly isDamaged: boolean;
+  /** Whether no file was deleted, cut short or forged, and no write was lost. Bits may have flipped. */
+  readonly hasOnlyRot: boolean;
   /** The disk has acknowledged an operation that it did not do. */
   readonly hasLied: boolean;
   /** The disk has held bytes with valid checksums that were not written there. */
@@ -34,6 +36,8 @@ export interface DiskView {
   readonly files: readonly string[];
   /** Whether a power loss now would leave bytes [start, end) of the file as they are. */
   survivesPowerLoss(file: string, start: number, end: number): boolean;
+  /** What a node that starts now would read. Copies all files. */
+  readImage(): DiskImage;
   /** What the worst possible power loss would leave. Copies all files. */
   durableImage(): ReadonlyMap<string, Uint8Array>;
   /** Everything that was written, durable or not, readable or not. Copies all files. */

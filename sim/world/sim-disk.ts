@@ -358,6 +358,10 @@ export class SimDisk implements Disk, DiskView {
     return [...this.#names.seen].some(([file, { isWrong }]) => isWrong && this.#isVital(file));
   }
 
+  get hasOnlyRot(): boolean {
+    return this.#written === null && this.#tampered.size === 0 && !this.#isForged && !this.hasLied;
+  }
+
   /** Whether it has ever acknowledged an operation that it did not do. */
   get hasLied(): boolean {
     return this.losses.hasStruck;

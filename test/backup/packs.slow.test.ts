@@ -4,10 +4,13 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
+import { framesIn } from "../../sim/checks/disk/archived-frames.ts";
 import { checkLog } from "../../src/backup/offline/log-check.ts";
 import { withLogFiles } from "../../src/backup/offline/log-files.ts";
-import { runRecover } from "../../src/cli/storage/recover.ts";
+import { runBackup } from "../../src/cli/storage/backup.ts";
+import { recover, runRecover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore } from "../../src/cli/storage/restore.ts";
+import { KAFKA_CODEC } from "../../src/core/entries/entry.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { addressOf, clientOf, recordsOf } from "./archived-node.ts";
 import { ObjectWorld, printedBy } from "./offloading-node.ts";
@@ -200,5 +203,94 @@ describe("`recover`", () => {
     const { records, span } = await recovered(topic, (pack) => pack.fill(0, 0, 512), lost);
     expect(span.count).toBeLessThan(75);
     expect(records).toEqual({ ...ALL, [topic]: ALL[topic].toSpliced(span.offset, span.count) });
+  });
+});
+
+describe("`recover` with several directories", () => {
+  const ALL = { orders: some(0, 150), clicks: some(0, 150) };
+  const packsOf = (directory: string, topic: string) =>
+    packsIn(directory).filter(({ isReady }) => isReady === (topic === "orders"));
+
+  function change(directory: string, file: string, edit: (bytes: Buffer) => unknown): void {
+    const bytes = readFileSync(path.join(directory, file));
+    edit(bytes);
+    writeFileSync(path.join(directory, file), bytes);
+  }
+
+  function erase(directory: string, ...packs: readonly (FoundPack | undefined)[]): void {
+    for (const { file, position, length } of packs as FoundPack[])
+      change(directory, file, (bytes) => bytes.fill(0, position, position + length));
+  }
+
+  /** Destroys the header of the plain frame with this text, which is in its key or value. */
+  function eraseFrame(directory: string, text: string, topic: "orders" | "clicks"): void {
+    for (const file of readdirSync(directory).filter((name) => name.endsWith(".archive"))) {
+      change(directory, file, (bytes) => {
+        const frame = framesIn(file, bytes).find(
+          ({ head }) =>
+            Buffer.from(head.frame).includes(text) &&
+            (head.codec === KAFKA_CODEC) === (topic === "orders"),
+        );
+        if (frame !== undefined) bytes.fill(0, frame.position, frame.end);
+      });
+    }
+  }
+
+  /** One directory has adopted segments, and two have packs. */
+  function directories(): [string, string, string] {
+    fill(0, 150);
+    const adopted = node.copyTo(newPath());
+    node.pack();
+    return [node.copyTo(newPath()), node.copyTo(newPath()), adopted];
+  }
+
+  async function recovered(all: readonly string[]) {
+    const address = await addressOf();
+    const flags = { into: newPath(), yes: true, address };
+    const { into, mayBeLost } = await recover(all, flags, () => undefined);
+    expect(await findingsOf(into)).toEqual([]);
+    return { mayBeLost, records: await servedFrom(into, address) };
+  }
+
+  test("loses nothing that any of them has, however their damage overlaps", async () => {
+    const [a, b, adopted] = directories();
+    const [orders, clicks] = [packsOf(a, "orders"), packsOf(a, "clicks")];
+    erase(a, orders[0], orders[1], clicks[0]);
+    erase(b, orders[1], clicks[0], clicks[1]);
+    eraseFrame(adopted, "<3>", "orders");
+    eraseFrame(adopted, `<${clicks[1]?.span.offset}>`, "clicks");
+    expect(await recovered([a, b, adopted])).toEqual({ mayBeLost: [], records: ALL });
+  });
+
+  test("loses only the record that all of them lack, and says which", async () => {
+    const [a, b, adopted] = directories();
+    const pack = packsOf(a, "orders")[1] as FoundPack;
+    const offset = pack.span.offset + 2;
+    for (const directory of [a, b]) erase(directory, pack);
+    eraseFrame(adopted, `<${offset}>`, "orders");
+    const { mayBeLost, records } = await recovered([a, b, adopted]);
+    expect(records).toEqual({ ...ALL, orders: ALL.orders.toSpliced(offset, 1) });
+    expect(mayBeLost).toEqual([
+      expect.stringMatching(/^entry \d+, damaged in every directory$/),
+      `orders, partition 0: offset ${offset}, which readers will skip`,
+    ]);
+  });
+
+  test("a backup of what it has made is whole, although it has a gap", async () => {
+    const [a, b] = directories();
+    const pack = packsOf(a, "clicks")[1] as FoundPack;
+    for (const directory of [a, b]) erase(directory, pack);
+    const [address, backup] = [await addressOf(), newPath()];
+    const { into } = await recover(
+      [a, b],
+      { into: newPath(), yes: true, address },
+      () => undefined,
+    );
+    await clientOf(into, address);
+    await printedBy(() => runBackup({ to: backup, addr: address, plaintext: true }, "0.8.0"));
+    const other = await addressOf();
+    const { into: restoredTo, missing } = await restore(backup, newPath(), { address: other });
+    const clicks = ALL.clicks.toSpliced(pack.span.offset, pack.span.count);
+    expect([missing, await servedFrom(restoredTo, other)]).toEqual([[], { ...ALL, clicks }]);
   });
 });

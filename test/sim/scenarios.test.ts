@@ -710,6 +710,16 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "scrub-finds-a-corrupt-archive": ({ archives }) => {
     expect(archives.count("n2 archive-damaged")).toBeGreaterThan(1);
   },
+  "every-member-has-damaged-packs": ({ archives }) => {
+    for (const name of ["n0", "n1", "n2"])
+      archives.expectInOrder(`${name} archive-damaged`, `${name} archive-repaired`);
+    archives.expectInOrder(
+      "n1 backup-began",
+      "n1 archive-damaged",
+      "n1 archive-received",
+      "n1 backup-ended",
+    );
+  },
   "snapshot-lacks-room": ({ archives }) => {
     expect(archives.count("n2 archive-lacks-room")).toBeGreaterThan(0);
   },

@@ -6,6 +6,7 @@ import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
 import type { Computer } from "../../observe/observer.ts";
 import { WALL_AT_START_MS } from "../../world/sim-clock.ts";
 import type { TopicAnswers } from "../answers/topic-answers.ts";
+import { canRepairEachOther } from "../disk/archive-holes.ts";
 import { type Finding, firstOf, violated } from "../violation.ts";
 import { Outcome } from "./outcome.ts";
 
@@ -94,9 +95,11 @@ export class Progress extends Outcome {
     const trouble = disk?.damage ?? null;
     if (trouble === null || appliedIndex < this.truth.committed.lastIndex) return null;
     const peer = this.truth.members.find((each) => !each.disk.isDamaged);
-    if (peer === undefined) return null;
-    const first = `the disk of ${peer.name} is intact`;
-    return violated("damage-repaired", first, `${name} reports: ${trouble}`, name);
+    const second = `${name} reports: ${trouble}`;
+    if (peer !== undefined)
+      return violated("damage-repaired", `the disk of ${peer.name} is intact`, second, name);
+    if (!canRepairEachOther(this.truth.members.map((each) => each.disk))) return null;
+    return violated("packs-repaired", "each damaged entry is intact on some member", second, name);
   }
 
   #findUnfinished(node: Computer): Finding | null {

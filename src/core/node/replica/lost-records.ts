@@ -9,8 +9,9 @@ import { hasOtherVoters } from "./repairable.ts";
 const NAMED_MAX = 8;
 
 const WITH_PEERS =
-  "another member will send them; if none has them, restore a backup, or trim them, which also " +
-  "deletes all earlier records of their partitions";
+  "each is repaired from any member that has it, so start those that are down; if none has them, stop " +
+  "all members and run `cairn recover` on their directories, which keeps the intact records, or trim " +
+  "them, which also deletes all earlier records of their partitions";
 
 const ALONE =
   "to recover the log, stop the node and run `cairn recover DIR --in-place`, with " +

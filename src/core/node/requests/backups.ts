@@ -12,7 +12,7 @@
 //
 // A trim that is committed meanwhile applies to all readers at once, but this member keeps the
 // files until the backup has them. It merges no archive files either. A full disk or the repair
-// of an archive file cannot wait, and ends the backup.
+// of an archive file cannot wait, and ends the backup. At a damaged pack the backup waits for its repair.
 
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import type { Fault } from "../../base/faults.ts";
@@ -45,6 +45,9 @@ import type { Replica } from "../replica.ts";
 export const BACKUP_TIMEOUT = millis(60_000);
 /** The longest duration of a backup. */
 export const BACKUP_TIME_MAX = millis(24 * 3_600_000);
+/** At a hole of the archive, a backup reads again after this time, and at most so often. */
+const REREAD_AFTER = millis(250);
+const REREADS_MAX = 40;
 
 /** Why a backup ends. The event `backup-ended` has the key as `reason`, and the text as `why`. */
 const ENDS = {
@@ -97,6 +100,8 @@ interface Session {
   next: LogIndex;
   /** The request to answer; null while the client has not asked for more. */
   asked: RequestId | null;
+  /** Set while that request waits for the repair of a hole. */
+  reread?: { readonly at: Instant; readonly read: (now: Instant) => void } | undefined;
   deadline: Instant;
 }
 
@@ -112,9 +117,9 @@ export class Backups implements Duty {
     this.#output = output;
   }
 
-  /** When the backup of a silent client ends. */
+  /** When the backup of a silent client ends, or a damaged pack is read again. */
   get deadline(): Instant {
-    return this.#session?.deadline ?? NEVER;
+    return earlier(this.#session?.deadline ?? NEVER, this.#session?.reread?.at ?? NEVER);
   }
 
   onLogOutput(_now: Instant, { room }: LogOutput): void {
@@ -199,9 +204,17 @@ export class Backups implements Duty {
         this.#hasReadBase(then, session, requestId, read);
       });
     } else if (frames !== null && frames.after < frames.last) {
-      this.#readFrames(now, frames, bytesMax, (read, then) => {
-        this.#hasRead(then, session, requestId, read);
-      });
+      const attempt = (at: Instant, left: number) =>
+        this.#readFrames(at, frames, bytesMax, (read, then) => {
+          if (left === 0 || !this.#awaitsRepair(read))
+            this.#hasRead(then, session, requestId, read);
+          else
+            session.reread = {
+              at: after(then, REREAD_AFTER),
+              read: (later) => attempt(later, left - 1),
+            };
+        });
+      attempt(now, REREADS_MAX);
     } else if (next <= cut.index) {
       const from = { kind: "index", index: next } as const;
       this.#replica.read(now, { from, lastIndex: cut.index, bytesMax }, (read, then) => {
@@ -211,6 +224,12 @@ export class Backups implements Duty {
       this.#answer(now, session, { kind: "end" });
       this.#release("complete");
     }
+  }
+
+  /** Whether the read has failed at a hole that peers may fill in a moment. */
+  #awaitsRepair(read: LogRead): boolean {
+    if (read.kind !== "failed" || read.fault.code !== "not-serving") return false;
+    return this.#replica.log.archiveGaps.some(({ only }) => only !== undefined);
   }
 
   /** Reads all that this member has. If that is damaged, the live frames are enough. */
@@ -277,9 +296,13 @@ export class Backups implements Duty {
 
   alarm(now: Instant): void {
     const session = this.#session;
-    if (session === null || session.deadline > now) return;
-    const isLate = session.endsAt <= now;
-    this.giveUp(isLate ? "late" : "silent");
+    if (session === null) return;
+    const { reread } = session;
+    if (session.deadline <= now) this.giveUp(session.endsAt <= now ? "late" : "silent");
+    else if (reread !== undefined && reread.at <= now) {
+      session.reread = undefined;
+      reread.read(now);
+    }
   }
 
   /** This backup cannot continue; another one may begin. */

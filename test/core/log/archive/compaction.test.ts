@@ -301,6 +301,6 @@ describe("a corrupt entry of a compacted topic", () => {
     expect(driver.entriesFrom(index)[0]?.frame).toEqual(compacted);
     driver.step({ kind: "adopt", upTo: driver.log.status().end.index });
     expect(driver.run().log.corruptEntries).toEqual([]);
-    expect(driver.log.archiveGaps).toEqual([{ after: index - 1, last: index }]);
+    expect(driver.log.archiveGaps).toMatchObject([{ after: index - 1, last: index }]);
   });
 });

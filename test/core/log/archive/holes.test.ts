@@ -96,9 +96,10 @@ class Member {
     this.run({ kind: "merge", generation, time: 1 as WallMs, deadMsMax: 0, packs, ...more });
   }
 
-  compact(): void {
-    const compaction = this.#history.compactionUpTo(this.copy.log.start.index, NO_INDEX);
-    this.merge({ compaction });
+  /** It also drops the tombstones before `before`. */
+  compact(before = NO_INDEX): void {
+    const compaction = this.#history.compactionUpTo(this.copy.log.start.index, before);
+    this.merge({ compaction, deletionsBefore: new Map([[COMPACTED, before]]) });
   }
 
   /** Changes the files while the log is closed, and lets a scrub find that. */
@@ -121,10 +122,10 @@ class Member {
   }
 
   /** Asks a peer for each gap, as a node does. A peer of 0.7 knows no `only`. */
-  askOf(peer: Member, isOld = false): void {
+  askOf(peer: Member, { isOld = false, commitIndex = this.copy.end } = {}): void {
     const { copy } = this;
     for (const range of copy.log.wantedGaps) {
-      const target = { kind: "repair", range, commitIndex: copy.end } as const;
+      const target = { kind: "repair", range, commitIndex } as const;
       let answer = copy.ask({ kind: "begin-frames", target, summary: peer.copy.log.summary });
       while (answer.kind === "frames" && answer.wanted !== null) {
         const { after, last } = answer.wanted;
@@ -261,6 +262,26 @@ test("members that have compacted differently mix their frames in new files", ()
   for (const member of members) member.expectWhole();
 });
 
+test("no frames are taken that were compacted by entries that do not count here yet", () => {
+  const [a, b] = clusterOf("ahead").members;
+  b.compact();
+  a.erase(packsOf(a, COMPACTED).slice(0, 1));
+  a.askOf(b, { commitIndex: (a.copy.end - 1) as LogIndex });
+  expect(a.copy.log.wantedGaps).toMatchObject([{ only: COMPACTED }]);
+  a.askOf(b);
+  a.expectWhole();
+});
+
+test("a pack that has lost its tombstones is not mixed with older values", () => {
+  const [a, b] = clusterOf("tombstones").members;
+  b.compact(b.copy.end);
+  a.erase(packsOf(a, COMPACTED).slice(1));
+  a.askOf(b);
+  expect(a.gaps.filter(({ isUnsound }) => isUnsound)).not.toEqual([]);
+  a.askOf(b);
+  a.expectWhole();
+});
+
 test("a pinned log fills a hole, but copies no file until the pin is gone", () => {
   const [a, b] = clusterOf("pinned").members;
   b.compact();
@@ -278,7 +299,7 @@ test("a peer that sends the frames of all partitions fills a hole, too", () => {
   const [a, b] = clusterOf("old").members;
   const before = a.checksums;
   a.erase(packsOf(a).slice(0, 2));
-  a.askOf(b, true);
+  a.askOf(b, { isOld: true });
   expect([a.gaps, a.checksums]).toEqual([[], before]);
 });
 
