@@ -8,12 +8,15 @@ import type {
   MemberId,
   Micros,
   NodeId,
+  PartitionId,
   Term,
   WallMs,
 } from "../../../../src/core/base/ids.ts";
 import { Prng } from "../../../../src/core/base/prng.ts";
 import { clockDraft, type Entry, headOf, LOG_START } from "../../../../src/core/entries/entry.ts";
+import type { ArchiveGap } from "../../../../src/core/log/archive/gaps.ts";
 import { EMPTY_SUMMARY } from "../../../../src/core/log/archive/summary.ts";
+import { CHANGES, CLOCKS } from "../../../../src/core/log/archive/table.ts";
 import { sealFrame } from "../../../../src/core/log/format/frame.ts";
 import type { NodeContext } from "../../../../src/core/node/context.ts";
 import type { Replica } from "../../../../src/core/node/replica.ts";
@@ -44,24 +47,30 @@ class Pair {
   now = 0 as Instant;
   isPinned = false;
   diskDelay = 1;
+  /** The sender cannot read beyond this entry. */
+  readableTo: number = RANGE.last;
   /** When the copies of a message arrive. */
   delaysOf = (_message: TransferMessage): number[] => [1];
   readonly sent: TransferMessage[] = [];
   readonly written: number[] = [];
-  readonly log = { summary: EMPTY_SUMMARY, archiveGaps: [] };
+  readonly log = { summary: EMPTY_SUMMARY, archiveGaps: [] as ArchiveGap[] };
   download: Download;
   #wanted = RANGE;
   readonly #events: (() => void)[][] = [];
+  readonly #range: ArchiveGap;
   readonly #pins: PinBudget;
   readonly #uploads: Uploads;
 
-  constructor(prng = new Prng("")) {
+  constructor(prng = new Prng(""), only?: PartitionId) {
+    this.#range = { ...RANGE, ...(only !== undefined && { only }) };
     const read: Replica["read"] = (_, { from, lastIndex }, then) => {
       expect(this.isPinned).toBe(true);
       const after = from.kind === "kept" ? from.after : 0;
-      const through = Math.min(after + prng.between(1, 9), lastIndex) as LogIndex;
+      const through = Math.min(after + prng.between(1, 9), lastIndex, this.readableTo) as LogIndex;
       const entries = KEPT.filter(({ index }) => index > after && index <= through);
-      this.#after(1, () => then({ kind: "entries", readId: 0, entries, through }, this.now));
+      const failed = { kind: "failed", fault: { code: "not-serving", state: "mending" } } as const;
+      const read = through > after ? ({ kind: "entries", entries, through } as const) : failed;
+      this.#after(1, () => then({ ...read, readId: 0 }, this.now));
     };
     const pin = (from: LogIndex | null) => {
       this.isPinned = from !== null;
@@ -71,6 +80,7 @@ class Pair {
       prng,
       options: { electionTimeoutMin: TIMEOUT, electionTimeoutMax: 2 * TIMEOUT, cleanAfter: ROUND },
       replica: { read, pin, log: this.log, ...committed },
+      output: { notice: () => undefined },
       duties: { wake: () => [] },
       now: () => this.now,
     } as unknown as NodeContext;
@@ -93,7 +103,7 @@ class Pair {
       this.#after(this.diskDelay, () => then({ kind: "frames", readId: 0, wanted }, this.now));
     };
     const target = () => ({ kind: "repair", range: RANGE, commitIndex: RANGE.last }) as const;
-    const options = { id: this.now + 1, from: PEER, range: RANGE, target, timeout: TIMEOUT };
+    const options = { id: this.now + 1, from: PEER, range: this.#range, target, timeout: TIMEOUT };
     this.download = new Download(
       this.now,
       { ...options, opening: "open-repair" },
@@ -184,6 +194,45 @@ test("nothing is sent once the archive no longer fits its offer", () => {
   pair.log.summary = { ...EMPTY_SUMMARY, asOf: RANGE.last };
   pair.run();
   expect([pair.download.outcome, pair.parts.length]).toEqual(["failed", 3]);
+});
+
+const ONE = 1 as PartitionId;
+
+test("the part of a hole that the sender has arrives before its refusal", () => {
+  const pair = new Pair(new Prng(""), ONE);
+  pair.readableTo = 40;
+  pair.delaysOf = ({ kind }) => [kind === "part" ? 20 : 1];
+  pair.run();
+  expect([pair.download.outcome, pair.written]).toEqual([
+    "failed",
+    ALL.filter((index) => index <= 40),
+  ]);
+});
+
+test.each([
+  ["of another partition", ONE, { ...RANGE, only: 2 }, true],
+  ["that begins later", ONE, { ...RANGE, after: RANGE.after + 1, only: ONE }, true],
+  ["in an unsound file", ONE, { ...RANGE, isUnsound: true }, true],
+  ["at the start of the hole", ONE, { ...RANGE, only: ONE }, false],
+  ["of a lost file", ONE, RANGE, false],
+  ["anywhere, if all frames are wanted", undefined, { after: 50, last: 51, only: 2 }, false],
+])("whether a sender offers its frames despite a gap %s", (_, only, gap, isOffered) => {
+  const pair = new Pair(new Prng(""), only);
+  pair.log.archiveGaps.push(gap as ArchiveGap);
+  pair.run();
+  expect(pair.sent[1]?.kind).toBe(isOffered ? "offer" : "refusal");
+});
+
+test.each([undefined, 0, 7, 0x8000_0007, CLOCKS, CHANGES])("an opening names the id %s", (only) => {
+  const message = {
+    kind: "open-repair",
+    download: 1,
+    upload: 0,
+    ...RANGE,
+    only,
+  } as TransferMessage;
+  const decoded = decodeMessage(freeze(concat(encodeTransfer(ROUTE, message))), 0);
+  expect(decoded.kind === "transfer" && decoded.message).toEqual(message);
 });
 
 test.each<Partial<TransferMessage>>([
