@@ -246,7 +246,7 @@ describe("`recover` with several directories", () => {
 
   async function recovered(all: readonly string[]) {
     const address = await addressOf();
-    const flags = { into: newPath(), yes: true, address };
+    const flags = { into: newPath(), yes: true };
     const { into, mayBeLost } = await recover(all, flags, () => undefined);
     expect(await findingsOf(into)).toEqual([]);
     return { mayBeLost, records: await servedFrom(into, address) };
@@ -281,11 +281,7 @@ describe("`recover` with several directories", () => {
     const pack = packsOf(a, "clicks")[1] as FoundPack;
     for (const directory of [a, b]) erase(directory, pack);
     const [address, backup] = [await addressOf(), newPath()];
-    const { into } = await recover(
-      [a, b],
-      { into: newPath(), yes: true, address },
-      () => undefined,
-    );
+    const { into } = await recover([a, b], { into: newPath(), yes: true }, () => undefined);
     await clientOf(into, address);
     await printedBy(() => runBackup({ to: backup, addr: address, plaintext: true }, "0.8.0"));
     const other = await addressOf();

@@ -7,6 +7,10 @@ import { IdleWork } from "../../sim/checks/outcomes/idle-work.ts";
 import { Progress } from "../../sim/checks/outcomes/progress.ts";
 import { FREED_WITHIN_MS, RoomToWork } from "../../sim/checks/outcomes/room-to-work.ts";
 import { StableTerm } from "../../sim/checks/outcomes/stable-term.ts";
+import { concat, type FrozenBytes } from "../../src/core/base/encoding/bytes.ts";
+import { LOG_START } from "../../src/core/entries/entry.ts";
+import { archiveFile } from "../../src/core/log/format/file-names.ts";
+import { entriesAfter } from "../core/log/driver.ts";
 import { FinishedRun, mustFail } from "./finished-run.ts";
 
 mustFail((truth) => new Progress(truth), {
@@ -18,6 +22,25 @@ mustFail((truth) => new Progress(truth), {
     r.set(r.leader.disk, { isDamaged: true }).set(r.leader.host, {
       status: () => ({ appliedIndex: Infinity, disk: { damage: "archive files are lost" } }),
     }),
+  "packs-repaired": (r) => {
+    // Each member has lost another one of two entries.
+    const [first, second] = entriesAfter(LOG_START, 1, 2).map(({ frame }) => frame) as [
+      FrozenBytes,
+      FrozenBytes,
+    ];
+    const imageOf =
+      (...frames: Uint8Array[]) =>
+      () =>
+        new Map([[archiveFile(1), concat(frames)]]);
+    for (const [nth, { disk }] of r.truth.members.entries()) {
+      const readImage = imageOf(nth === 0 ? first : second);
+      r.set(disk, { isDamaged: true, readImage, writtenImage: imageOf(first, second) });
+    }
+    for (const { host } of r.truth.members)
+      r.set(host, {
+        status: () => ({ appliedIndex: Infinity, disk: { damage: "a pack is lost" } }),
+      });
+  },
   "scrub-goes-on": (r) => r.event("recovered"),
   "log-time-right": (r) => r.set(r.stage, { now: -1e12 }),
 });

@@ -713,7 +713,7 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "every-member-has-damaged-packs": ({ archives }) => {
     for (const name of ["n0", "n1", "n2"])
       archives.expectInOrder(`${name} archive-damaged`, `${name} archive-repaired`);
-    archives.expectInOrder("n1 backup-began", "n1 archive-repaired", "n1 backup-ended");
+    archives.expectInOrder("n1 archive-damaged", "n1 backup-began", "n1 archive-repaired");
   },
   "snapshot-lacks-room": ({ archives }) => {
     expect(archives.count("n2 archive-lacks-room")).toBeGreaterThan(0);

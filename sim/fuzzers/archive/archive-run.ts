@@ -10,6 +10,7 @@ import type { StartOf } from "../../../src/core/entries/start-of.ts";
 import { isLive } from "../../../src/core/log/archive/runs.ts";
 import { ARCHIVE_MANIFESTS, idOfArchived } from "../../../src/core/log/format/file-names.ts";
 import type { FramesTarget } from "../../../src/core/log/protocol.ts";
+import { gapOfRound } from "../../../src/core/node/transfer/downloads.ts";
 import { framesIn, packedFramesIn } from "../../checks/disk/archived-frames.ts";
 import { demand } from "../expectations.ts";
 import { bytesOf, PARTITIONS, pointAt, trimOf } from "../log/log-model.ts";
@@ -288,7 +289,7 @@ export class ArchiveRun {
     for (let round = 0; copy.log.archiveGaps.length > 0; round++) {
       demand(round < REPAIRS_MAX, "an archive is repaired", { archiveGaps: copy.log.archiveGaps });
       const { wantedGaps } = copy.log;
-      const range = wantedGaps.length > 0 ? this.#prng.pick(wantedGaps) : null;
+      const range = wantedGaps.length > 0 ? gapOfRound(wantedGaps, this.#prng.below(1000)) : null;
       if (this.#prng.chance(1, 3)) this.#merge(copy);
       if (range !== null)
         this.#transfer(copy, sender, { kind: "repair", range, commitIndex: copy.end });

@@ -166,7 +166,7 @@ describe("damage in the archive of a running node", () => {
 
   test.each([
     ["a bit", flip, /orders, partition 0: offset 5\b/],
-    ["a header", zeroHeader, /orders, partition 0: offsets 0 to \d+, or some/],
+    ["a header", zeroHeader, /orders, partition 0: offset 5\b/],
     ["the end of a file", cutShort, /orders, partition 0: offsets 0 to \d+, or some/],
   ])("to %s is named by a backup, the status and `log verify`", async (_, change, named) => {
     const directory = copyOf(filled());

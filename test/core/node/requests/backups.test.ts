@@ -5,8 +5,9 @@ import { beforeEach, expect, test } from "vitest";
 import { freeze } from "../../../../src/core/base/encoding/bytes.ts";
 import { crc32c } from "../../../../src/core/base/encoding/crc32c.ts";
 import type { MemberId, Offset, RequestId, Term } from "../../../../src/core/base/ids.ts";
-import { after, type Instant, type LogIndex } from "../../../../src/core/base/ids.ts";
+import { after, type Instant, type LogIndex, NEVER } from "../../../../src/core/base/ids.ts";
 import { type Entry, LOG_START, type LogPoint } from "../../../../src/core/entries/entry.ts";
+import { EMPTY_SUMMARY, FROM_ZERO } from "../../../../src/core/log/archive/summary.ts";
 import { OutputDraft } from "../../../../src/core/node/output.ts";
 import {
   BACKUP_TIME_MAX,
@@ -45,6 +46,8 @@ beforeEach(() => {
     },
     log: {
       archiveLosses: [],
+      archiveGaps: [{ after: 1, last: 3, only: 1 }],
+      summary: EMPTY_SUMMARY,
       status: () => ({ storeBytes: 5000, archive: { savedBytes: 0 } }),
       startsAfter: 4 as LogIndex,
       get room() {
@@ -163,6 +166,43 @@ test("a read error of the log ends it with the log's own message", () => {
   const fault = { code: "damaged", file: "a.store", position: 5, what: "rot" } as const;
   log.giveRead({ kind: "failed", fault });
   expect(faults()).toEqual([fault]);
+});
+
+const MENDING = { code: "not-serving", state: "mending" } as const;
+
+/** Asks for the archive's first frames. */
+function askForFrames(): void {
+  backups.begin(T0, ID);
+  log.now = T0;
+  const frames = { summary: EMPTY_SUMMARY, startOf: FROM_ZERO, earlier: [] };
+  log.giveBase({ kind: "base", base, frames });
+  ask(T0, 1000);
+  log.giveBase({ kind: "part", position: 0, bytes: STATE });
+  answers();
+  ask();
+}
+
+/** Fails the read of all frames and that of the live ones, and lets the backup's pause pass. */
+function meetHole(): void {
+  for (const _ of ["all", "live"]) log.giveRead({ kind: "failed", fault: MENDING });
+  if (backups.deadline === NEVER) return;
+  log.now = backups.deadline;
+  backups.alarm(log.now);
+}
+
+test("a backup waits at a damaged pack until that is repaired", () => {
+  askForFrames();
+  meetHole();
+  meetHole();
+  expect(answers()).toEqual([]);
+  log.giveRead({ kind: "entries", entries: entries.slice(0, 4), through: 4 as LogIndex });
+  expect(answers()).toMatchObject([{ part: { kind: "frames", through: 4 } }]);
+});
+
+test("a backup fails at a pack that is not repaired", () => {
+  askForFrames();
+  while (backups.deadline !== NEVER) meetHole();
+  expect(faults()).toEqual([MENDING]);
 });
 
 test("a backup fails if its checkpoint was replaced by another at the same index", () => {
