@@ -26,6 +26,7 @@ export function runCommands(trial: Trial, size: Size): Promise<void> {
     const store = `--backup-to s3://bench/backups --s3-endpoint ${endpoint}`;
     await run("init", `n1=${n1} --compose --retention 7d ${store}`);
     await closeFixedPorts(path.join(agents.folder, "cairn.yaml"));
+    await run("prepare", "n1");
     await start("n1");
     await run("topics create", "orders --partitions 3");
     await run("access enable");
@@ -66,6 +67,7 @@ export function runCommands(trial: Trial, size: Size): Promise<void> {
 
     await trial.measure("init for two more", `init n2=${n2} n3=${n3}`);
     for (const [name, address] of Object.entries({ n2, n3 })) {
+      await trial.measure(`prepare ${name}`, `prepare ${name}`);
       await start(name);
       await trial.measure(`admin add ${name}`, `admin add ${name} ${address}`);
     }

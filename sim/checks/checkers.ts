@@ -25,6 +25,7 @@ import { PoisonedNodes } from "./disk/poisoned-nodes.ts";
 import { ReportedDamage } from "./disk/reported-damage.ts";
 import { ReportedProgress } from "./disk/reported-progress.ts";
 import { TrialStarts } from "./disk/trial-starts.ts";
+import { UnmountedDisks } from "./disk/unmounted-disks.ts";
 import { GroundTruth } from "./ground-truth.ts";
 import { ClientHistory } from "./history/client-history.ts";
 import { KafkaResponses } from "./kafka/kafka-responses.ts";
@@ -125,6 +126,7 @@ function checkersOfNodes(plan: Plan): Observer[] {
     new WireCopies(),
     new PoisonedNodes(),
     new CleanStops(),
+    plan.mishaps.some(({ kind }) => kind === "unmounted") && new UnmountedDisks(),
     hasOwnNames(plan) && new ConfirmedReads(),
     hasOwnNames(plan) && new CopyRounds(),
     hasOwnNames(plan) && new ReportedLogs(),

@@ -29,7 +29,7 @@ const POLL_INTERVAL_MICROS = 1_000_000;
 
 type Planned<Kind> = Extract<PlannedFault, { kind: Kind }>;
 type DiskFault = Planned<
-  `disk-${string}` | "bit-rot" | "slow-reads" | "lost-write" | "lose-file" | "forge"
+  `disk-${string}` | "bit-rot" | "slow-reads" | "lost-write" | "lose-file" | "forge" | "unmounted"
 >;
 
 /** The parts of a run that faults strike, or report to. */
@@ -70,6 +70,7 @@ export class DiskFaults {
     if (fault.kind === "disk-error") this.#beginErrors(fault, computer);
     else if (fault.kind === "disk-hang") this.#beginHang(fault, computer);
     else if (fault.kind === "disk-stall") this.#common.endLater(fault, computer.disk.stall());
+    else if (fault.kind === "unmounted") this.#common.endLater(fault, computer.rebootWithoutDisk());
     else if (fault.kind === "disk-filled") this.#fill(fault, computer);
     else if (fault.kind === "slow-reads") this.#delayReads(fault, computer);
     else if (fault.kind === "bit-rot") this.#rot(fault, computer);

@@ -29,6 +29,9 @@ export function smallOptions(identity: Identity): LogOptions {
   return { ...optionsWith(identity, SIM_PACKING), ...sizes };
 }
 
+/** Small, because checkers keep a partition's records in an array by offset. */
+const GAP_LEAD_OFFSETS = 100;
+
 const sourceOf = ({ files }: BackupFacts): BackupSource => ({ files, bytes: null, manifest: null });
 
 export interface RestoredAs {
@@ -59,6 +62,7 @@ export function restoredDisk(
       newCheck: () => new BackupCheck(null, hashOf, producersMax),
       objects: { open: store && (() => awaited(store)), isThorough: false },
       allowsMissing: untilMs !== undefined,
+      gapSizes: { lead: GAP_LEAD_OFFSETS },
     });
     yield* log.end(restored.end);
     return restored;

@@ -54,6 +54,8 @@ export interface Computer {
   readonly isRolledBack?: boolean;
   /** The node's volume went back to a snapshot, which its node cannot detect. */
   readonly hasOldVolume?: boolean;
+  /** The node's disk is not mounted, so its directory is an empty mount point. */
+  readonly isUnmounted?: boolean;
   /** The node is in the middle of a turn. */
   readonly isInTurn?: boolean;
   /** The process does not run, but is still there. */

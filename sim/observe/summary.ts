@@ -55,6 +55,7 @@ const FAULT_WORDS: Readonly<Record<PlannedFault["kind"], string | null>> = {
   storm: "a burst of message loss",
   unanswered: "connection attempts that hang",
   "wall-step": "a clock jump",
+  unmounted: "a disk that is not mounted",
   wipe: null,
   "wrong-address": "a wrong address for a peer",
   "wrong-store": "wrong settings for the object store",

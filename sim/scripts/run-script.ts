@@ -50,6 +50,7 @@ const PLANNED_ONLY: ReadonlySet<ScriptedFault["kind"]> = new Set([
   "restore",
   "rollback",
   "shorten-retention",
+  "unmounted",
   "wall-step",
   "wrong-address",
 ]);

@@ -20,6 +20,7 @@ import { type AgentConfig, type GivenBy, loadAgentConfig } from "./config/config
 import { missingFolders } from "./config/data-dir.ts";
 import { isUnspecified, splitAddress } from "./config/member-names.ts";
 import { findContainer, Volumes } from "./kafka-start/volumes.ts";
+import { checkPrepared } from "./prepared-directory.ts";
 
 export interface Findings {
   /** Each would stop a start. */
@@ -74,11 +75,12 @@ export async function checkAgent(config: AgentConfig): Promise<Findings> {
 }
 
 /**
- * An empty directory must be in the right volume. It also needs settings that say how its cluster
+ * An empty directory must be in the right volume, and perhaps prepared. It also needs settings that say how its cluster
  * begins, and where others reach it.
  */
 export function checkFirstStart(config: AgentConfig): void {
   const { dataDir, mayCreate, gossip } = config;
+  if (config.requirePrepared) checkPrepared(dataDir);
   if (!isEmptyDirectory(dataDir)) return;
   const container = findContainer();
   const misplaced = container && new Volumes(container).whyNotNew(dataDir);

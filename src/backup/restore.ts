@@ -4,6 +4,7 @@
 import { hasTopicRecords } from "../api/backup-format/files.ts";
 import { BACKUP_MANIFEST_FILE, type BackupManifest } from "../api/backup-format/manifest.ts";
 import type { BackupSource } from "../api/backup-format/source.ts";
+import { parseUtcText } from "../core/base/encoding/utc.ts";
 import { Failure } from "../core/base/failure.ts";
 import type { Term, WallMs } from "../core/base/ids.ts";
 import { nameOf } from "../core/entries/cluster-members.ts";
@@ -27,6 +28,7 @@ import {
 import { LogCopy } from "./offline/log-copy.ts";
 import type { NewEnd, NewLog } from "./offline/new-log.ts";
 import { OfflineLog } from "./offline/offline-log.ts";
+import { type GapSizes, type OffsetGaps, planGaps } from "./offline/offset-gaps.ts";
 import { forEach, type Procedure } from "./offline/procedure.ts";
 import {
   adviseTime,
@@ -80,10 +82,13 @@ export interface RestoreOptions {
   readonly objects: ObjectCheck;
   /** Whether to go on without offloaded records that cannot be restored. */
   readonly allowsMissing: boolean;
+  readonly gapSizes: GapSizes;
 }
 
 export interface RestoredLog extends VerifiedBackup, Omit<Losses, "trims"> {
-  readonly end: NewEnd;
+  readonly end: NewEnd & { readonly gaps: OffsetGaps };
+  /** The state after the last restored entry. */
+  readonly state: State;
   /** After the last restored entry. */
   readonly point: LogPoint;
   /** The objects that the new cluster borrows. */
@@ -158,12 +163,15 @@ export function* restoreInto(
   const name = log.identity.nodeName;
   const member = check.state.membership.members.find(({ id }) => nameOf(id) === name);
   const known = name === nodeName ? manifest.address : member?.address;
-  const end = { term, address: address ?? known ?? "", record, checkpoint };
+  const last = { state: check.state, timeMs: parseUtcText(time) || check.point.timestamp };
+  const skipped = planGaps(state, log.use, last, now(), options.gapSizes);
+  const end = { term, address: address ?? known ?? "", record, checkpoint, gaps: skipped };
   const newer = yield* findNewer(state, lastIndex, options.objects);
   const suspended = suspendedIn(state);
   return {
     ...whole,
     end,
+    state,
     point,
     newer,
     ...(suspended && { suspended }),

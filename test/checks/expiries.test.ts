@@ -6,6 +6,7 @@ import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../src/core
 import { controlDraft } from "../../src/core/entries/control.ts";
 import {
   type Control,
+  clockDraft,
   type Draft,
   headOf,
   LOG_START,
@@ -58,4 +59,19 @@ test.each<[string | undefined, Draft[]]>([
   const found = checkExpiries(log, 10);
   expect(found?.facts[1]).toEqual(wrong && expect.stringContaining(wrong));
   if (found !== null) expect(found.property).toBe("living-stay");
+});
+
+test("only a restore may forget an id at once, and not the leader after it", () => {
+  const recovered: Draft = { ...clockDraft(1 as WallMs), kind: "recovered" };
+  const expire = at(1, { kind: "transaction", change: { kind: "expire", id: "a" } });
+  const check = (lastTerm: number) => {
+    let end = LOG_START;
+    const log = [recovered, INIT, expire].map((draft, nth) => {
+      const head = headOf(draft, (nth + 1) as LogIndex, (nth < 2 ? 1 : lastTerm) as Term, end);
+      end = pointAfter(head);
+      return head;
+    });
+    return checkExpiries(log, 10)?.property;
+  };
+  expect([check(1), check(2)]).toEqual([undefined, "living-stay"]);
 });

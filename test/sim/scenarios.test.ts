@@ -645,6 +645,12 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     // Until the true n0 is linked again, and n1 has said so.
     expect([founded, counts.acked > 110, strangers.has("n3")]).toEqual([2, true, true]);
   },
+  "disk-is-not-mounted": ({ founded }, { counts }) => {
+    expect([founded, counts.crashes, counts.acked > 30]).toEqual([1, 1, true]);
+  },
+  "restored-topics-skip-lost-offsets": (_, { counts }) => {
+    expect(counts.disksReplaced).toBe(2);
+  },
   "restored-under-its-clients": ({ misdirectedCalls }, { counts }) => {
     expect(counts.disksReplaced).toBe(3);
     expect(misdirectedCalls).toBeGreaterThan(4);

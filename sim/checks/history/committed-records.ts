@@ -96,7 +96,7 @@ export class CommittedRecords {
       const count = head === null ? 0 : recordCount(head);
       if (count === 0) continue;
       if (head !== null && isMarker(head)) {
-        batches.set(index, [MARKER]);
+        batches.set(index, new Array<RecordId>(count).fill(MARKER));
         continue;
       }
       const frame = kept.get(index);

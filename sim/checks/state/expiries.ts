@@ -66,6 +66,8 @@ class IdleModel {
   #changes: SettingChanges = {};
   #settings = withStandards({});
   #now: Use = { index: 0, age: 0, time: 0 };
+  /** A restore has written the entries of this term. The only id that they can forget is its own. */
+  #restoreTerm = 0;
 
   constructor(producersMax: number) {
     this.#state = new StateModel(producersMax, Infinity);
@@ -98,7 +100,10 @@ class IdleModel {
       this.#pairs.set(`${partitionOf(head)}/${id}`, { ...this.#now, id, kind });
       for (const holder of this.#ids.values()) holder.isOpen ||= holder.producerId === id;
     }
-    if (head.kind === "recovered") this.#ids.clear();
+    if (head.kind === "recovered") {
+      this.#ids.clear();
+      this.#restoreTerm = head.term;
+    }
     if (control?.kind === "expiry")
       for (const { partition, id } of control.producers) this.#pairs.delete(`${partition}/${id}`);
     if (control?.kind !== "transaction") return;
@@ -111,9 +116,9 @@ class IdleModel {
       this.#ids.set(change.id, { ...this.#now, producerId: change.newProducerId, isOpen: false });
   }
 
-  #check({ control }: EntryHead): string | null {
+  #check({ control, term }: EntryHead): string | null {
     if (control?.kind === "transaction" && control.change.kind === "expire")
-      return this.#checkId(control.change.id);
+      return term === this.#restoreTerm ? null : this.#checkId(control.change.id);
     if (control?.kind !== "expiry") return null;
     const keys = control.producers.map(({ partition, id }) => `${partition}/${id}`);
     const wrong = [

@@ -27,14 +27,9 @@ import {
   storeFile,
 } from "../../core/log/format/file-names.ts";
 import { SEGMENT_HEADER_BYTES } from "../../core/log/format/segment-header.ts";
+import { FINISHED, isLogFile, REPLACED, UNFINISHED } from "./directory-names.ts";
 
-const UNFINISHED = ".unfinished";
-const FINISHED = ".finished";
-const REPLACED = ".replaced";
 const OLD_FILES = "before-recovery-";
-/** Other files in the directory, such as a configuration, stay where they are. */
-const LOG_FILE =
-  /^(\d{20}\.\w+|manifest|hard-state|archive-[01]|catalogue|reserve|time-index|recovered\.json)(\.tmp)?$/;
 const FIRST = 1 as LogIndex;
 /** What an agent writes while it waits for a cluster. */
 const EMPTY_LOG = [
@@ -189,7 +184,7 @@ export async function completeMoves(directory: string): Promise<boolean> {
   ) as [string, string, string];
   const isReplacing = existsSync(replaced);
   if (isReplacing && existsSync(unfinished)) {
-    for (const name of (await readdir(directory)).filter((each) => LOG_FILE.test(each)))
+    for (const name of (await readdir(directory)).filter(isLogFile))
       await rename(path.join(directory, name), path.join(replaced, name));
     await syncDirectory(replaced);
     await syncDirectory(directory);
@@ -222,7 +217,7 @@ export function oldFolders(directory: string): string[] {
 
 /** Whether the directory has any file of a log. */
 export function hasLogFiles(directory: string): boolean {
-  return namesIn(directory).some((name) => LOG_FILE.test(name) || name === REPLACED);
+  return namesIn(directory).some((name) => isLogFile(name) || name === REPLACED);
 }
 
 /** Call it with the lock, before a node opens its directory. */

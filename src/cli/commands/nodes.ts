@@ -1,4 +1,4 @@
-// The commands that run nodes: agent, kafka-start, dev and demo; and init, which prepares their machines.
+// The commands that run nodes: agent, kafka-start, dev and demo; and init and prepare, which set up their machines.
 
 import { Option } from "commander";
 import type { Command } from "../../terminal/help.ts";
@@ -70,6 +70,21 @@ Example:
   cairn init n1=10.0.0.1 --compose --retention 7d --backup-to s3://vault/cairn
   cairn init --renew`)
     .action(async (nodes, flags) => (await import("../init/init.ts")).runInit(nodes, flags));
+}
+
+export function addPrepare(root: Command): void {
+  root
+    .command("prepare <DIR>")
+    .summary("let a new node start on an empty directory")
+    .description(
+      "Let a node with require-prepared, as from `cairn init`, begin a new log in DIR at its next start. " +
+        "Mount its disk first. Do not run this at each boot. A directory with a log is not changed.",
+    )
+    .option("--json", "print one JSON object")
+    .notes("Example:\n  cairn prepare /var/lib/cairn")
+    .action(async (directory, flags) =>
+      (await import("../init/prepare.ts")).runPrepare(directory, flags),
+    );
 }
 
 export function addLocalClusters(root: Command, program: Program): void {

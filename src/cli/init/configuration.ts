@@ -18,11 +18,14 @@ export const CONFIG_FILE = "cairn.yaml";
 export const CERTS_DIR = "certs";
 /** Where a machine has the content of its bundle. */
 export const INSTALLED = "/etc/cairn";
+/** The data directories of the unit and of the image. */
+export const DATA_DIRS = { systemd: "/var/lib/cairn", compose: "/data/cairn" } as const;
 const PORT = 8400;
 
 const TEMPLATE = `# The settings of all nodes: see \`cairn docs settings\`. After a change, run \`cairn init\` for new bundles.
 peers: ""
 certs-dir: ${CERTS_DIR}
+require-prepared: true
 password-login: true
 kafka-listeners: SASL_SSL://0.0.0.0:9092
 metrics-addr: 127.0.0.1:9464
@@ -142,7 +145,7 @@ export class Configuration {
   }
 
   agentConfigOf(name: string): AgentConfig {
-    const flags = { "data-dir": "/var/lib/cairn", ...this.#document.toJS(), "node-name": name };
+    const flags = { "data-dir": DATA_DIRS.systemd, ...this.#document.toJS(), "node-name": name };
     return loadAgentConfig(flags, {});
   }
 

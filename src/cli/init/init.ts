@@ -36,6 +36,7 @@ import {
   CONFIG_FILE,
   type ConfigFlags,
   Configuration,
+  DATA_DIRS,
   type Node,
 } from "./configuration.ts";
 
@@ -232,12 +233,19 @@ function describeNextSteps(
       `- Run \`${cairn} doctor\`, which says whether an agent needs a restart.`,
     ];
   const machines = added.map(({ name }) => name).join(", ");
-  const setUp = `- On ${machines}, as root: ${install}unpack its bundle with \`${unpack}\`, and run \`${start}\`.`;
-  if (config.isNew) return [title, copy, setUp, `- Run \`${cairn} doctor\`.`];
+  const prepare = isCompose
+    ? `docker compose run --rm cairn prepare ${DATA_DIRS.compose}`
+    : `cairn prepare ${DATA_DIRS.systemd}`;
+  const needsPrepare = config.nodes.some(({ name }) => config.agentConfigOf(name).requirePrepared);
+  const setUp = [
+    `- On ${machines}, as root: ${install}mount the data disk, and run:`,
+    ...[unpack, ...(needsPrepare ? [prepare] : []), start].map((command) => `    ${command}`),
+  ];
+  if (config.isNew) return [title, copy, ...setUp, `- Run \`${cairn} doctor\`.`];
   return [
     title,
     copy,
-    setUp,
+    ...setUp,
     ...added.map(({ name, address }) => `- Run \`${cairn} admin add ${name} ${quoted(address)}\`.`),
     "- Unpack the new bundles on the other machines, too.",
   ];

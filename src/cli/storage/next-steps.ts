@@ -32,10 +32,9 @@ export function describeNextSteps(node: NewNode): string[] {
     "- Start this node first: with its usual unit or command, if that has this name and directory, or else with",
     `  ${programName()} agent --node-name ${name} --data-dir ${quoted(directory)} \\`,
     `    ${settings}${storeFlags}`,
-    "- Start each other member with an empty directory, and add it with `cairn admin add NAME ADDRESS`.",
+    "- Start each other member with an empty directory (after `cairn prepare`, if it is a node of `cairn init`),",
+    "  and add it with `cairn admin add NAME ADDRESS`.",
     ...(node.isSuspended ? ["- Check `cairn access list`, and run `cairn access resume`."] : []),
-    "- New records may get the offsets of lost ones. Check applications that store offsets, or use them",
-    "  as idempotency keys: they would skip those records (docs/build/workers.md#write-the-handler).",
     "- Restart the applications, and run `cairn doctor`.",
   ];
 }

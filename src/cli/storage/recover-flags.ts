@@ -2,8 +2,9 @@
 
 import type { ConfirmFlags } from "../../terminal/confirm.ts";
 import type { BucketFlags } from "./bucket.ts";
+import type { GapFlags } from "./offset-gaps.ts";
 
-export interface RecoverFlags extends ConfirmFlags, BucketFlags {
+export interface RecoverFlags extends ConfirmFlags, BucketFlags, GapFlags {
   readonly into?: string;
   readonly inPlace?: boolean;
   readonly production?: boolean;

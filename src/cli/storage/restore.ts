@@ -66,9 +66,10 @@ import {
   type ObjectFlags,
   withObjectCheck,
 } from "./offloaded.ts";
+import { describeGaps, type GapFlags, parseGapSizes } from "./offset-gaps.ts";
 import { COMPACTED, failIfIncomplete, remindOfLosses, shortfallOf } from "./shortfalls.ts";
 
-export interface RestoreFlags extends BucketFlags, ObjectFlags {
+export interface RestoreFlags extends BucketFlags, ObjectFlags, GapFlags {
   readonly configFile?: string;
   readonly allowMissing?: boolean;
   readonly until?: string;
@@ -234,6 +235,7 @@ export async function restore(
   if (isExact && flags.until === undefined)
     throw new CommandError("--exact: it needs --until", EXIT.usage);
   checkAddress(flags.address);
+  const gapSizes = parseGapSizes(flags);
   const into = await freeDirectory(directory, directory, "log");
   const ms = untilOf(flags.until);
   const until = ms === null ? null : { ms, text: String(flags.until), isExact };
@@ -245,7 +247,7 @@ export async function restore(
       const source = withProgress("restored", sources.source);
       const fill = async (log: NewLog) => {
         const restored = await finish(
-          restoreInto(log, { ...sources, source }, { ...options, objects }),
+          restoreInto(log, { ...sources, source }, { ...options, objects, gapSizes }),
         );
         warn(restored);
         return { ...restored, into, identity, older };
@@ -299,7 +301,7 @@ function checkAddress(address: string | undefined): void {
 }
 
 async function printRestored(restored: Restored, flags: RestoreFlags): Promise<void> {
-  const { into, identity, manifest, check, end, point, objects, ...losses } = restored;
+  const { into, identity, manifest, check, end, state, point, objects, ...losses } = restored;
   const shortfall = shortfallOf(restored, untilOf(flags.until));
   const { nodeName } = identity;
   const { entries, bytes } = check;
@@ -321,20 +323,26 @@ async function printRestored(restored: Restored, flags: RestoreFlags): Promise<v
   if (isWhole && endsBefore({ manifest, check }, untilOf(flags.until) ?? 0)) {
     printNote(`warning: the backup is of ${time}; records from then to ${flags.until} are missing`);
   }
-  await printResult(flags, { ...facts, ...shortfall, ...losses, ...borrowed.facts }, [
-    `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
-      `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
-    ...borrowed.lines,
-    ...describeUnread(objects, flags),
-    ...describeNextSteps({
-      name: nodeName,
-      address: end.address,
-      directory: into,
-      configFile: flags.configFile,
-      isProduction: flags.production === true,
-      storeFlags: borrowed.flags,
-      isSuspended: losses.suspended !== undefined,
-    }),
-    ...remindOfLosses(shortfall.mayBeLost),
-  ]);
+  const gaps = describeGaps(end.gaps, state);
+  await printResult(
+    flags,
+    { ...facts, ...shortfall, ...losses, ...borrowed.facts, ...gaps.facts },
+    [
+      `${into} is a cluster of one: ${count} entries up to ${grouped(index)}, ` +
+        `${endOffset > 0 ? `offset ${grouped(endOffset)} of default, ` : ""}as of ${time}, verified.`,
+      ...gaps.lines,
+      ...borrowed.lines,
+      ...describeUnread(objects, flags),
+      ...describeNextSteps({
+        name: nodeName,
+        address: end.address,
+        directory: into,
+        configFile: flags.configFile,
+        isProduction: flags.production === true,
+        storeFlags: borrowed.flags,
+        isSuspended: losses.suspended !== undefined,
+      }),
+      ...remindOfLosses(shortfall.mayBeLost),
+    ],
+  );
 }

@@ -95,7 +95,8 @@ export class Trial {
     rmSync(this.#dataDir, REMOVAL);
     this.#address = `${HOST}:${(await findFreePorts(1))[0]}`;
     const { until: _, ...flags } = this.#flags;
-    const own = { nodeName: NAME, address: this.#address, production: false };
+    // Nothing is appended to a trial, so it needs no gap.
+    const own = { nodeName: NAME, address: this.#address, production: false, offsetGap: "0" };
     return restore(from, this.#dataDir, { ...flags, ...own, ...(until && { until }) });
   }
 

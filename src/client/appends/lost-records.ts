@@ -126,7 +126,8 @@ export interface ProducerSession {
 
 /**
  * Finds the acknowledged records that the log has lost. `expected` is the next sequence that the log
- * expects. Returns null if the log has probably only forgotten an idle producer.
+ * expects. Returns null if the log has probably only forgotten an idle producer. With `mayHaveGap`, a
+ * record that is absent is in the gap of a restore, and was not removed by compaction.
  */
 export async function findLoss(
   routes: Routes,
@@ -134,13 +135,15 @@ export async function findLoss(
   { topic, epoch, sequence }: ProducerSession,
   expected: number,
   acknowledged: Acknowledged,
+  mayHaveGap = false,
 ): Promise<Loss | null> {
   if (expected > 0) return acknowledged.lastOf(sequence - expected);
   const { last } = acknowledged;
   if (last === null) return null;
   const { endOffset } = await ask(routes, timeoutMs, checkTailCall(undefined, topic));
   const reachesEnd = endOffset >= acknowledged.end;
-  if (reachesEnd && (await stillHas(routes, timeoutMs, last, topic))) return null;
+  const found = reachesEnd ? await findRecord(routes, timeoutMs, last, topic) : "lost";
+  if (found === "kept" || (found === "absent" && !mayHaveGap)) return null;
   // The log has no record of this producer. `sequence` counts all of its records only in the first
   // epoch.
   return epoch === TRANSIENT_EPOCH_MIN
@@ -169,30 +172,29 @@ export async function expectedSequence(
   return 0;
 }
 
-/** True also when the record cannot be read, or was trimmed: it is not known to be lost. */
-async function stillHas(
+/** "kept" also when the record cannot be read, or was trimmed. "absent": its offset has no record. */
+async function findRecord(
   routes: Routes,
   timeoutMs: number,
   mark: Mark,
   topic: TopicTarget | undefined,
-): Promise<boolean> {
+): Promise<"kept" | "absent" | "lost"> {
   const from = { kind: "offset", offset: mark.offset } as const;
   try {
     const call = readBatchCall(from, "leader", undefined, topic);
     const { batches } = await ask(routes, timeoutMs, call);
     const [batch] = batches;
-    // The log reaches beyond the mark, so compaction or an open transaction hides it.
-    if (batch === undefined) return true;
+    // The log reaches beyond the mark, so a gap, compaction or an open transaction hides it.
+    if (batch === undefined || batch.offset > mark.offset) return "absent";
     const records = recordsOfBatch(batch.codec === 0 ? batch : decompress(batch));
-    if (records instanceof Malformed) return true;
+    if (records instanceof Malformed) return "kept";
     const record = records.find(({ offsetDelta }) => batch.offset + offsetDelta === mark.offset);
     // Later records with the same key may have replaced it.
-    const isCompacted = records.length < batch.count || batch.offset > mark.offset;
-    if (record === undefined) return isCompacted;
+    if (record === undefined) return records.length < batch.count ? "kept" : "lost";
     const { bytes, crc } = fingerprintOf(record);
-    return bytes === mark.bytes && crc === mark.crc;
+    return bytes === mark.bytes && crc === mark.crc ? "kept" : "lost";
   } catch (error) {
-    if (error instanceof CairnError && remedyOf(error) === "give-up") return true;
+    if (error instanceof CairnError && remedyOf(error) === "give-up") return "kept";
     throw error;
   }
 }

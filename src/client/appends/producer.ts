@@ -123,6 +123,9 @@ const ABORTED_WITH_UNKNOWN_OUTCOME = unknownOutcome(
 );
 const NOBODY_WAITS = new CairnError("cancelled", "nobody waits for it", { facts: UNSENT });
 
+/** By default, a log knows an idle producer for this long. One that it does not know sooner was lost with its records. */
+const REMEMBERED_MS = 24 * 3_600_000;
+
 export class Producer {
   readonly #routes: Routes;
   readonly #options: ProducerOptions;
@@ -133,6 +136,7 @@ export class Producer {
   /** The current batch is sent without producer and sequence. */
   #isPlain = false;
   readonly #acknowledged = new Acknowledged();
+  #acknowledgedAt = 0;
   readonly #queue: AppendQueue;
   readonly #totals: Totals;
   readonly #topic: { readonly topic?: TopicTarget };
@@ -382,6 +386,7 @@ export class Producer {
     if (!this.#isPlain) this.#sequence += count;
     if (first !== null && this.#stamp === undefined)
       this.#acknowledged.add(response.offset, count, first);
+    this.#acknowledgedAt = this.#time.now();
   }
 
   /** After an attempt with an unknown outcome, no error proves that the batch is not in the log. */
@@ -460,10 +465,9 @@ export class Producer {
     const routes = this.#routes.toSuccessor();
     try {
       const { attemptTimeoutMs } = this.#options;
-      const loss = await this.#lossIn(
-        routes,
-        await expectedSequence(routes, attemptTimeoutMs, this.#session),
-      );
+      const expected = await expectedSequence(routes, attemptTimeoutMs, this.#session);
+      const isRemembered = this.#time.now() - this.#acknowledgedAt < REMEMBERED_MS;
+      const loss = await this.#lossIn(routes, expected, isRemembered);
       if (loss === null) return error;
       const message = `${error.message}. ${describeLoss(loss)} are not in its log`;
       return new CairnError(error.code, message, {
@@ -477,9 +481,16 @@ export class Producer {
     }
   }
 
-  #lossIn(routes: Routes, expected: number): Promise<Loss | null> {
+  #lossIn(routes: Routes, expected: number, mayHaveGap = false): Promise<Loss | null> {
     const { attemptTimeoutMs } = this.#options;
-    return findLoss(routes, attemptTimeoutMs, this.#session, expected, this.#acknowledged);
+    return findLoss(
+      routes,
+      attemptTimeoutMs,
+      this.#session,
+      expected,
+      this.#acknowledged,
+      mayHaveGap,
+    );
   }
 
   get #session(): ProducerSession {

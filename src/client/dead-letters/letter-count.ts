@@ -59,7 +59,9 @@ async function recount(
       // Without the right to read the progress, all letters count until the next replay.
       if (stored.length > 0) return;
     }
-    const next = partitions.map((_, partition) => progress.countingOffsetOf(partition));
+    const next: number[] = [];
+    for (const partition of partitions.keys())
+      next.push(await progress.countingOffsetOf(partition));
     const isRight = partitions.every(({ startOffset, endOffset }, partition) => {
       const counted = stored.length > 0 ? Math.max(startOffset, stored[partition] ?? 0) : endOffset;
       return counted === next[partition];

@@ -13,6 +13,8 @@ export interface Place {
 }
 
 const TOMBSTONES_MAX = 1000;
+/** So many offsets may be the gap of a restore. Reading tells, if fewer letters than this wait. */
+const GAP_OFFSETS_MIN = 1000;
 
 export class LetterProgress {
   readonly name: string;
@@ -122,10 +124,38 @@ export class LetterProgress {
     return Math.max(0, end - first - singles.length);
   }
 
+  /** Counts the letters of a partition that wait before `end`. Many are counted by their offsets. */
+  async countLetters(partition: number, end: number): Promise<number> {
+    const from = this.#firstOf(partition);
+    const offsets = this.countWaiting(partition, from, end);
+    if (offsets < GAP_OFFSETS_MIN) return offsets;
+    const options = {
+      partition,
+      from,
+      ifTrimmed: "earliest",
+      ifHeld: "end",
+      ...this.#until,
+    } as const;
+    let letters = 0;
+    try {
+      for await (const record of this.#client.topics.get(this.letters.name).read(options)) {
+        if (record.offset >= end) break;
+        if (this.isWaiting(record) && ++letters === GAP_OFFSETS_MIN) return offsets;
+      }
+    } catch (error) {
+      if ((error as CairnError).code === "permission-denied") return offsets;
+      throw error;
+    }
+    return letters;
+  }
+
   /** Returns the offset at which a group's lag would be the number of waiting letters. */
-  countingOffsetOf(partition: number): number {
-    const first = this.#firstOf(partition);
-    return first + this.#singlesOf(partition).filter((each) => each >= first).length;
+  async countingOffsetOf(partition: number): Promise<number> {
+    const end = Math.max(
+      this.#firstOf(partition),
+      this.letters.partitions[partition]?.endOffset ?? 0,
+    );
+    return end - (await this.countLetters(partition, end));
   }
 
   #firstOf(partition: number): number {

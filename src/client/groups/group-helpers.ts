@@ -269,8 +269,8 @@ export class GroupHelpers {
   async #countLetters(name: string, endOf: EndOf, until: Until): Promise<string | null> {
     const progress = await this.#progressOf(name, until);
     let count = 0;
-    for (const [partition, { startOffset, endOffset }] of progress.letters.partitions.entries())
-      count += progress.countWaiting(partition, startOffset, Math.min(endOffset, endOf(partition)));
+    for (const [partition, { endOffset }] of progress.letters.partitions.entries())
+      count += await progress.countLetters(partition, Math.min(endOffset, endOf(partition)));
     return count === 0 ? null : `${count} waiting dead letter${count === 1 ? "" : "s"}`;
   }
 

@@ -1,9 +1,9 @@
 // Finds where the last records of a topic's partitions begin. Offsets alone do not tell, because
-// transactions and compaction leave some without a record.
+// transactions, compaction and restores leave some without a record.
 
 import type { CairnClient, TopicDescription } from "../client.ts";
 
-/** How many more offsets than records are searched at most. */
+/** How many more offsets than records are read at most. Beyond that, a search bisects. */
 const GAPS_MAX = 100_000;
 
 /** By partition. It counts only the records before an open transaction. */
@@ -15,6 +15,7 @@ export async function startsOfLast(
 ): Promise<number[]> {
   const starts = partitions.map(({ endOffset }) => endOffset);
   const open = new Set(options.partition === undefined ? partitions.keys() : [options.partition]);
+  const lacking = partitions.map(() => count);
   for (let gaps = 0; open.size > 0 && gaps <= GAPS_MAX; gaps = 4 * gaps + 16) {
     const from = partitions.map(({ startOffset, endOffset }, nth) =>
       open.has(nth) ? Math.max(startOffset, endOffset - count - gaps) : endOffset,
@@ -28,8 +29,36 @@ export async function startsOfLast(
     for (const nth of open) {
       const offsets = found[nth] ?? [];
       starts[nth] = offsets.at(-count) ?? (from[nth] as number);
+      lacking[nth] = count - offsets.length;
       if (offsets.length >= count || from[nth] === partitions[nth]?.startOffset) open.delete(nth);
     }
   }
+  for (const partition of open) {
+    const end = starts[partition] as number;
+    const wanted = lacking[partition] as number;
+    const hasEnough = async (from: number): Promise<boolean> => {
+      const place = { ...options, partition, from, limit: wanted };
+      const read = client.topic(name).read({ ...place, ifTrimmed: "earliest", ifHeld: "end" });
+      let found = 0;
+      for await (const { offset } of read) if (offset < end) found++;
+      return found === wanted;
+    };
+    starts[partition] = await findLast(partitions[partition]?.startOffset ?? 0, end, hasEnough);
+  }
   return starts;
+}
+
+/** The last offset from `start` to before `end` that passes the test, or else `start`. */
+async function findLast(
+  start: number,
+  end: number,
+  passes: (offset: number) => Promise<boolean>,
+): Promise<number> {
+  let [low, high] = [start, end];
+  while (high - low > 1) {
+    const middle = Math.floor((low + high) / 2);
+    if (await passes(middle)) low = middle;
+    else high = middle;
+  }
+  return low;
 }

@@ -15,7 +15,7 @@ import { strictOptions } from "../options.ts";
 
 /**
  * The second argument of a handler. Do not use the offset to recognize a repeat: a replayed dead
- * letter gets a new one, and a restore or a re-created topic reuses old ones. Use an id that the
+ * letter gets a new one, and a re-created topic or a restored `default` reuses old ones. Use an id that the
  * producer puts into the record.
  */
 export interface Delivery {

@@ -2,6 +2,8 @@
 //
 //   key:    i16 version = 0, i16 0 for an abort or 1 for a commit
 //   value:  i16 version = 0, i32 epoch of the coordinator = 0
+//
+// A marker takes one offset. Those of a restore take a whole gap, and have their record at its end.
 
 import { concat } from "../base/encoding/bytes.ts";
 import { crc32c } from "../base/encoding/crc32c.ts";
@@ -22,23 +24,30 @@ export function encodeMarker(
   { producerId, epoch }: ProducerEpoch,
   outcome: Outcome,
   timestamp: WallMs,
+  count = 1,
 ): Uint8Array {
   const key = Uint8Array.of(0, 0, 0, outcome === "commit" ? 1 : 0);
-  const record = { offsetDelta: 0, timestampDelta: 0, key, value: new Uint8Array(6), headers: [] };
+  const record = {
+    offsetDelta: count - 1,
+    timestampDelta: 0,
+    key,
+    value: new Uint8Array(6),
+    headers: [],
+  };
   const head = { isTransactional: true, isControl: true, producerId, epoch };
   return encodeKafkaBody([record], timestamp, head);
 }
 
 /** `offset` is the end of the partition. */
-export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs): Draft {
+export function markerDraft(marker: Marker, offset: Offset, timestamp: WallMs, count = 1): Draft {
   const { producerId, epoch, outcome } = marker;
-  const body = encodeMarker(marker, outcome, timestamp);
+  const body = encodeMarker(marker, outcome, timestamp, count);
   return {
     kind: "topic-records",
     codec: KAFKA_CODEC,
     critical: true,
     count: 0,
-    partition: { id: marker.partition, offset, count: 1 },
+    partition: { id: marker.partition, offset, count },
     transaction: outcome,
     timestamp,
     bodyCrc: crc32c(body),

@@ -71,7 +71,8 @@ test("each epoch that a client may have seen ends where the restored records end
     const ends = ["orders", "prices", "default"].map((topic) => first.endOf(topic, seen));
     expect(await Promise.all(ends)).toEqual([10, 7, 0]);
   }
-  expect(await first.endOf("orders", first.epoch)).toBe(40);
+  const end = await first.client.topic("orders").checkTail({ partition: 0 });
+  expect(await first.endOf("orders", first.epoch)).toBe(end);
   const partitions = [{ partition: 0, currentLeaderEpoch: term + 2, fetchOffset: 20 }];
   const { responses } = await first.kafka.send(Fetch, {
     topics: [

@@ -2,8 +2,10 @@
 
 export const DAY_MS = 86_400_000;
 
+type DateClass = new (time: number | string) => { toJSON(): string | null; getTime(): number };
+
 // biome-ignore lint/style/noRestrictedGlobals: Given a time, it reads no clock. The simulator replaces the global.
-const DateOfTime: new (wallMs: number) => { toJSON(): string | null } = Date;
+const DateOfTime: DateClass = Date;
 
 /** ISO 8601 in UTC, to the second: 2026-12-24T10:05:00Z. */
 export function utcText(wallMs: number): string {
@@ -13,4 +15,9 @@ export function utcText(wallMs: number): string {
 /** To the millisecond: 2026-12-24T10:05:00.250Z. A time beyond the calendar stays a number. */
 export function exactUtcText(wallMs: number): string {
   return new DateOfTime(wallMs).toJSON() ?? String(wallMs);
+}
+
+/** Reads the text of `exactUtcText`. NaN if it is no time. */
+export function parseUtcText(text: string): number {
+  return new DateOfTime(text).getTime();
 }

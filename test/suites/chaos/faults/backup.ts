@@ -19,7 +19,9 @@ export async function backUpAndRead(world: World, node: NodeName, isFinal = fals
 
   await agents.wipe(RESTORED);
   const identity = ["--node-name", RESTORED, "--address", addressOf(RESTORED, "grpc")];
-  const restore = await cluster.offline("restore", backup, agents.dataOf(RESTORED), ...identity);
+  // The copy is only read, and its offsets are compared with the cluster's.
+  const flags = [...identity, "--offset-gap", "0"];
+  const restore = await cluster.offline("restore", backup, agents.dataOf(RESTORED), ...flags);
   if (!restore.isOk) return findings.wrong("backup-failed", `${backup}: ${restore.output}`);
   agents.start(RESTORED);
   if (!(await within(60 * SECOND, () => cluster.isReady(RESTORED)))) {

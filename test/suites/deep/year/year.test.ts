@@ -157,6 +157,7 @@ test("nothing grows in a year, and the certificates are renewed", {
     --s3-endpoint http://${store}`);
   await run("certs node n1 --renew --days 365");
   await run("certs client root --renew --days 365");
+  await run("prepare data");
   const agent = await startAgent();
   clock.waitsFor(() => bucket.isBusy);
   await run("topics create orders --partitions 3");

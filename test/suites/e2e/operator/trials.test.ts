@@ -58,6 +58,7 @@ test("backups are proved without a trace, bring a topic back, and go on after a 
   appendFileSync(file, `offload-to: ${BUCKET}/objects\nsegment-bytes: 64K\n`);
   mkdirSync(path.join(cwd, "scratch"));
   const scratch = () => readdirSync(path.join(cwd, "scratch"));
+  await run("prepare first");
   let agent = await startOn("first");
   const orders = await use(async (client) => {
     await client.createTopic("cold", { settings: { localRetentionBytes: 65_536 } });

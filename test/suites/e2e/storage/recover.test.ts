@@ -138,7 +138,9 @@ test("the remaining directory becomes a cluster of one, and the old nodes cannot
   expect(said.to.clusterId).not.toBe(clusterId);
   expect(said.to.term).toBeGreaterThan(said.from.lastTerm);
   expect(looksOf(left)).toEqual(before);
-  const { directory: _, ...record } = said;
+  const { directory: _, offsetGaps, ...record } = said;
+  // The cluster has only the topic default.
+  expect(offsetGaps).toEqual([]);
   expect(JSON.parse(readFileSync(path.join(into, "recovered.json"), "utf8"))).toEqual(record);
 
   const address = cluster.addressOf("n3");

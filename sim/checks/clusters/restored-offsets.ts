@@ -1,0 +1,66 @@
+// Checks that a restored cluster gives no offset of a named partition to a second record, which a reader
+// with that offset would skip. The gap that this takes must cost no group a record, nor count as its lag.
+
+import type { LogIndex } from "../../../src/core/base/ids.ts";
+import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
+import type { GroundTruth } from "../ground-truth.ts";
+import { printOf } from "../raft/lineage.ts";
+import { boundsAt } from "../state/topic-model.ts";
+import { type Finding, violated } from "../violation.ts";
+
+/** The restore has written the entries of `restored` up to `lastIndex`. */
+export function findReusedOffset(
+  lost: GroundTruth,
+  restored: GroundTruth,
+  lastIndex: LogIndex,
+): Finding | null {
+  const topics = restored.topics.topicsAt(lastIndex);
+  const inherited = new Set(topics.flatMap(({ partitions }) => partitions.map(({ id }) => id)));
+  const lastOf = new Map(recordsIn(lost.committed.heads).map((each) => [each.id, each]));
+  for (const { id, offset, head } of recordsIn(restored.committed.heads.slice(lastIndex))) {
+    const last = lastOf.get(id);
+    if (!inherited.has(id) || last === undefined || offset >= last.offset + last.count) continue;
+    const first = `the lost cluster has committed partition number ${id} up to offset ${last.offset + last.count - 1}`;
+    return violated(
+      "offset-given-once",
+      first,
+      `the restored one gives offset ${offset} to ${printOf(head)}`,
+    );
+  }
+  return null;
+}
+
+export function findMisplacedGroup(
+  { committed, groups, topics }: GroundTruth,
+  lastIndex: LogIndex,
+): Finding | null {
+  const written = committed.heads.slice(0, lastIndex);
+  const recovered = written.findLast(({ kind }) => kind === "recovered");
+  if (recovered === undefined || written.length < lastIndex) return null;
+  for (const { name, offsets } of groups.allAt(recovered.index)) {
+    for (const partition of topics.topicsAt(lastIndex).flatMap(({ partitions }) => partitions)) {
+      const before = offsets.get(partition.id);
+      if (before === undefined) continue;
+      const after = groups.at(name, lastIndex)?.offsets.get(partition.id) ?? 0;
+      const hadCaughtUp = before === boundsAt(partition, recovered.index).endOffset;
+      const hasUnread = partition.batches.some(
+        ({ index, end, transaction }) =>
+          index < recovered.index && end > before && transaction?.isCommit !== false,
+      );
+      const { endOffset } = boundsAt(partition, lastIndex);
+      if (hadCaughtUp ? after === endOffset : after === before || !hasUnread) continue;
+      const first = `the backup has the group ${name} at offset ${before} of partition number ${partition.id}`;
+      const second = `the restore leaves it at ${after}, and the partition ends at ${endOffset}`;
+      return violated("restore-keeps-groups", first, second);
+    }
+  }
+  return null;
+}
+
+function recordsIn(heads: readonly EntryHead[]) {
+  return heads.flatMap((head) =>
+    head.kind === "topic-records" && head.partition !== undefined && !isMarker(head)
+      ? { ...head.partition, head }
+      : [],
+  );
+}
