@@ -61,6 +61,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
     status: () => ({ name: "n1", state: "serving", members: [{ id: "n1" }] }),
     survey: () => ({
       setups: [],
+      settings: {},
       unlimitedTopics: [],
       heldRetention: { topics: [], leftMs: 0 },
       messageBytesMax: 0,
@@ -70,6 +71,7 @@ test("a lasting fault is logged once, and a passing one is not", () => {
       outsiders: [],
     }),
     discovered: () => undefined,
+    offload: () => null,
   };
   const logged: unknown[] = [];
   let beat = 0;

@@ -390,15 +390,15 @@ describe("a damaged local batch", () => {
     const flags = { yes: true, json: true, part: "1" };
     const { lines } = await printedBy(() => runRecover([directory], flags));
     expect(JSON.parse(lines[0] ?? "")).toMatchObject({
-      gaps: ["at offsets 4 to 5 in partition 0 of t"],
+      mayBeLost: expect.arrayContaining(["t, partition 0: offset 5, which readers will skip"]),
       borrowed: { objects: 2 },
     });
     const plan = await recover([directory], { yes: true, into: newPath() }, () => undefined);
     const copy = new OffloadingNode(world, plan);
-    expect(keysOf(copy)).toBe("abcdg");
+    expect(keysOf(copy)).toBe("abcdeg");
     put("h", copy);
     copy.offloadAll("t");
-    expect(keysOf(copy)).toBe("abcdgh");
+    expect(keysOf(copy)).toBe("abcdegh");
   });
 });
 
