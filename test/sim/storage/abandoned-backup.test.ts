@@ -34,8 +34,13 @@ function eventsWith(...faults: PlanDraft["mishaps"]): string[] {
   return events.filter((each) => /^backup|^archive-(damaged|repaired)/.test(each)).slice(0, 4);
 }
 
-test("the repair of an archive file ends a backup", () => {
-  expect(eventsWith()).toEqual([
+test("a repair in place leaves a backup running", () => {
+  expect(eventsWith()).toEqual(["backup-began", "archive-damaged", "archive-repaired"]);
+});
+
+test("a repair that replaces an archive file ends a backup", () => {
+  const table = { kind: "bit-rot", atMs: 3500, node: 2, file: "archive-table", bits: 64 } as const;
+  expect(eventsWith(table)).toEqual([
     "backup-began",
     "archive-damaged",
     "backup-ended archive-repair",

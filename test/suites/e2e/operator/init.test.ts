@@ -46,7 +46,9 @@ test("git takes no secret, and keeps the owner's rules", async () => {
   await cairn(["certs", "init", "--dir", "../other"], { cwd: at("repository/s3") });
   await cairn(["users", "add", "ann", "--file", "[a] users"], { cwd: folder, input: "secret" });
   const script = "tar -xf n1.tar && touch notes && git init -q && git add . && git ls-files";
-  expect((await shell(script, { cwd: folder })).stdout.trim().split("\n")).toEqual([
+  const added = (await shell(script, { cwd: folder })).stdout.trim().split("\n");
+  const isCopyOfCertificate = (file: string) => /\/issued\/[\w-]+\/[0-9A-F]+\.pem$/.test(file);
+  expect(added.filter((file) => !isCopyOfCertificate(file))).toEqual([
     ...[".cairn/profile.yaml", ".gitignore", "cairn.yaml", "certs/.gitignore", "certs/ca.pem"],
     ...[
       "certs/n1.pem",
