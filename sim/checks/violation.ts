@@ -138,8 +138,7 @@ export const PROPERTIES = {
   // For plans in which operators may create a second cluster by mistake.
   "foundings-apart": "No entry, vote or member passes from one cluster's log to another.",
   "offset-given-once": "A restored cluster gives no offset of a named partition a second time.",
-  "restore-keeps-groups":
-    "A restore moves no group past a record, and one that had caught up has no lag.",
+  "restore-keeps-groups": "Groups keep their offsets in a restore.",
   "unmounted-refused": "A node whose disk is not mounted begins no new log.",
   "session-one-founding": "All answers that a client relies on come from the same log.",
   // Checked at the end, by the calls of the clients. Some names are those of Jepsen's checker for

@@ -98,13 +98,8 @@ async function outcomesIn(directory: string, name: string): Promise<string[]> {
     .map(({ records, transaction }) => `${records[0].key} ${transaction}`);
 }
 
-/** Returns the group's offset. If the group was moved over a gap of the restore, where that begins. */
-async function expectOnly(
-  committed: readonly string[],
-  directory: string,
-  address: string,
-  { spans }: { spans: readonly { offset: number; count: number }[] },
-) {
+/** Returns the group's offset. */
+async function expectOnly(committed: readonly string[], directory: string, address: string) {
   for (const topic of ["left", "right"]) {
     const kept = (await outcomesIn(directory, topic)).filter((each) => !each.endsWith("aborted"));
     expect(kept.sort()).toEqual(committed.map((name) => `${name} committed`));
@@ -116,8 +111,7 @@ async function expectOnly(
   const { left, right } = await recordsOf(client);
   const all = [...committed, "z"].map((name) => `${name}=1`);
   expect([left?.sort(), right?.sort()]).toEqual([all, all]);
-  const offset = (await client.group("g").committed("input"))[0] ?? 0;
-  return spans.find((gap) => gap.offset + gap.count === offset)?.offset ?? offset;
+  return (await client.group("g").committed("input"))[0] ?? 0;
 }
 
 describe("a restore to any time has exactly the transactions that were committed then", () => {
@@ -144,8 +138,8 @@ describe("a restore to any time has exactly the transactions that were committed
     await node.backUp(undefined, 0);
     for (const { until, committed } of times) {
       const address = await addressOf();
-      const { into, rewound, end } = await restore(BUCKET, newPath(), { until, address });
-      const offset = await expectOnly(committed, into, address, end.gaps);
+      const { into, rewound } = await restore(BUCKET, newPath(), { until, address });
+      const offset = await expectOnly(committed, into, address);
       if (rewound.length === 0) expect(offset).toBe(committed.length);
       else expect(offset).toBeLessThanOrEqual(committed.length);
     }
@@ -162,20 +156,14 @@ test.each(Object.entries(PLACES))(
     await node.backUp();
     const other = await addressOf();
     const restored = await restore(BUCKET, newPath(), { address: other });
-    expect(await expectOnly(committed, restored.into, other, restored.end.gaps)).toBe(3);
+    expect(await expectOnly(committed, restored.into, other)).toBe(3);
     const directory = node.copyTo(newPath());
     // An intact cluster of one is not recovered.
     const damaged = node.copyTo(newPath());
     for (const file of readdirSync(damaged).map((name) => path.join(damaged, name)))
       writeFileSync(file, readFileSync(file, "latin1").replace("intact", "broken"), "latin1");
     const recovered = await recover([damaged], { yes: true }, () => undefined);
-    const gaps = recovered.skipped?.facts.offsetGaps ?? [];
-    expect(gaps.map(({ topic }) => topic).sort()).toEqual(["input", "left", "right"]);
-    const spans = gaps.map(({ startOffset: offset, endOffset }) => ({
-      offset,
-      count: endOffset - offset,
-    }));
-    expect(await expectOnly(committed, recovered.into, address, { spans })).toBe(3);
+    expect(await expectOnly(committed, recovered.into, address)).toBe(3);
 
     expect(await outcomesIn(directory, "left")).toEqual([
       "t1 committed",

@@ -100,18 +100,6 @@ mustFail((truth) => truth, {
   },
 });
 
-// Only a restore commits for a group that has members, and not the leader after it.
-mustFail((truth) => truth, {
-  "group-fenced": (r) => {
-    const generation = { number: 1, protocol: null, members: [owner("a")] };
-    const change = { kind: "commit", group: "g", by: null, offsets: [] };
-    r.control("group", { change: { kind: "generation", group: "g", generation } });
-    r.commit({ kind: "recovered" }).control("group", { change });
-    expect(r.found).toEqual([]);
-    r.commit({ kind: "group", control: { kind: "group", change }, term: 99 });
-  },
-});
-
 // A transaction does not let a former member commit.
 mustFail((truth) => truth, {
   "group-fenced": (r) => {

@@ -1,11 +1,10 @@
 // Checks that a restored cluster gives no offset of a named partition to a second record, which a reader
-// with that offset would skip. The gap that this takes must cost no group a record, nor count as its lag.
+// with that offset would skip. The gap that this takes must move no group.
 
 import type { LogIndex } from "../../../src/core/base/ids.ts";
 import { type EntryHead, isMarker } from "../../../src/core/entries/entry.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import { printOf } from "../raft/lineage.ts";
-import { boundsAt } from "../state/topic-model.ts";
 import { type Finding, violated } from "../violation.ts";
 
 /** The restore has written the entries of `restored` up to `lastIndex`. */
@@ -42,15 +41,9 @@ export function findMisplacedGroup(
       const before = offsets.get(partition.id);
       if (before === undefined) continue;
       const after = groups.at(name, lastIndex)?.offsets.get(partition.id) ?? 0;
-      const hadCaughtUp = before === boundsAt(partition, recovered.index).endOffset;
-      const hasUnread = partition.batches.some(
-        ({ index, end, transaction }) =>
-          index < recovered.index && end > before && transaction?.isCommit !== false,
-      );
-      const { endOffset } = boundsAt(partition, lastIndex);
-      if (hadCaughtUp ? after === endOffset : after === before || !hasUnread) continue;
+      if (after === before) continue;
       const first = `the backup has the group ${name} at offset ${before} of partition number ${partition.id}`;
-      const second = `the restore leaves it at ${after}, and the partition ends at ${endOffset}`;
+      const second = `the restore leaves it at ${after}`;
       return violated("restore-keeps-groups", first, second);
     }
   }

@@ -7,27 +7,19 @@
 // A gap grows with the time since the backup, so a second restore of that backup continues beyond the
 // records of the first. It is stored as the marker of an empty transaction that takes many offsets.
 // Every reader passes markers, and for the log, its backups and its objects no offset is missing.
+// Groups keep their offsets, and commit past the marker when they read it.
 
 import {
   DEFAULT_PARTITION,
   type LogIndex,
   type Offset,
-  type PartitionId,
   type Term,
   type WallMs,
 } from "../../core/base/ids.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Draft, LogPoint, PartitionSpan } from "../../core/entries/entry.ts";
-import {
-  COMMIT_BYTES_MAX,
-  type GroupCommit,
-  type GroupOffset,
-  OFFSET_METADATA_BYTES_MAX,
-} from "../../core/entries/groups.ts";
 import { markerDraft } from "../../core/entries/transaction-marker.ts";
 import type { TransactionChange } from "../../core/entries/transactions.ts";
-import { topicsOf } from "../../core/node/requests/group-reads.ts";
-import type { GroupView } from "../../core/state/groups.ts";
 import type { State } from "../../core/state/state.ts";
 import { TRANSACTION_PARTITIONS_MAX } from "../../core/state/transactions/transactions.ts";
 import type { PartitionUse } from "./partition-use.ts";
@@ -41,8 +33,6 @@ const PEAK_FACTOR = 2;
 export const GAP_OFFSETS_MAX = 2 ** 40;
 /** The offset deltas of Kafka's batches have 31 bits. */
 const MARKER_OFFSETS_MAX = 2 ** 31 - 1;
-/** So many offsets fit into one commit, whatever their metadata. */
-const COMMIT_OFFSETS = COMMIT_BYTES_MAX / OFFSET_METADATA_BYTES_MAX;
 const TRANSACTIONAL_ID = "cairn-restore";
 
 export interface GapSizes {
@@ -61,8 +51,6 @@ export interface LastKnown {
 
 export interface OffsetGaps {
   readonly spans: readonly PartitionSpan[];
-  /** These move the groups that had caught up to the ends of the gaps. */
-  readonly commits: readonly GroupCommit[];
 }
 
 /** `state` is that of the new log, and `use` has seen its entries. */
@@ -73,7 +61,7 @@ export function planGaps(
   nowMs: number,
   { fixed, lead: leadMax = LEAD_OFFSETS }: GapSizes,
 ): OffsetGaps {
-  if (fixed === 0) return { spans: [], commits: [] };
+  if (fixed === 0) return { spans: [] };
   const spans = state.topics.all.flatMap(({ name, partitions, createdIndex }) => {
     const later = last.state.topics.get(name);
     // A topic that was deleted later has left no end.
@@ -91,9 +79,7 @@ export function planGaps(
       return { id, offset, count: Math.max(0, laterEnd - offset) + unknown };
     });
   });
-  const gaps = new Map(spans.map((span) => [span.id, span]));
-  const groups = state.groups.live(state.committed.timestamp);
-  return { spans, commits: groups.flatMap((group) => moveGroup(state, use, group, gaps)) };
+  return { spans };
 }
 
 /**
@@ -107,37 +93,8 @@ function computeLeadLimit({ committedMembership: { founding } }: State, timeMs: 
   return (RATE_MIN / 2) * seconds;
 }
 
-/** Without these commits, a gap would count as the group's lag until it has read a new record. */
-function moveGroup(
-  state: State,
-  use: PartitionUse,
-  view: GroupView,
-  gaps: ReadonlyMap<PartitionId, PartitionSpan>,
-): GroupCommit[] {
-  const { topics } = state;
-  const stored = new Map(view.offsets.map((each) => [each.partition, each]));
-  const partitions = topicsOf(state, view).flatMap((name) => topics.partitionsOf(name));
-  const offsets = partitions.flatMap((partition): GroupOffset[] => {
-    const gap = gaps.get(partition);
-    if (gap === undefined) return [];
-    const { offset = topics.infoOf(partition).startOffset, metadata = "" } =
-      stored.get(partition) ?? {};
-    const end = (gap.offset + gap.count) as Offset;
-    const unreadTo = Math.min(gap.offset, use.recordsEnd(partition) ?? gap.offset);
-    // It has no leader epoch, because the old one ends before the gap.
-    return offset >= unreadTo && offset < end ? [{ partition, offset: end, metadata }] : [];
-  });
-  const group = view.group.name;
-  return sliced(offsets, COMMIT_OFFSETS).map((some) => ({
-    kind: "commit",
-    group,
-    by: null,
-    offsets: some,
-  }));
-}
-
 /** The entries of the gaps, which follow `before`. They keep its time, so no clock moves log time. */
-export function* draftGaps({ spans, commits }: OffsetGaps, before: LogPoint): Generator<Draft> {
+export function* draftGaps({ spans }: OffsetGaps, before: LogPoint): Generator<Draft> {
   const { timestamp, term } = before;
   let index = before.index;
   for (const some of sliceIntoTransactions(spans)) {
@@ -145,7 +102,6 @@ export function* draftGaps({ spans, commits }: OffsetGaps, before: LogPoint): Ge
     index = (index + drafts.length) as LogIndex;
     yield* drafts;
   }
-  for (const change of commits) yield controlDraft({ kind: "group", change }, timestamp);
 }
 
 /** A transaction has one marker in each of its partitions, so a wide gap takes several. */

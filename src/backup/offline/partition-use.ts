@@ -1,6 +1,6 @@
 // Follows the batches of an old log, and notes how busy each named partition was.
 
-import type { Offset, PartitionId } from "../../core/base/ids.ts";
+import type { PartitionId } from "../../core/base/ids.ts";
 import { type EntryHead, isMarker } from "../../core/entries/entry.ts";
 
 const HOUR_SECONDS = 3600;
@@ -10,7 +10,6 @@ interface Use {
   hour: number;
   records: number;
   recordsMax: number;
-  recordsEnd: Offset;
 }
 
 export class PartitionUse {
@@ -20,23 +19,17 @@ export class PartitionUse {
   add(heads: readonly EntryHead[]): void {
     for (const head of heads) {
       if (head.kind !== "topic-records" || head.partition === undefined || isMarker(head)) continue;
-      const { id, offset, count } = head.partition;
+      const { id, count } = head.partition;
       const hour = Math.floor(head.timestamp / (1000 * HOUR_SECONDS));
       const before = this.#partitions.get(id);
       const records = count + (before?.hour === hour ? before.records : 0);
       const recordsMax = Math.max(records, before?.recordsMax ?? 0);
-      const recordsEnd = (offset + count) as Offset;
-      this.#partitions.set(id, { hour, records, recordsMax, recordsEnd });
+      this.#partitions.set(id, { hour, records, recordsMax });
     }
   }
 
   /** Records a second, in the partition's busiest hour. */
   peakRate(id: PartitionId): number {
     return (this.#partitions.get(id)?.recordsMax ?? 0) / HOUR_SECONDS;
-  }
-
-  /** The offset after its last record, which only markers follow; null if the log has none. */
-  recordsEnd(id: PartitionId): Offset | null {
-    return this.#partitions.get(id)?.recordsEnd ?? null;
   }
 }

@@ -79,7 +79,7 @@ test("a reader that was ahead gets every new record, after each kind of restore"
   expect(await node.read("payments")).toEqual([...saved, "seventh-0"]);
 }, 180_000);
 
-test("groups keep their place, no gap counts as lag, and a producer learns what is lost", async () => {
+test("groups keep their place, no gap stays as their lag, and a producer learns what is lost", async () => {
   const node = await LoneNode.start(cwd, "groups");
   await node.client.createTopic("orders", { partitions: 2 });
   await node.client.createTopic("dead");
@@ -96,7 +96,7 @@ test("groups keep their place, no gap counts as lag, and a producer learns what 
   await node.restore("friday", "groups-restored");
   const error: CairnError = await append().catch((thrown) => thrown);
   expect([error.code, error.facts["lostFrom"]]).toEqual(["other-cluster", "10"]);
-  expect(await node.findLags("done")).toEqual([0, 0]);
+  expect((await node.findPositions("done"))[0]?.offset).toBe(10);
   expect((await node.findPositions("slow"))[0]?.offset).toBe(4);
 
   await node.append("dead", "new", 2);
@@ -105,11 +105,14 @@ test("groups keep their place, no gap counts as lag, and a producer learns what 
 
   const values: string[] = [];
   const stop = new AbortController();
-  const working = node.client
-    .group("slow")
-    .work("orders", (record) => void values.push(record.text()), { signal: stop.signal });
-  await expect.poll(() => node.findLags("slow"), { timeout: 30_000 }).toEqual([0, 0]);
+  const working = ["done", "slow"].map((group) =>
+    node.client
+      .group(group)
+      .work("orders", (record) => void values.push(record.text()), { signal: stop.signal }),
+  );
+  for (const group of ["done", "slow"])
+    await expect.poll(() => node.findLags(group), { timeout: 30_000 }).toEqual([0, 0]);
   stop.abort();
-  await working;
+  await Promise.all(working);
   expect(values).toEqual(numbered("saved", 10).slice(4));
 }, 120_000);

@@ -47,15 +47,13 @@ async function expectRestored(name: BuildName, cwd: string, source?: string[]): 
     ...(build.objects === null ? [] : ["--offload-to=objects"]),
     ...(build.objects === "encrypted" ? ["--offload-key-file=key"] : []),
   ];
-  let gaps: readonly { startOffset: number; endOffset: number }[] = [];
   if (source !== undefined) {
-    const target = ["a", "--json", "--node-name=a", `--address=${address}`];
-    const { code, stdout, stderr } = await cairn(["restore", ...source, ...target, ...objects], {
+    const target = ["a", "--node-name=a", `--address=${address}`];
+    const { code, stderr } = await cairn(["restore", ...source, ...target, ...objects], {
       cwd,
       env,
     });
     expect(code, stderr).toBe(0);
-    gaps = JSON.parse(stdout).offsetGaps;
   }
 
   const hasUsers = build.featureLevel >= 1;
@@ -71,11 +69,7 @@ async function expectRestored(name: BuildName, cwd: string, source?: string[]): 
     expect(agent.child.exitCode, agent.output).toBeNull();
     return (await client.status().catch(() => null))?.role === "leader";
   }, 60_000);
-  // A group that had caught up is at the end of its gap now.
-  const beforeGap = (offset: string) =>
-    `${gaps.find(({ endOffset }) => endOffset === Number(offset))?.startOffset ?? offset}`;
-  const content = JSON.stringify(await readContent(client, build));
-  expect(JSON.parse(content.replace(/\b\d+\b/g, beforeGap))).toEqual(readExpected(name));
+  expect(await readContent(client, build)).toEqual(readExpected(name));
   await client.append([{ value: "after the restore" }]);
   expect((await client.status()).featureLevel).toBe(BASE_LEVEL);
   if (hasUsers) expect(await listAsKafkaUser(broker)).toContain("orders");

@@ -39,9 +39,9 @@ test.for(["kafkajs", "kcat", "python"])(
     const done = consume("group", "done", "eager", "NULL");
     await expect.poll(whole, PATIENCE).toEqual(saved);
     await expect.poll(behind, PATIENCE).toEqual(saved.slice(4));
-    expect(await node.findLags("done")).toEqual([0]);
     // kafkajs commits nothing for a marker, as after a transaction.
-    if (name !== "kafkajs") await expect.poll(() => node.findLags("behind"), PATIENCE).toEqual([0]);
+    for (const group of name === "kafkajs" ? [] : ["behind", "done"])
+      await expect.poll(() => node.findLags(group), PATIENCE).toEqual([0]);
 
     for (const topic of topics) await node.append(topic, "new", 8);
     await expect.poll(consume("read", "ahead", "offset", "15"), PATIENCE).toEqual(fresh);
