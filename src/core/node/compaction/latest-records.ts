@@ -33,8 +33,10 @@ interface Latest {
   readonly replaced: Set<number>;
   /** Where runs of aborted batches begin and end, alternately and ascending. */
   readonly aborted: number[];
-  /** The end of the partition's last record, which stays. Infinite if that is not read. */
+  /** Records from here on were not read, and stay. */
   end: Offset;
+  /** Whether there are such records. If not, the one before `end` is the last, and stays too. */
+  hasLater: boolean;
   keys: number;
   /** The number of tombstones and markers. */
   deletions: number;
@@ -78,7 +80,7 @@ export class LatestRecords implements Compaction {
   /** Notes that records follow those that were added, so the last of these need not stay. */
   hasLaterRecords(id: PartitionId): void {
     const latest = this.#partitions.get(id);
-    if (latest !== undefined) latest.end = Infinity as Offset;
+    if (latest !== undefined) latest.hasLater = true;
   }
 
   begin(id: PartitionId, from: Offset, deletionsBefore: LogIndex): void {
@@ -88,6 +90,7 @@ export class LatestRecords implements Compaction {
       replaced: new Set(),
       aborted: [],
       end: from,
+      hasLater: false,
       keys: 0,
       deletions: 0,
     });
@@ -163,7 +166,8 @@ export class LatestRecords implements Compaction {
     const { partition, index } = head;
     const latest = partition === undefined ? undefined : this.#partitions.get(partition.id);
     if (partition === undefined || latest === undefined) return "all";
-    const isLast = partition.offset + partition.count >= latest.end;
+    if (partition.offset >= latest.end) return "all";
+    const isLast = !latest.hasLater && partition.offset + partition.count >= latest.end;
     if (isMarker(head)) return isLast || index >= latest.deletionsBefore ? "all" : "none";
     if (isInRuns(latest.aborted, partition.offset)) return isLast ? "all" : "none";
     const records = recordsOfBody(head, body, this.#packing);
@@ -174,7 +178,8 @@ export class LatestRecords implements Compaction {
       const last = key === null ? null : this.#offsets.get(partition.id, key);
       if (last === null || offset > last) return true;
       if (offset < last) return false;
-      return !isTombstone(record) || index >= latest.deletionsBefore || offset + 1 === latest.end;
+      const endsPartition = isLast && offset + 1 === latest.end;
+      return !isTombstone(record) || index >= latest.deletionsBefore || endsPartition;
     });
     if (kept.length === records.length) return "all";
     if (kept.length === 0) return "none";

@@ -257,6 +257,21 @@ describe("compaction", () => {
     expect(sizes.size).toBeGreaterThan(2);
   });
 
+  test("leaves the markers alone that a partial pass has not read", () => {
+    const latest = new LatestRecords(null);
+    const markerAt = (offset: number) =>
+      ({
+        index: offset + 1,
+        transaction: "abort",
+        partition: { id: 1, offset, count: 1 },
+      }) as Entry;
+    latest.begin(1 as PartitionId, 0 as Offset, 10 as LogIndex);
+    latest.add(markerAt(0));
+    latest.hasLaterRecords(1 as PartitionId);
+    const remains = [0, 1].map((offset) => latest.remainsOf(markerAt(offset), new Uint8Array()));
+    expect(remains).toEqual(["none", "all"]);
+  });
+
   test("leaves a batch alone that it cannot read", () => {
     const [entry] = entriesOf([
       { partition: 1, records: [{ key: "a", value: "1" }], isPacked: true },
