@@ -30,6 +30,11 @@ const WEEK = Array.from({ length: 170 }, (_, hour) =>
 );
 const init = { kind: "init", id: "a", by: null, timeoutMs: 1, newProducerId: 7 } as const;
 const INIT = at(1, { kind: "transaction", change: init });
+/** Entries so many times, each after a gap of a day. Then the id is forgotten. */
+const expireAfterGaps = (count: number) => [
+  ...Array.from({ length: count }, (_, day) => at(DAY * (day + 1), { kind: "fence", token: "" })),
+  at(DAY * count, { kind: "transaction", change: { kind: "expire", id: "a" } }),
+];
 
 test.each<[string | undefined, Draft[]]>([
   [undefined, [batch(KAFKA), forget(2 * DAY, KAFKA)]],
@@ -49,6 +54,8 @@ test.each<[string | undefined, Draft[]]>([
     ],
   ],
   ["has room", [INIT, at(DAY, { kind: "transaction", change: { kind: "expire", id: "a" } })]],
+  ["has room", [INIT, ...expireAfterGaps(63)]],
+  [undefined, [INIT, ...expireAfterGaps(64)]],
 ])("finds: %s", (wrong, drafts) => {
   let end = LOG_START;
   const log = [at(1, { kind: "feature-level", level: 3 }), ...drafts].map((draft, nth) => {

@@ -57,6 +57,9 @@ function isExpiry({ control }: EntryHead): boolean {
   return isOfId || control?.kind === "expiry";
 }
 
+/** The log remembers so many gaps in its time. Older ones count as idle time. */
+const GAPS_MAX = 64;
+
 class IdleModel {
   readonly #state: StateModel;
   readonly #pairs = new Map<string, Pair>();
@@ -68,6 +71,7 @@ class IdleModel {
   #now: Use = { index: 0, age: 0, time: 0 };
   /** A restore has written the entries of this term. The only id that they can forget is its own. */
   #restoreTerm = 0;
+  #gapCount = 0;
 
   constructor(producersMax: number) {
     this.#state = new StateModel(producersMax, Infinity);
@@ -80,6 +84,7 @@ class IdleModel {
     const passedMs = time - this.#now.time;
     const age =
       this.#now.age + Math.max(0, this.#state.isAgeing ? Math.min(stepMs, passedMs) : passedMs);
+    if (this.#now.time > 0 && passedMs > stepMs) this.#gapCount++;
     this.#now = { index, age, time };
     this.#ages.push(age);
     const wrong = this.#check(head);
@@ -131,7 +136,8 @@ class IdleModel {
   #checkId(id: string): string | null {
     const known = this.#ids.get(id);
     if (known?.isOpen !== false) return `${id} is unknown, or has an open transaction`;
-    const idleMs = this.#now.age - known.age;
+    const idleMs =
+      this.#gapCount < GAPS_MAX ? this.#now.age - known.age : this.#now.time - known.time;
     if (idleMs < this.#settings["idle-grace-ms"]) return `${id} was used ${idleMs} ms ago`;
     const isFull = this.#ids.size >= 0.99 * this.#settings["transactional-ids-max"];
     const isOver = idleMs >= this.#settings["transactional-id-expiry-ms"];
