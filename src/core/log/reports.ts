@@ -33,6 +33,7 @@ export interface Report {
   room: LogRoom | null;
   hasFoundCorrupt: boolean;
   hasMeasuredSpace: boolean;
+  hasNewGeneration: boolean;
   closed: boolean;
 }
 
@@ -52,6 +53,7 @@ function emptyReport(): Report {
     room: null,
     hasFoundCorrupt: false,
     hasMeasuredSpace: false,
+    hasNewGeneration: false,
     closed: false,
   };
 }

@@ -282,6 +282,20 @@ export class Archive {
     yield* this.drop(dead, origin.index > summary.origin.index ? { ...summary, origin } : summary);
   }
 
+  #raiseGeneration(): void {
+    this.generation++;
+    this.#parts.reports.next.hasNewGeneration = true;
+  }
+
+  /** Commits files with frames from a peer, and raises the generation before readers can see them. */
+  commitRepair(changes: Partial<ArchiveManifest>, removal: Removal): Flow<void> {
+    const archive = this;
+    // biome-ignore lint/correctness/useYield: it needs no disk
+    return this.commit(changes, [removal], function* () {
+      archive.#raiseGeneration();
+    });
+  }
+
   /** Writes the tables that are only in memory, if there is room. */
   *saveTables(): Flow<void> {
     const { unsaved } = this.reader;
@@ -300,7 +314,7 @@ export class Archive {
   }
 
   beginInstall({ index }: LogPoint): void {
-    this.generation++;
+    this.#raiseGeneration();
     if (this.#unsaved?.absence === undefined) this.#unsaved = null;
     this.#installing = this.hasFramesFor(index) ? index : null;
   }

@@ -285,10 +285,8 @@ export class Reception {
     ];
     const end = isOfStart ? bounds.start : archive.manifest.end;
     assert(through === last, "a repair has all its frames before it replaces files", through, last);
-    yield* archive.commit({ files, end, summary: joined(archive.summary, theirs) }, [
-      { kind: "repaired", after, through },
-    ]);
-    archive.generation++;
+    const summary = joined(archive.summary, theirs);
+    yield* archive.commitRepair({ files, end, summary }, { kind: "repaired", after, through });
     if (isOfStart) refill.giveUp();
     return true;
   }
