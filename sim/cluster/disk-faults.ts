@@ -1,7 +1,11 @@
 // Injects the faults of disks: errors, delays, lack of space, and damage to what they store.
 
 import { nameOf } from "../../src/core/entries/cluster-members.ts";
-import { RESERVE_FILE } from "../../src/core/log/format/file-names.ts";
+import {
+  ARCHIVE_MANIFESTS,
+  CATALOGUE_FILE,
+  RESERVE_FILE,
+} from "../../src/core/log/format/file-names.ts";
 import { INDEX_SLOT_BYTES } from "../../src/core/log/format/index-file.ts";
 import { reserveBytesOf } from "../../src/core/node/replica/reserve.ts";
 import { intactEntriesOn } from "../checks/disk/archive-holes.ts";
@@ -166,8 +170,14 @@ export class DiskFaults {
 
   #addSpaceForCheckpoints({ disk }: SimComputer): void {
     const { options } = this.#parts.plan;
-    for (const [file, { length }] of disk.writtenImage()) {
-      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(options, length));
+    const image = disk.writtenImage();
+    // These grow with the history, like the checkpoints.
+    const lists = [CATALOGUE_FILE, ...ARCHIVE_MANIFESTS].map(
+      (file) => image.get(file)?.length ?? 0,
+    );
+    const listsBytes = lists.reduce((sum, bytes) => sum + bytes);
+    for (const [file, { length }] of image) {
+      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(options, length) + listsBytes);
     }
   }
 

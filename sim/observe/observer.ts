@@ -62,6 +62,7 @@ export interface Computer {
   readonly isPaused: boolean;
   /** The node failed for good at the time of healing, and the cluster must recover without it. */
   readonly isOutside: boolean;
+  readonly passesOnlySmallFrames: boolean;
   /** The error of its wall clock. */
   readonly wallAheadMs: number;
 }

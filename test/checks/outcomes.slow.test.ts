@@ -121,6 +121,19 @@ mustFail((truth) => new IdleWork(truth), {
   "sleeps-when-idle": (r) => r.repeat(100, () => r.turn()),
 });
 
+test.each([
+  ["read-at", true, []],
+  ["read-at", false, ["quiet-when-idle"]],
+  ["sync", true, ["quiet-when-idle"]],
+])("an idle leader does %s, and a member gets only small frames: %s", (kind, isCut, found) => {
+  const run = new FinishedRun();
+  for (const node of run.stage.nodes)
+    run.set(node, { passesOnlySmallFrames: isCut, raft: { ...node.raft, role: "leader" } });
+  run.set(run.stage.plan.options, { scrubEveryMs: Infinity }).watch(new IdleWork(run.truth));
+  run.event("operationCompleted", { kind, file: "store" }).settle();
+  expect(run.found).toEqual(found);
+});
+
 // A cluster that has rested may write its time as often as a short `offsets-expiry-ms` needs, but no more.
 test.each([
   [3000, true, []],

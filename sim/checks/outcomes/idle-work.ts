@@ -54,6 +54,9 @@ export class IdleWork extends Outcome {
     if (operation.kind === "space") return;
     // The plan asks for scrubbing.
     if (plan.options.scrubEveryMs < now / 1000 && isReadOnly(operation)) return;
+    // A leader goes on reading the entries that never reach such a member.
+    const isSending = node.raft?.role === "leader" && isReadOnly(operation);
+    if (isSending && this.stage.nodes.some((each) => each.passesOnlySmallFrames)) return;
     work.lastOperation = operation;
     work.lastOperationAt = now;
   }
