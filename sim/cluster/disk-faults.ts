@@ -177,7 +177,8 @@ export class DiskFaults {
     );
     const listsBytes = lists.reduce((sum, bytes) => sum + bytes);
     for (const [file, { length }] of image) {
-      if (file.endsWith(".checkpoint")) disk.growTo(leastDiskBytes(options, length) + listsBytes);
+      if (file.endsWith(".checkpoint") && length > CHECKPOINT_BYTES)
+        disk.growTo(leastDiskBytes(options, length) + listsBytes);
     }
   }
 
