@@ -1,6 +1,6 @@
 // The revoked certificates are lines of ca.pem: `# revoked SERIAL NAME`. Other programs skip text
 // between PEM parts. Unlike a CRL, the list cannot expire, and no authority needs one. It needs no
-// signature either, because whoever can change this file can add an authority.
+// signature either, because write access to this file already allows adding an authority.
 
 /** Returns the serial numbers, in upper case as Node.js has them. Throws if a line is damaged. */
 export function readRevoked(ca: Buffer | string): ReadonlySet<string> {
