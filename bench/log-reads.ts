@@ -71,7 +71,7 @@ async function benchSize(folder: string, records: number, mebibytes: number): Pr
 }
 
 async function readAll(log: BenchLog): Promise<void> {
-  for (let index = 1; ; ) {
+  for (let index = 1; ;) {
     const read = await log.read(index, MIB);
     if (read.kind !== "entries") throw new Error(`a read failed: ${JSON.stringify(read.fault)}`);
     const last = read.entries.at(-1);

@@ -82,7 +82,7 @@ async function readAll(log: BenchLog, gibibytes: number): Promise<number> {
   const share = Math.ceil(log.end.index / READS_IN_FLIGHT);
   let most = 0;
   const readers = Array.from({ length: READS_IN_FLIGHT }, async (_, n) => {
-    for (let index = n * share + 1; index <= Math.min(log.end.index, (n + 1) * share); ) {
+    for (let index = n * share + 1; index <= Math.min(log.end.index, (n + 1) * share);) {
       const read = await log.read(index, MIB);
       if (read.kind !== "entries") throw new Error(`a read failed: ${JSON.stringify(read.fault)}`);
       index += read.entries.length;

@@ -232,7 +232,7 @@ export class RawFile {
   /** Writes zeros where data is appended later. */
   async preallocate(bytes: number): Promise<void> {
     const chunk = new Uint8Array(64 * KIB);
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const parts = Array.from({ length: 64 }, () => chunk);
       at += (await this.#file.writev(parts, at)).bytesWritten;
     }

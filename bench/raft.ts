@@ -174,7 +174,7 @@ class Group {
 
   /** Delivers messages until no server sends any. */
   #settle(): void {
-    for (let spoke = true; spoke; ) {
+    for (let spoke = true; spoke;) {
       spoke = false;
       for (const [name, host] of this.#hosts) {
         const output = host.take(this.#now);

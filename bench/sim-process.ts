@@ -24,5 +24,5 @@ if (process.argv[1] === PROGRAM) {
   // The parent process is gone, so nobody would read the results.
   process.on("disconnect", () => process.exit());
   const rows = await measureSim(process.argv[2] as Size);
-  process.send?.(rows, () => process.disconnect());
+  process.send?.(rows, () => process.disconnect?.());
 }

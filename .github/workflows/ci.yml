@@ -22,15 +22,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Real processes run on the Node.js of the image, and the rest on the oldest that we support.
-        include:
-          - { steps: lint unit slow, node: 20 }
-          - { steps: simulation, node: 20 }
-          - { steps: seeds released, node: 20 }
-          - { steps: processes, node: 24 }
-          - { steps: idle clients, node: 24 }
+        steps: [lint unit slow, simulation, seeds released, processes, idle clients]
     # scripts/ci-tools fetches packages of Debian 12.
-    container: node:${{ matrix.node }}-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -49,7 +43,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci
       - run: npm run demo
       - run: npm run sim -- --seed 17

@@ -1,6 +1,6 @@
 # What takes too long for each change: new seeds, the canaries, the deep tests with upgrades from
 # the released commits, connections that break at every step, two hours of rest, chaos, and the tests
-# with outside programs, which include fresh clones on each Node.js and npm.
+# with outside programs, which include fresh clones with each npm.
 name: Nightly
 
 on:
@@ -15,7 +15,7 @@ jobs:
   seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 75
-    container: node:20-bookworm
+    container: node:26-bookworm
     strategy:
       fail-fast: false
       matrix:
@@ -41,7 +41,7 @@ jobs:
   manual-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container: node:24-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -51,7 +51,7 @@ jobs:
   long-files:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -61,7 +61,7 @@ jobs:
   canaries:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -74,7 +74,7 @@ jobs:
   mutation-score:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    container: node:24-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -85,7 +85,7 @@ jobs:
   deep:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -101,7 +101,7 @@ jobs:
   real-time:
     runs-on: ubuntu-24.04
     timeout-minutes: 160
-    container: node:24-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -111,15 +111,10 @@ jobs:
         env:
           CAIRN_REQUIRE_ALL: "1"
 
-  # Sockets and HTTP/2 differ between the versions of Node.js.
   connections:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
-    container: node:${{ matrix.node }}-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -134,7 +129,7 @@ jobs:
     timeout-minutes: 210
     # The tests of deploy/ create containers and network namespaces.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5
@@ -182,7 +177,7 @@ jobs:
           fetch-depth: 0 # the release is built from the history
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends nftables xfsprogs
       - run: npm ci
       - name: Run chaos, which must fail if a bug is planted, and pass otherwise
@@ -217,7 +212,7 @@ jobs:
         suite: [kafka-go, sarama, franz-go]
     # Each suite gets a network namespace.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5

@@ -32,7 +32,7 @@ jobs:
     needs: version
     strategy:
       matrix:
-        node: [20, 22, 24, 26]
+        node: [26]
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 10
@@ -64,7 +64,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - uses: actions/download-artifact@v5
         with:
           pattern: addon-*

@@ -19,7 +19,7 @@ write_files:
     permissions: "0755"
     content: |
       #!/bin/sh -e
-      from=https://nodejs.org/dist/latest-v24.x
+      from=https://nodejs.org/dist/latest-v26.x
       cd "$(mktemp -d)"
       curl -fsS --retry 5 "$from/SHASUMS256.txt" | grep 'linux-${arch}.tar.gz$' > sum
       read -r _ file < sum

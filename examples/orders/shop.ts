@@ -24,7 +24,7 @@ let wake = () => {};
  * orders before these, so it does not matter whether an earlier attempt succeeded: the log knows.
  */
 async function publish(topic: Topic, isOver: () => boolean): Promise<void> {
-  for (let next = await topic.checkTail(); ; ) {
+  for (let next = await topic.checkTail(); ;) {
     const orders = database.state;
     if (next > orders.length) {
       throw new Error(

@@ -111,7 +111,7 @@ export const decodeZstdFrame: FrameDecoder = (frame, bytesMax) => {
   const isWindowLeftOut = (flags & 0x20) !== 0 && sizeBytes > 0;
   let at = 5 + (isWindowLeftOut ? 0 : 1) + ((1 << (flags & 3)) >> 1) + sizeBytes;
   const blocks: Uint8Array[] = [];
-  for (let header = 0; (header & 1) === 0; ) {
+  for (let header = 0; (header & 1) === 0;) {
     header = frame.subarray(at, at + 3).reduceRight((sum, byte) => sum * 256 + byte, 0);
     const [type, size] = [(header >> 1) & 3, header >> 3];
     const from = at + 3;
@@ -138,7 +138,7 @@ function sequencesOf(plain: Uint8Array, lengthMax: number): Sequence[] {
   const [seen, end] = [new Map<number, number>(), plain.length - LAST_LITERALS];
   const sequences: Sequence[] = [];
   let start = 0;
-  for (let at = 0; at + MATCH_MIN <= end; ) {
+  for (let at = 0; at + MATCH_MIN <= end;) {
     const word = view.getInt32(at);
     const from = seen.get(word);
     seen.set(word, at);

@@ -59,7 +59,7 @@ export function deflate(plain: Uint8Array): Uint8Array {
   };
   const seen = new Int32Array(1 << HASH_BITS).fill(-DISTANCE_MAX - 1);
   put(FIXED_BLOCK, 3);
-  for (let at = 0; at < plain.length; ) {
+  for (let at = 0; at < plain.length;) {
     let word = 0;
     for (let nth = 0; nth < MATCH_MIN; nth++) word = (word << 8) | (plain[at + nth] ?? 0);
     const hash = Math.imul(word, 0x9e37_79b1) >>> (32 - HASH_BITS);
@@ -97,7 +97,7 @@ export function inflate(packed: Uint8Array, length: number): Uint8Array | null {
   };
   const takeRange = (range: Code | undefined) =>
     range ? range.value + take(range.bits) : Infinity;
-  for (let end = 0; end <= length; ) {
+  for (let end = 0; end <= length;) {
     const symbol = SYMBOLS[peek(9)] as number;
     bit += (CODES[symbol] as Code).bits;
     if (symbol === END) return end === length ? plain : null;

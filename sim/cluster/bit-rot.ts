@@ -21,13 +21,7 @@ import { type ScannedEntry, scanStore } from "../checks/disk/scanned-store.ts";
 import type { PlaceOfRot, ReadFile } from "../world/sim-disk.ts";
 
 export type RotKind =
-  | "store"
-  | "archive"
-  | "archive-table"
-  | "index"
-  | "checkpoint"
-  | "manifest"
-  | "hard-state";
+  "store" | "archive" | "archive-table" | "index" | "checkpoint" | "manifest" | "hard-state";
 
 /** Files that a node may not survive without. */
 export const VITAL_KINDS: ReadonlySet<RotKind> = new Set([

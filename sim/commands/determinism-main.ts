@@ -21,8 +21,7 @@ const TAPE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** A seed of a profile, or a plan file. */
 export type Checked =
-  | { readonly seed: string; readonly profile: Profile }
-  | { readonly file: string };
+  { readonly seed: string; readonly profile: Profile } | { readonly file: string };
 
 /** How another process differs from this one. */
 export interface Environment {

@@ -4,7 +4,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { REAL_PACKING } from "../../src/adapters/packing.ts";
-import { loadZstd } from "../../src/adapters/zstd.ts";
 import {
   decodeRecording,
   encodeOutput,
@@ -59,7 +58,6 @@ export function replayRecording(recording: Recording): Replayed {
  * are equal, 3 if not, and 64 if there is none.
  */
 export async function replay(directory: string): Promise<number> {
-  await loadZstd();
   const names = recordingsIn(directory);
   if (names.length === 0) {
     process.stderr.write(`no recordings (*${RECORDING_SUFFIX}) in ${directory}\n`);

@@ -126,9 +126,9 @@ class Shrinking {
   /** Repeats all steps with the same seed until none helps. */
   *#reduce(): ShrinkSteps {
     // Steps that make runs shorter come first, and those that need many runs last.
-    for (let outer: Plan | null = null; outer !== this.#best; ) {
+    for (let outer: Plan | null = null; outer !== this.#best;) {
       outer = this.#best;
-      for (let inner: Plan | null = null; inner !== this.#best; ) {
+      for (let inner: Plan | null = null; inner !== this.#best;) {
         inner = this.#best;
         yield* this.#drop();
       }
@@ -225,7 +225,7 @@ class Shrinking {
 
   *#dropRows(list: RowList): ShrinkSteps {
     const drops = dropsOf((this.#best[list] ?? []).length);
-    for (let drop = drops.next(); drop.done !== true; ) {
+    for (let drop = drops.next(); drop.done !== true;) {
       const [start, end] = drop.value;
       const rows = this.#best[list] ?? [];
       const left = [...rows.slice(0, start), ...rows.slice(end)];
@@ -237,7 +237,7 @@ class Shrinking {
   *#calm(): ShrinkSteps {
     let specials = specialsOf(this.#best);
     const drops = dropsOf(specials.length);
-    for (let drop = drops.next(); drop.done !== true; ) {
+    for (let drop = drops.next(); drop.done !== true;) {
       const [start, end] = drop.value;
       const isKept = yield* this.#maybeKeep(calmed(this.#best, specials.slice(start, end)));
       if (isKept) specials = [...specials.slice(0, start), ...specials.slice(end)];
@@ -274,7 +274,7 @@ class Shrinking {
     search: Generator<number, void, boolean>,
     tryIt: (value: number) => Trial,
   ): ShrinkSteps {
-    for (let step = search.next(); step.done !== true; )
+    for (let step = search.next(); step.done !== true;)
       step = search.next(yield* tryIt(step.value));
   }
 
@@ -295,7 +295,7 @@ class Shrinking {
   *#shortenWait(before: number, from: number): ShrinkSteps {
     let wait = from;
     const search = lower({ from, floor: 0, isCoarse: true });
-    for (let step = search.next(); step.done !== true; ) {
+    for (let step = search.next(); step.done !== true;) {
       const shorter = step.value;
       const saved = wait - shorter;
       const isKept = yield* this.#shift((ms) => (ms > before ? ms - saved : ms));

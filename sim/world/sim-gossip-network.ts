@@ -201,7 +201,7 @@ export class SimGossipEndpoint implements GossipNetwork {
     const end = this.#streams.get(streamId);
     if (end === undefined || !end.isOpen) return;
     const { prng } = this.#network;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const next = at + prng.between(PIECE_BYTES_MIN, PIECE_BYTES_MAX);
       const piece = freeze(bytes.subarray(at, next));
       this.#toOther(end, (other) => other.owner.pieceArrived(other, piece));

@@ -1,5 +1,5 @@
 // The compression of real nodes: gzip from zlib, and a decoder for zstd. Both refuse data that would
-// exceed the limit before they use the memory. Call `loadZstd` before you read the records of a batch.
+// exceed the limit before they use the memory.
 
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import { chunkSizeOf } from "../core/base/encoding/gzip-chunk.ts";

@@ -157,7 +157,10 @@ async function* untarred(
         continue;
       }
       if (size > FILE_BYTES_MAX) throw new Failure(`${named}: ${name} does not belong to a backup`);
-      yield { name: path.posix.basename(name), bytes: freeze(await wholeOf(entry, size)) };
+      yield {
+        name: path.posix.basename(name),
+        bytes: freeze(await wholeOf(entry as AsyncIterable<Buffer>, size)),
+      };
     }
   } catch (error) {
     if (error instanceof Failure) throw error;

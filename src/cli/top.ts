@@ -142,7 +142,7 @@ class Sampler {
   /** The answers by address. Members that an answer names are asked, too. */
   async #askAll(): Promise<ReadonlyMap<string, TopMember | CairnError>> {
     const answers = new Map<string, TopMember | CairnError>();
-    for (let asked = [...this.#channels]; asked.length > 0; ) {
+    for (let asked = [...this.#channels]; asked.length > 0;) {
       const found = await Promise.all(asked.map(([address, one]) => this.#ask(address, one)));
       for (const [at, [address]] of asked.entries()) {
         answers.set(address, found[at] as TopMember | CairnError);

@@ -91,9 +91,7 @@ export async function untilAborted(
 
 /**
  * Runs `work` with a signal that is aborted after `ms` or when `given` is, whichever comes first.
- *
- * AbortSignal.any([given, AbortSignal.timeout(ms)]) would not do: Node 20 holds such a timeout only
- * by weak references, so the garbage collector may take it and the work never ends.
+ * Unlike AbortSignal.timeout, its timer ends with the work, and the simulator's fake timers govern it.
  */
 export async function within<Result>(
   ms: number,

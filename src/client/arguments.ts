@@ -160,7 +160,7 @@ export function bytesOf(place: string, value: unknown): Uint8Array {
   const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
   // Not `instanceof`: test runners such as Jest have classes of their own.
   if (!types.isAnyArrayBuffer(buffer)) throw wrong(place, "text or bytes", value);
-  if (buffer.byteLength === 0 && isDetached(buffer)) {
+  if (buffer.byteLength === 0 && "detached" in buffer && buffer.detached) {
     throw new CairnError("malformed", `${place}: its memory was transferred, and is empty now`);
   }
   if (value instanceof Uint8Array) return value;
@@ -172,16 +172,6 @@ export function bytesOf(place: string, value: unknown): Uint8Array {
 export function copyIfBytes<Value>(place: string, value: Value): Value | Buffer {
   const isBytes = ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value);
   return isBytes ? Buffer.from(bytesOf(place, value)) : value;
-}
-
-/** Node 20 has no `detached`. */
-function isDetached(buffer: ArrayBufferLike): boolean {
-  try {
-    new Uint8Array(buffer);
-    return false;
-  } catch {
-    return true;
-  }
 }
 
 /** The options of a call; null counts as none. A wrong signal would cause an error only later. */

@@ -109,7 +109,7 @@ export class OrderedCalls {
     this.#queues.set(changes, queue);
     // Calls that are made together are all in the queue before the first is sent.
     await Promise.resolve();
-    for (let taken = 0; taken < queue.length; ) {
+    for (let taken = 0; taken < queue.length;) {
       const end = endOfReplaced(queue, taken);
       const calls = queue.slice(taken, end).filter((waiting) => !this.#isOver(waiting));
       taken = end;

@@ -219,12 +219,11 @@ function endpointOf(address: string): Endpoint {
 }
 
 /**
- * The name that grpc-js sends in the handshake, and checks the certificate for. From version 25 on,
+ * The name that grpc-js sends in the handshake, and checks the certificate for.
  * Node.js refuses to send an IP address. With a final dot it does, and the check ignores that dot.
  */
 function serverNameOf(host: string): string {
-  const isRefused = isIP(host) !== 0 && Number.parseInt(process.versions.node, 10) >= 25;
-  return isRefused ? `${host}.` : host;
+  return isIP(host) === 0 ? host : `${host}.`;
 }
 
 function addressOf(endpoint: Endpoint): string {

@@ -125,7 +125,7 @@ class Pages {
   async #newestOfMany(): Promise<Rows> {
     let page = await this.forward(await startsOfLast(this.#client, this.#description, 1), "");
     const records = [...page.records];
-    for (let read = records.length; !page.isAtEnd && read < this.#chosen.length; ) {
+    for (let read = records.length; !page.isAtEnd && read < this.#chosen.length;) {
       page = await this.forward(this.#cursorOf(page.next), "");
       read = records.push(...page.records);
     }

@@ -69,7 +69,7 @@ export async function readBackward(
   const rows: RecordRow[] = [];
   const least = Math.max(startOffset, before - BACKWARD_OFFSETS_MAX);
   let [end, bytes] = [before, 0];
-  for (let size = 1; end > least && rows.length < PAGE_RECORDS && bytes < READ_BYTES_MAX; ) {
+  for (let size = 1; end > least && rows.length < PAGE_RECORDS && bytes < READ_BYTES_MAX;) {
     const from = Math.max(least, end - size);
     const window: RecordRow[] = [];
     for await (const record of read(topic, { partition, from })) {

@@ -3,7 +3,6 @@
 
 import { mkdir } from "node:fs/promises";
 import { chooseIndex } from "../adapters/disk/index-maps.ts";
-import { loadZstd } from "../adapters/zstd.ts";
 import type { AgentConfig } from "../agent/config/config.ts";
 import { NodeAssembly, openStoreOf } from "../agent/node-assembly.ts";
 import { millis } from "../core/base/ids.ts";
@@ -18,7 +17,6 @@ export async function startNode(
   turnBegins: () => void = () => undefined,
 ): Promise<NodeAssembly> {
   await mkdir(config.dataDir, { recursive: true });
-  await loadZstd();
   const node = new NodeAssembly(config, {
     serverTls: null,
     peerTls: null,

@@ -4,7 +4,6 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { expect, test } from "vitest";
-import { FLAGS_OF_NODE_24 } from "../../src/agent/heap-size.ts";
 import { repository } from "../suites/e2e/program.ts";
 
 const FLAG = /^(.*)\n.*["`](--[a-z][\w-]*)[^"`\n]*["`]/gm;
@@ -17,9 +16,6 @@ const FLAGS = readdirSync(path.join(repository, "src"), { recursive: true, encod
   .flatMap((text) => [...text.matchAll(FLAG)])
   .map(([, before = "", flag = ""]) => ({ flag, before }));
 
-const isNode24 = process.versions.node.startsWith("24.");
-const isOnlyFor24 = (flag: string) =>
-  Object.values(FLAGS_OF_NODE_24).some((all) => all.some((each) => each.split("=")[0] === flag));
 const OPTIONS = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
 
 test("the search finds flags in calls and in lists", () => {
@@ -36,12 +32,9 @@ test.each(FLAGS)("$flag has a comment", ({ before }) => {
   expect(before).toMatch(/^\s*\/\/ /);
 });
 
-test.each(FLAGS.filter(({ flag }) => isNode24 || !isOnlyFor24(flag)))(
-  "this Node.js knows $flag",
-  ({ flag }) => {
-    expect(OPTIONS).toContain(`\n  ${flag.replace(/^--no-/, "--")} (`);
-  },
-);
+test.each(FLAGS)("this Node.js knows $flag", ({ flag }) => {
+  expect(OPTIONS).toContain(`\n  ${flag.replace(/^--no-/, "--")} (`);
+});
 
 test.each([256e6, 8e9])("V8 accepts the flags and their values for %d bytes", (bytes) => {
   const program = `

@@ -121,7 +121,7 @@ export class OffloadingNode extends ArchivedNode {
   keys(name: string, first?: number): string[] {
     const { startOffset, stableOffset } = this.partition(name);
     const keys: string[] = [];
-    for (let from = first ?? startOffset; from < stableOffset; ) {
+    for (let from = first ?? startOffset; from < stableOffset;) {
       const part = { topic: { name, partition: 0 }, from, bytesMax: 1e6, wait: false };
       const answer = this.node.read(part);
       if (answer.kind !== "fetched") return [...keys, JSON.stringify(answer)];

@@ -78,7 +78,7 @@ export class PackedNode extends ArchivedNode {
   entriesOf(name: string): Entry[] {
     const found = this.node.host.partition({ name, partition: 0 }) as FoundPartition;
     const all: Entry[] = [];
-    for (let from: number = found.startOffset; from < found.endOffset; ) {
+    for (let from: number = found.startOffset; from < found.endOffset;) {
       all.push(...onlyEntries(this.batchesOf(name, from, { isolation: "uncommitted" })));
       const { offset, count } = spanOf(all.at(-1) as Entry) as PartitionSpan;
       from = offset + count;

@@ -246,7 +246,7 @@ test.each([
   const keepMs = 7 * DAY_MS;
   start("n1", { keepMs });
   const taken = new Map<string, number>();
-  for (const endMs = store.nowMs + 20 * DAY_MS; store.nowMs < endMs; ) {
+  for (const endMs = store.nowMs + 20 * DAY_MS; store.nowMs < endMs;) {
     first.append(1);
     await pass(2 * MINUTE_MS);
     const kept = await backups();

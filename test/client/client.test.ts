@@ -594,7 +594,7 @@ async function until(condition: () => boolean): Promise<void> {
 /** Lets the event loop turn until `value` stays as it is for many turns. */
 async function quiet(value: () => number): Promise<void> {
   let last = -1;
-  for (let same = 0; same < 2000; ) {
+  for (let same = 0; same < 2000;) {
     await new Promise((resolve) => setImmediate(resolve));
     same = value() === last ? same + 1 : 0;
     last = value();

@@ -233,7 +233,7 @@ describe("a stock client of a cairn: target with certificates", () => {
     expect(decodeProduceResponse(await produce(client, "secret"))).toBe(0);
   });
 
-  test("reaches a server by its IP address, which Node.js 25 refuses as a server name", async () => {
+  test("reaches a server by its IP address, which Node.js refuses as a server name", async () => {
     servers.push(await TestServer.start("n1", cluster, { grpc: { tls } }));
     const credentials = ChannelCredentials.createSsl(pems.ca, pems.key, pems.cert);
     const target = `cairn:///${server("n1").address}`;

@@ -398,7 +398,7 @@ function expectServing({ gapsMs, termsLed }: Serving, plan: Plan, faults: number
 
 /** The entries of a gathered write; none when it is something else. */
 function* entriesIn(bytes: Uint8Array): Iterable<EntryHead> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const decoded = decodeFrame(bytes, at, FRAME_LIMITS);
     if (decoded.kind !== "entry") return;
     yield decoded.entry;

@@ -258,7 +258,7 @@ function batchesIn(image: DiskImage, producersMax: number, store: SimStore | nul
   const entries: Entry[] = [];
   const { result: state } = onQuickDisk(image, function* (disk) {
     const { log, opened } = yield* OfflineLog.opening(disk, smallOptions(IDENTITY));
-    for (let after = log.summary.origin.index; after < opened.base.index; ) {
+    for (let after = log.summary.origin.index; after < opened.base.index;) {
       const read = yield* log.reading({ kind: "kept", after }, opened.base.index);
       entries.push(...read.entries);
       after = read.through ?? opened.base.index;
@@ -267,7 +267,7 @@ function batchesIn(image: DiskImage, producersMax: number, store: SimStore | nul
     const state = checkpoint
       ? (State.restore(producersMax, checkpoint.at, checkpoint.state) as State)
       : State.empty(producersMax);
-    for (let index = opened.base.index + 1; index <= opened.end.index; ) {
+    for (let index = opened.base.index + 1; index <= opened.end.index;) {
       const from = { kind: "index", index: index as LogIndex } as const;
       for (const entry of (yield* log.reading(from, opened.end.index)).entries) {
         if (index++ > state.end.index) state.append(entry);

@@ -227,7 +227,7 @@ export function knowsAges({ mishaps }: Plan): boolean {
 /** A batch stays whole while the limit needs a part of it, even if it is larger than a segment. */
 function removableBytes(batches: readonly EntryHead[], limit: number): number {
   const older = [...batches];
-  for (let kept = 0; kept < limit && older.length > 0; ) kept += bytesOf(older.splice(-1));
+  for (let kept = 0; kept < limit && older.length > 0;) kept += bytesOf(older.splice(-1));
   return bytesOf(older);
 }
 

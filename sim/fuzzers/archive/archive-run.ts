@@ -29,12 +29,7 @@ const LARGE_FILES = {
 const REPAIRS_MAX = 100;
 
 export type Situation =
-  | "snapshot"
-  | "whole-snapshot"
-  | "resumed"
-  | "repair"
-  | "merge"
-  | "damaged-pack";
+  "snapshot" | "whole-snapshot" | "resumed" | "repair" | "merge" | "damaged-pack";
 
 export class ArchiveRun {
   readonly #prng: Prng;

@@ -161,7 +161,7 @@ export class Copy {
 
   checkAll(): void {
     const entries: Entry[] = [];
-    for (let after = NO_INDEX; after < this.end; ) {
+    for (let after = NO_INDEX; after < this.end;) {
       const read = this.read({ kind: "kept", after });
       if (read === null) return;
       demand(read.through !== undefined && read.through > after, "a read makes progress", {

@@ -124,7 +124,7 @@ export class GroupsRun {
     const states = () => this.#groups.map(({ logged }) => logged.number).join();
     const isStable = () =>
       this.#groups.every(({ name }) => this.#machine.describe(name)?.state === "stable");
-    for (const began = this.#now; this.#now - calmSince < 1200; ) {
+    for (const began = this.#now; this.#now - calmSince < 1200;) {
       const before = states();
       // A dead member with another protocol keeps the others out until its session ends.
       const isKeptOut = this.#round().some((asked) => faultOf(asked) === "protocol-mismatch");

@@ -193,7 +193,7 @@ export class LogDamage {
 }
 
 function* framesOf(store: Uint8Array) {
-  for (let position = SEGMENT_HEADER_BYTES; ; ) {
+  for (let position = SEGMENT_HEADER_BYTES; ;) {
     const decoded = decodeHead(store, position, FRAME_LIMITS);
     if (decoded.kind !== "head" || position + decoded.length > store.length) return;
     if (decoded.head.kind !== "marker") yield { head: decoded.head, position };

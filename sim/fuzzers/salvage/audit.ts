@@ -284,7 +284,7 @@ export function readPartition(node: Server, { place }: Pick<Partition, "place">)
   demand(bounds !== undefined && !("code" in bounds), "a partition exists", { place });
   const { startOffset, endOffset } = bounds;
   const records: Found["records"][number][] = [];
-  for (let from: number = startOffset; from < endOffset; ) {
+  for (let from: number = startOffset; from < endOffset;) {
     const parts = [{ topic: place, from: from as Offset, bytesMax: 8192, wait: false }];
     const request = { kind: "fetch-partitions", parts, bytesMax: Infinity } as const;
     const result = node.get("fetched-partitions", request).parts[0]?.result;

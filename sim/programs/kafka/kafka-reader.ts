@@ -64,7 +64,7 @@ export class KafkaReader {
       if (socket !== null) await this.#fetch(socket, prng.pick([1, 300, 100_000]));
     });
     await healed;
-    for (let partition = 0; partition < Math.max(1, this.#client.partitions); ) {
+    for (let partition = 0; partition < Math.max(1, this.#client.partitions);) {
       const socket = await this.#client.leader();
       if (socket === null) return;
       await this.#fetch(socket, 100_000);
@@ -159,7 +159,7 @@ interface FetchedBatch {
 
 export function batchesIn(bytes: Uint8Array): FetchedBatch[] {
   const batches: FetchedBatch[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const [base, end] = [readU64(bytes, at), at + 12 + readU32(bytes, at + 8)];
     const body = bytes.subarray(at + KAFKA_PREFIX_BYTES, end);
     const [head, all] = [

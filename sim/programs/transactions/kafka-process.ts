@@ -200,7 +200,7 @@ export class KafkaProcess implements Session {
     if (stored === null) return false;
     const position: Position = { topic, partition, next: Math.max(0, stored.committedOffset) };
     // A response is also empty if the object store is slower than its wait.
-    for (let from = -1; from < position.next || from < (position.stable ?? -1); ) {
+    for (let from = -1; from < position.next || from < (position.stable ?? -1);) {
       from = position.next;
       const consumed = await fetchCommitted(environment, this.#client, position);
       if (consumed.length > 0) return this.#transact(consumed, position);

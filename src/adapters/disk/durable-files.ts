@@ -169,7 +169,7 @@ function* maybe(...call: Call): Generator<Call, unknown, unknown> {
 }
 
 async function performed(steps: FileCalls): Promise<void> {
-  for (let step = steps.next(); step.done !== true; ) {
+  for (let step = steps.next(); step.done !== true;) {
     const [name, ...args] = step.value;
     try {
       const result = await (CALLS[name][1] as AnyCall)(...args);
@@ -181,7 +181,7 @@ async function performed(steps: FileCalls): Promise<void> {
 }
 
 function performSync(steps: FileCalls): void {
-  for (let step = steps.next(); step.done !== true; ) {
+  for (let step = steps.next(); step.done !== true;) {
     const [name, ...args] = step.value;
     try {
       step = steps.next((CALLS[name][0] as AnyCall)(...args));

@@ -130,13 +130,13 @@ async function readSpans(
   };
   const readPooled = async (place: (typeof places)[number]) => {
     const { at, position, length } = place;
-    for (let have = 0; have < length; ) {
+    for (let have = 0; have < length;) {
       const { bytesRead } = await readAsync(fd, buffer, at + have, length - have, position + have);
       have = advanced(place, have, bytesRead);
     }
   };
   let turnAt = performance.now();
-  for (let nth = 0; nth < places.length && end === bytes; ) {
+  for (let nth = 0; nth < places.length && end === bytes;) {
     const place = places[nth] as (typeof places)[number];
     if (!direct.mayWaitFor(place.length)) {
       await Promise.all(places.slice(nth, nth + AT_ONCE).map(readPooled));
@@ -145,7 +145,7 @@ async function readSpans(
     }
     const { at, position, length } = place;
     const begun = performance.now();
-    for (let have = 0; have < length; ) {
+    for (let have = 0; have < length;) {
       const some = readSync(fd, buffer, at + have, length - have, position + have);
       have = advanced(place, have, some);
     }

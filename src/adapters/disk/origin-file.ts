@@ -92,7 +92,7 @@ export class OriginRenewal {
 
   async #run(intervalMs: number): Promise<void> {
     // A start that writes nothing needs only its first mark.
-    for (let doublings = DOUBLINGS_MAX + 1; !this.#isStopping; ) {
+    for (let doublings = DOUBLINGS_MAX + 1; !this.#isStopping;) {
       this.#hasWritten = false;
       await this.#renew();
       await this.#pause(intervalMs, false);

@@ -45,7 +45,7 @@ export class Shortages {
     let hasWaited = false;
     let isRelieved = false;
     try {
-      for (let error = first; ; ) {
+      for (let error = first; ;) {
         if (!isShortage(error) || this.#hasGivenUp) throw error;
         // If freeing something did not help, wait before the next attempt.
         isRelieved = !isRelieved && (await relieve());

@@ -201,7 +201,7 @@ export class GossipSockets implements GossipNetwork {
     };
     this.#streams.set(streamId, stream);
     this.#sockets.add(socket);
-    socket.on("data", (bytes) => this.#receive(streamId, stream, plain(bytes)));
+    socket.on("data", (bytes: Buffer) => this.#receive(streamId, stream, plain(bytes)));
     socket.on("error", (error) => {
       stream.why = error.message;
     });

@@ -22,7 +22,7 @@ export class FramedMessages {
   /** The messages without their headers, as views. */
   apart(): Buffer[] {
     const messages: Buffer[] = [];
-    for (let at = 0; at < this.bytes.length; ) {
+    for (let at = 0; at < this.bytes.length;) {
       const begin = at + MESSAGE_HEADER_BYTES;
       at = begin + this.bytes.readUInt32BE(at + 1);
       messages.push(this.bytes.subarray(begin, at));

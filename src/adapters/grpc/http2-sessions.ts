@@ -28,7 +28,7 @@ const SESSION_OPTIONS = {
   // Node.js would refuse streams at 10 MB. Cairn's own pools bound the memory.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
   // Node.js would drop a connection at 33 resets a second, which a client reaches if it leaves its
-  // reads early. Node.js 20 ignores these two.
+  // reads early.
   streamResetBurst: 10_000,
   streamResetRate: 1000,
 };

@@ -3,9 +3,7 @@
 import { parentPort } from "node:worker_threads";
 import { type CheckJob, checkBatches } from "../../api/kafka/broker/records/batch-checks.ts";
 import { REAL_PACKING } from "../packing.ts";
-import { loadZstd } from "../zstd.ts";
 
-await loadZstd();
 parentPort?.on("message", (job: CheckJob) =>
   parentPort?.postMessage(checkBatches(job, REAL_PACKING)),
 );

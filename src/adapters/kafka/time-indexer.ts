@@ -51,7 +51,7 @@ export class TimeIndexer {
       this.#identity = service.status()?.founding?.id;
     }
     times.load(await readFile(this.#file).catch(() => new Uint8Array()), this.#identity);
-    for (let indexed = 0; ; ) {
+    for (let indexed = 0; ;) {
       await this.#pause(everyMs);
       const commitIndex = service.status()?.commitIndex ?? indexed;
       if (commitIndex !== indexed) await this.#indexAll();
@@ -74,7 +74,7 @@ export class TimeIndexer {
   }
 
   async #index(search: TimeSearch): Promise<void> {
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const begunMs = performance.now();
       hasMore = await search.indexMore();
       await this.#pause(PAUSE_FACTOR * (performance.now() - begunMs));

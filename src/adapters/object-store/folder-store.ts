@@ -63,7 +63,7 @@ export class FolderStore implements RangeStore {
       try {
         const { size } = await call(watch, () => file.stat());
         const bytes = new Uint8Array(Math.max(0, Math.min(length, size - position)));
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           const some = Math.min(READ_BYTES, bytes.length - at);
           const { bytesRead } = await call(watch, () => file.read(bytes, at, some, position + at));
           if (bytesRead === 0) throw new StoreError(`got ${at} of ${bytes.length} bytes`, true);

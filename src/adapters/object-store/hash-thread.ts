@@ -32,11 +32,11 @@ export async function hashInThread(
   const flush = async (): Promise<Uint8Array> => {
     thread.postMessage(length);
     length = 0;
-    return (await answers.next()).value[0];
+    return (await answers.next()).value?.[0];
   };
   try {
     for (const part of parts) {
-      for (let at = 0; at < part.length; ) {
+      for (let at = 0; at < part.length;) {
         const piece = part.subarray(at, at + WINDOW_BYTES - length);
         window.set(piece, length);
         at += piece.length;

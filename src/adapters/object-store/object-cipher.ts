@@ -54,7 +54,7 @@ export async function chunksOf(parts: readonly Uint8Array[]): Promise<Uint8Array
     room = CHUNK_BYTES;
   };
   for (const part of parts) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const piece = at === 0 && part.length <= room ? part : part.subarray(at, at + room);
       pieces.push(piece);
       at += piece.length;

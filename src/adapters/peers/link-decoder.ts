@@ -46,7 +46,7 @@ export class LinkDecoder {
 
   /** Copies bytes that were read elsewhere. */
   push(chunk: Uint8Array, end = chunk.length): void {
-    for (let at = 0; at < end && !this.#isOversized; ) {
+    for (let at = 0; at < end && !this.#isOversized;) {
       if (this.#lengthBytes < LENGTH_BYTES) {
         this.#length = this.#length * 256 + (chunk[at++] as number);
         if (++this.#lengthBytes === LENGTH_BYTES) this.#grew(0);

@@ -72,7 +72,7 @@ export class LineWriter {
    */
   flushSync(): void {
     if (this.#isWriting) this.#batch = null;
-    for (let idleMs = 0; idleMs < EXIT_IDLE_MS_MAX && this.#exitMsLeft > 0; ) {
+    for (let idleMs = 0; idleMs < EXIT_IDLE_MS_MAX && this.#exitMsLeft > 0;) {
       this.#batch ??= this.#nextBatch();
       if (this.#batch === null) return;
       try {

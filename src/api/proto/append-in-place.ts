@@ -186,7 +186,7 @@ class RecordScan {
     at = putUint(table, at, BATCH_TAGS.offsetDelta, this.#count);
     if (headers > key) at = putField(table, at, BATCH_TAGS.key, bytes, key, headers);
     at = putUint(table, at, BATCH_TAGS.length, valueBytes);
-    for (this.at = headers; this.at < end; ) {
+    for (this.at = headers; this.at < end;) {
       const from = this.at;
       const headerBytes = this.#enter(bytes, RECORD_TAGS.header, end);
       this.at += headerBytes;

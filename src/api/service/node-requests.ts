@@ -244,7 +244,7 @@ export class NodeRequests {
   ): Promise<Fetched | Faulted> {
     const until = after(this.#clock.now(), timeout ?? (request.wait ? NO_TIMEOUT : this.timeout));
     const { notBefore: _, ...byOffset } = request;
-    for (let next = request; ; ) {
+    for (let next = request; ;) {
       const left = Math.max(0, until - this.#clock.now()) as Micros;
       const answer = await this.fetch(caller, next, left);
       if (answer.kind !== "fetched" || answer.entries.length > 0 || answer.isHeld) return answer;

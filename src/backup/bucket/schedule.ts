@@ -90,7 +90,7 @@ export class ScheduledBackups {
   /** Never resolves; rejects when `sleep` does. */
   async run(): Promise<never> {
     const { time, notice, path } = this.#parts;
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       try {
         await this.#waitUntilDue();
         await this.#takeOne();
@@ -113,7 +113,7 @@ export class ScheduledBackups {
   async #waitUntilDue(): Promise<void> {
     const { role, time } = this.#parts;
     const { everyMs } = this.#schedule;
-    for (let isOwnTurn = false; ; ) {
+    for (let isOwnTurn = false; ;) {
       for (; role() === null; isOwnTurn = false) await time.sleep(ROLE_MS);
       const dueInMs = await this.#dueInMs();
       if (dueInMs <= 0 && isOwnTurn) return;

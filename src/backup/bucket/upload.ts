@@ -106,7 +106,7 @@ export async function takeBackup(options: BucketBackupOptions): Promise<TakenBac
   const run = new BackupRun(options, new FileUploads(bucket, await bucket.files(), now));
   await run.begin();
   // Each failed attempt must get further than the last one.
-  for (let failedAt = 0; ; ) {
+  for (let failedAt = 0; ;) {
     try {
       const taken = await run.attempt();
       if (taken !== null) return taken;

@@ -24,7 +24,7 @@ export async function* framesOf(
   range: ArchiveGap,
   startOf?: StartOf,
 ): AsyncGenerator<FoundFrames> {
-  for (let { after } = range; after < range.last; ) {
+  for (let { after } = range; after < range.last;) {
     const found = await nextFrames(log, { ...range, after }, startOf);
     after = found.through;
     yield found;

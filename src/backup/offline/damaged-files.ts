@@ -65,7 +65,7 @@ export class DirectoryFiles implements DamagedFiles {
     const whole = await this.#readFully(fd, position, length).catch(nullIfDamaged);
     if (whole !== null) return freeze(whole);
     const bytes = new Uint8Array(length).fill(UNREADABLE);
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const part = Math.min(length - at, BLOCK_BYTES - ((position + at) % BLOCK_BYTES));
       bytes.set((await this.#readFully(fd, position + at, part).catch(nullIfDamaged)) ?? [], at);
       at += part;

@@ -147,7 +147,7 @@ export class LogFiles {
       visit(head, position, isCorrupt);
     };
     const isLast = base === this.bases.at(-1);
-    for (let durable = isLast ? await this.#durableIndex() : Number.MAX_SAFE_INTEGER; ; ) {
+    for (let durable = isLast ? await this.#durableIndex() : Number.MAX_SAFE_INTEGER; ;) {
       const scan = await this.#scanOnce(base, header, { ...options, visit: visitOnce }, durable);
       if (scan.verdict.kind !== "damage" || scan.provenIndex <= durable) return scan;
       durable = scan.provenIndex;

@@ -106,7 +106,7 @@ export function* draftGaps({ spans }: OffsetGaps, before: LogPoint): Generator<D
 
 /** A transaction has one marker in each of its partitions, so a wide gap takes several. */
 function* sliceIntoTransactions(spans: readonly PartitionSpan[]): Generator<PartitionSpan[]> {
-  for (let left = spans; left.length > 0; ) {
+  for (let left = spans; left.length > 0;) {
     const firsts = left.map((span) => ({
       ...span,
       count: Math.min(span.count, MARKER_OFFSETS_MAX),

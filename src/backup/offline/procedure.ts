@@ -16,7 +16,7 @@ export function* forEach<Item>(
 ): Procedure {
   const each = Symbol.iterator in items ? items[Symbol.iterator]() : items[Symbol.asyncIterator]();
   try {
-    for (let next = yield* awaited(each.next()); next.done !== true; ) {
+    for (let next = yield* awaited(each.next()); next.done !== true;) {
       if (!(yield* take(next.value))) return;
       next = yield* awaited(each.next());
     }

@@ -19,12 +19,7 @@ import { newestState } from "./partition-names.ts";
 
 /** "unknown": the records are trimmed, or a corrupt entry hides the outcome. Their marker may tell. */
 export type TransactionLabel =
-  | "committed"
-  | "aborted"
-  | "open"
-  | "unknown"
-  | "commit-marker"
-  | "abort-marker";
+  "committed" | "aborted" | "open" | "unknown" | "commit-marker" | "abort-marker";
 
 /** Only the list that was last needed is decoded, which takes several times the memory. */
 interface PartitionLists {

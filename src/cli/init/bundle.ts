@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { buffer } from "node:stream/consumers";
-import tar, { type Headers } from "tar-stream";
+import tar, { type Header } from "tar-stream";
 import { replaceFiles } from "../../adapters/disk/durable-files.ts";
 import {
   AUTHORITY_BASE,
@@ -67,7 +67,7 @@ export async function writeBundle(
     folders.add(folder);
     pack.entry({ name: `${folder}/`, type: "directory", mode: 0o750, ...owner });
   };
-  const add = (header: Headers, content: Buffer | string): void => {
+  const add = (header: Partial<Header> & { name: string }, content: Buffer | string): void => {
     addFolder(path.dirname(header.name));
     pack.entry({ mode: 0o640, ...header }, content);
   };

@@ -14,7 +14,7 @@ export function parseFlags<Name extends string>(
 ): Flags<Name> {
   const names = Object.keys(kinds) as Name[];
   const flags: Flags<Name> = {};
-  for (const rest = [...words]; rest.length > 0; ) {
+  for (const rest = [...words]; rest.length > 0;) {
     const word = rest.shift() ?? "";
     const [, typed = "", inline] = /^--?([\w-]{4,})(?:=(.*))?$/s.exec(word) ?? [];
     const matches = names.filter((name) => typed !== "" && name.startsWith(typed));

@@ -4,7 +4,6 @@
 
 import { createHash } from "node:crypto";
 import { REAL_PACKING } from "../../adapters/packing.ts";
-import { loadZstd } from "../../adapters/zstd.ts";
 import { type FoundObject, listNewer, openObject } from "../../backup/offline/newer-objects.ts";
 import { blocksByPartition, refuseForks, replay } from "../../backup/offline/object-replay.ts";
 import { awaited, finish } from "../../backup/offline/procedure.ts";
@@ -72,7 +71,6 @@ export async function importObjects(
   if (topic === undefined)
     throw new CommandError("--topic: missing; name the topic that gets the records", EXIT.usage);
   const after = countOf("--after", flags.after ?? "0");
-  await loadZstd();
   const store = await openStore(folder, folder, flags);
   try {
     const objects = await findObjects(store, folder, after, allowMissing);

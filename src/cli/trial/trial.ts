@@ -8,7 +8,6 @@ import path from "node:path";
 import { freeBytesAt } from "../../adapters/disk/free-space.ts";
 import { chooseIndex } from "../../adapters/disk/index-maps.ts";
 import { findFreePorts } from "../../adapters/sockets/free-ports.ts";
-import { loadZstd } from "../../adapters/zstd.ts";
 import { loadAgentConfig } from "../../agent/config/config.ts";
 import { NodeAssembly } from "../../agent/node-assembly.ts";
 import { AUTHORITY_BASE, certificateFiles } from "../../agent/security/certificate-files.ts";
@@ -116,7 +115,6 @@ export class Trial {
     };
     // The environment may have production's settings.
     const config = loadAgentConfig(settings, {});
-    await loadZstd();
     const node = new NodeAssembly(config, {
       serverTls: ofNode,
       peerTls: ofNode,

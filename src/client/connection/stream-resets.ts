@@ -1,4 +1,4 @@
-// Cancels calls, and notices if that ends their connection. The HTTP/2 library of Node.js 24 gives up
+// Cancels calls, and notices if that ends their connection. The HTTP/2 library of Node.js gives up
 // a connection on which many frames arrive for streams that it has reset. From then on it neither reads
 // nor writes, and no event says so. All other calls would wait for their timeouts.
 

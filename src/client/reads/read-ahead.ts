@@ -90,7 +90,7 @@ export class ReadAhead {
 
   /** Passes over the reads whose ids are in `busy`. */
   take(recordsMax: number, busy?: { has(id: number): boolean }): Polled | null {
-    for (let at = 0; at < this.#items.length; ) {
+    for (let at = 0; at < this.#items.length;) {
       const item = this.#items[at] as Item;
       const { origin, response } = item;
       if (!origin.isRemoved && busy?.has(origin.id)) {
@@ -123,7 +123,7 @@ function isSpent({ content, records }: Item): boolean {
 function takeFrom(item: Item, recordsMax: number): LogRecord[] | CairnError {
   const { origin, content, from, records } = item;
   if (content instanceof Error) return content;
-  for (let bytes = 0; records.length < recordsMax && bytes < DECODED_BYTES_MAX; ) {
+  for (let bytes = 0; records.length < recordsMax && bytes < DECODED_BYTES_MAX;) {
     const batch = content.pop();
     if (batch === undefined) break;
     const added = addRecords(records, batch, from, origin.end, origin.label);

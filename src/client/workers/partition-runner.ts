@@ -148,7 +148,7 @@ export class PartitionRunner {
   async pause(ms: number): Promise<void> {
     const { clock } = this.#ports;
     // One timer of Node.js takes at most 24 days.
-    for (const end = clock.now() + ms; clock.now() < end && !this.ending.aborted; )
+    for (const end = clock.now() + ms; clock.now() < end && !this.ending.aborted;)
       await untilAborted([this.ending], (wake) => clock.alarm(Math.ceil(end - clock.now()), wake));
   }
 

@@ -237,10 +237,4 @@ export interface Relay {
 }
 
 export type SerfMessage =
-  | LeaveIntent
-  | JoinIntent
-  | SerfState
-  | UserEvent
-  | Query
-  | QueryResponse
-  | Relay;
+  LeaveIntent | JoinIntent | SerfState | UserEvent | Query | QueryResponse | Relay;

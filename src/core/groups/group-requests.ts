@@ -107,11 +107,7 @@ export interface ClassicHeartbeatRequest extends FromMember {
 
 export type ClassicRequest = ClassicJoinRequest | ClassicSyncRequest | ClassicHeartbeatRequest;
 export type GroupRequest =
-  | JoinRequest
-  | HeartbeatRequest
-  | ConsumerHeartbeatRequest
-  | LeaveRequest
-  | ClassicRequest;
+  JoinRequest | HeartbeatRequest | ConsumerHeartbeatRequest | LeaveRequest | ClassicRequest;
 
 /** What a member owns. */
 export interface Assigned {

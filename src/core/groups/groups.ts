@@ -228,7 +228,7 @@ export class Groups implements Machine<GroupEvent, GroupOutput> {
 
   #deadlineCame(now: Instant): void {
     const inherited = this.#inherited.keys();
-    for (let weight = 0; weight < this.#stepWeightMax; ) {
+    for (let weight = 0; weight < this.#stepWeightMax;) {
       const name = this.#deadlines.findDue(now) ?? inherited.next().value;
       if (name === undefined) return;
       const group = this.#find(now, name) as LedGroup;

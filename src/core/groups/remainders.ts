@@ -159,7 +159,7 @@ export class Remainders {
 function give(topic: number, count: number, candidates: Member[]): number {
   let left = count;
   // PERF: most totals are equal, so a round for each total is faster than sorting.
-  for (let rest = candidates; left > 0 && rest.length > 0; ) {
+  for (let rest = candidates; left > 0 && rest.length > 0;) {
     let lowest = (rest[0] as Member).total;
     for (const { total } of rest) if (total < lowest) lowest = total;
     const others: Member[] = [];

@@ -147,7 +147,7 @@ export class IncomingCheckpoint {
 
   *#work(): Flow<void> {
     yield* this.#mutex.lock();
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       const wanted = this.#wanted;
       try {
         isBusy = yield* this.#advance();

@@ -183,7 +183,7 @@ export class Segments {
   digestOf(first: LogIndex, last: LogIndex): number | null {
     if (first <= this.first.before.index || last > this.active.lastIndex) return null;
     let digest = NO_DIGEST;
-    for (let at = first; at <= last; ) {
+    for (let at = first; at <= last;) {
       const segment = this.of(at);
       const end = Math.min(last, segment.lastIndex) as LogIndex;
       const before = segment.digestThrough((at - 1) as LogIndex);

@@ -30,7 +30,7 @@ export class DiskHealth {
   get deadline(): Instant {
     const since = this.#journal.oldestWriteAt;
     if (since === NEVER || this.#isFull) return NEVER;
-    return after(since > this.#fullUntil ? since : this.#fullUntil, this.timeout);
+    return after(Math.max(since, this.#fullUntil) as Instant, this.timeout);
   }
 
   get isFull(): boolean {

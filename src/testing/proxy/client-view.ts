@@ -331,7 +331,7 @@ function passages(at: ProxyPoint, topics: readonly string[]): Passage[] {
 function lastOffsetIn(batches: Uint8Array): number | null {
   const view = new DataView(batches.buffer, batches.byteOffset, batches.length);
   let last: number | null = null;
-  for (let at = 0; at + BATCH.headerEnd <= batches.length; ) {
+  for (let at = 0; at + BATCH.headerEnd <= batches.length;) {
     if ((view.getInt16(at + BATCH.attributes) & CONTROL_BATCH) === 0)
       last = Number(view.getBigInt64(at)) + view.getInt32(at + BATCH.lastOffsetDelta);
     at += BATCH.counted + view.getUint32(at + BATCH.length);

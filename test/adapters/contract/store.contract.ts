@@ -82,7 +82,7 @@ export function storeContract(name: string, make: () => Promise<StoreUnderTest>)
         names.push((await perform("stored", put(prefix, CONTENT.subarray(0, 9)))).name);
       const list = async (prefix: string) => {
         const objects: ListedObject[] = [];
-        for (let token: string | null = null, isFirst = true; isFirst || token !== null; ) {
+        for (let token: string | null = null, isFirst = true; isFirst || token !== null;) {
           const operation: StoreOperation = { kind: "list", prefix, token };
           const page: Extract<StoreResult, { kind: "listed" }> = await perform("listed", operation);
           objects.push(...page.objects);

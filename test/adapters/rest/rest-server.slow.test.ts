@@ -743,7 +743,7 @@ describe("a reader of lines that stalls", () => {
     call.end();
     const [response] = await once(call, "response");
     let fetched = -1;
-    for (let same = 0; same < 1000; ) {
+    for (let same = 0; same < 1000;) {
       await new Promise((resolve) => setImmediate(resolve));
       same = fetched > 0 && desk.node.fetchedBytes === fetched ? same + 1 : 0;
       fetched = desk.node.fetchedBytes;

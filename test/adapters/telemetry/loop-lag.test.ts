@@ -11,7 +11,7 @@ test("a blocked round is the maximum until the next scrape, and a sleep is no la
   await sleep(10);
   // Other test files in this process have blocked the loop, too.
   await scrapeMax();
-  for (const until = performance.now() + 1000; performance.now() < until; )
+  for (const until = performance.now() + 1000; performance.now() < until;)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   await sleep(10);
   const blocked = await scrapeMax();

@@ -91,7 +91,7 @@ test.each([1, 2, 3, 5, 2000])(
     await ask(CreateTopics, created("a", 3));
     await ask(CreateTopics, created("z", 2));
     const seen: string[] = [];
-    for (let cursor: object | null | undefined; cursor !== null; ) {
+    for (let cursor: object | null | undefined; cursor !== null;) {
       const page = await ask(DescribeTopicPartitions, { responsePartitionLimit, cursor });
       const described = page.topics.flatMap(({ name, partitions }) =>
         partitions.map(({ partitionIndex }) => `${name}${partitionIndex}`),

@@ -89,7 +89,7 @@ function open(
 /** Turns of the event loop until a count has stood still for a thousand of them. */
 async function settled(count: () => number): Promise<number> {
   let last = -1;
-  for (let same = 0; same < 1000; ) {
+  for (let same = 0; same < 1000;) {
     await new Promise((resolve) => setImmediate(resolve));
     same = last > 0 && count() === last ? same + 1 : 0;
     last = count();

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { decodeZstdFrame, loadZstd } from "../../../src/adapters/zstd.ts";
+import { decodeZstdFrame } from "../../../src/adapters/zstd.ts";
 import { Prng } from "../../../src/core/base/prng.ts";
 import { unlz4 } from "../../../src/core/entries/compression/lz4.ts";
 import { unsnappy } from "../../../src/core/entries/compression/snappy.ts";
@@ -19,7 +19,6 @@ const PLAIN = ROWS.join("") + "x".repeat(3000);
 const own = (decompressor: Decompressor) => (packed: Uint8Array, bytesMax: number) =>
   decompress(decompressor, packed, bytesMax);
 const zstd = (packed: Uint8Array, bytesMax: number) => unzstd(decodeZstdFrame, packed, bytesMax);
-await loadZstd();
 
 /** Node.js cuts small buffers from a shared pool, whose size depends on its version. */
 const POOL_BYTES = Buffer.allocUnsafe(1).buffer.byteLength;

@@ -3,7 +3,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { REAL_PACKING as gzip } from "../../../src/adapters/packing.ts";
-import { loadZstd } from "../../../src/adapters/zstd.ts";
 import { batchesOf } from "../../../src/api/service/reads/records.ts";
 import { concat } from "../../../src/core/base/encoding/bytes.ts";
 import type { LogIndex, Offset, PartitionId, Term, WallMs } from "../../../src/core/base/ids.ts";
@@ -219,7 +218,6 @@ test("a gzip batch beyond the limit is too large without being decompressed, and
 });
 
 test("a long zstd batch may decompress up to the limit, whatever its own size", async () => {
-  await loadZstd();
   const MIB = 1 << 20;
   const BLOCK = 128 * 1024;
   const block = (type: number, length: number, isLast: boolean) => {

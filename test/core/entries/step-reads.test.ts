@@ -19,7 +19,7 @@ const batchesOf = (count: number): Entry[] =>
 /** Returns how often each entry was read, on average. */
 function readAll(reads: StepReads, entries: readonly Entry[]): number {
   let readCount = 0;
-  for (let next = 0; next < entries.length; ) {
+  for (let next = 0; next < entries.length;) {
     const read = entries.slice(next, next + Math.max(1, Math.floor(reads.bytes / BATCH_BYTES)));
     readCount += read.length;
     next += reads.stepOf(read).length;

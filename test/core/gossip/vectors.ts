@@ -21,12 +21,7 @@ import { decodeKeyResponse } from "./key-payloads.ts";
 
 /** A value in the file's notation. */
 export type Reported =
-  | null
-  | boolean
-  | number
-  | string
-  | readonly Reported[]
-  | { [key: string]: Reported };
+  null | boolean | number | string | readonly Reported[] | { [key: string]: Reported };
 
 export interface Vector {
   readonly id: string;

@@ -329,7 +329,7 @@ function contentAfterLoss(inode: Inode, choices: CrashChoices): Uint8Array {
   const bySector = new Map<number, UnsyncedWrite[]>();
   for (const write of inode.unsynced) {
     const end = write.position + write.bytes.length;
-    for (let at = write.position; at < end; ) {
+    for (let at = write.position; at < end;) {
       const sector = Math.floor(at / SECTOR);
       const next = Math.min(end, (sector + 1) * SECTOR);
       const bytes = write.bytes.subarray(at - write.position, next - write.position);

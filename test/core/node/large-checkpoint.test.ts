@@ -74,7 +74,7 @@ test("the next one waits for ten times its size, for some time, or for a disk th
     largeCheckpointBytes: 1000,
   });
   const advance = (ms: number) => {
-    for (const end = replica.now + 1000 * ms; checkpoints.deadline <= end; ) {
+    for (const end = replica.now + 1000 * ms; checkpoints.deadline <= end;) {
       replica.now = checkpoints.deadline;
       checkpoints.alarm();
       checkpoints.maybeTake();

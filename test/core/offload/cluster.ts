@@ -305,7 +305,7 @@ export class Cluster {
   offsets(name: string, partition = 0, member = this.leader): number[] {
     const { startOffset, stableOffset } = this.partition(name, partition, member);
     const entries: Entry[] = [];
-    for (let from: number = startOffset; from < stableOffset; ) {
+    for (let from: number = startOffset; from < stableOffset;) {
       const answer = this.read(name, { from }, partition, member);
       if (answer.kind !== "fetched") expect.fail(JSON.stringify(answer));
       entries.push(...answer.entries);

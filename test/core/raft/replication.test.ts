@@ -27,7 +27,7 @@ function converse(leader: Subject, log: readonly Entry[], peer: Subject): RaftMe
     from.sends = from.sends.filter((send) => send.to !== to.self);
     return taken;
   };
-  for (let idle = 0; idle < 2; ) {
+  for (let idle = 0; idle < 2;) {
     idle += 1;
     for (const send of take(leader, peer)) {
       idle = 0;

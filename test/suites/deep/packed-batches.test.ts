@@ -161,7 +161,7 @@ test.each(Array.from({ length: cases(2) }, (_, nth) => nth))("seed %i", (seed) =
   for (const [nth, topic] of TOPICS.entries()) {
     const records = expected[nth] as Map<number, string>;
     for (const joins of ["kafka", "cairn"] as const) {
-      for (let from = 0; from < records.size; ) {
+      for (let from = 0; from < records.size;) {
         const bytesMax = [1, 700, 5000, 1e6][prng.below(4)] as number;
         const batches = node.batchesOf(topic, from, { joins, bytesMax });
         const read = recordsOf(batches);

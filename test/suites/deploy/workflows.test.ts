@@ -9,11 +9,6 @@ import { repository, useFolder } from "../e2e/program.ts";
 import { NODE_MAJORS } from "../interop/node-programs.ts";
 import { fetchTool, run } from "./tools.ts";
 
-interface Job {
-  readonly steps: string;
-  readonly node: number;
-}
-
 const programs = fetchTool("conda");
 const cwd = useFolder();
 
@@ -24,22 +19,16 @@ test.skipIf(programs === null)("actionlint finds no fault in the workflows", () 
 test("the parallel jobs together run every step of .ci/run", () => {
   const { jobs } = parse(readFileSync(`${repository}.github/workflows/ci.yml`, "utf8"));
   const all = /^EACH_CHANGE=\((.*)\)$/m.exec(readFileSync(`${repository}.ci/run`, "utf8"))?.[1];
-  const inJobs: readonly Job[] = jobs.check.strategy.matrix.include;
-  expect(inJobs.flatMap(({ steps }) => steps.split(" ")).sort()).toEqual(all?.split(" ").sort());
+  const inJobs: readonly string[] = jobs.check.strategy.matrix.steps;
+  expect(inJobs.flatMap((steps) => steps.split(" ")).sort()).toEqual(all?.split(" ").sort());
 });
 
-// A job's container lacks micromamba, with which .ci/run would fetch that version.
-test("the jobs with real processes have the Node.js of the image, and the others the oldest", () => {
-  const read = (file: string) => readFileSync(repository + file, "utf8");
-  const image = /^FROM node:(\d+)/m.exec(read("deploy/Dockerfile"))?.[1];
-  const onImage = read(".ci/run").matchAll(/^step_(\w+)\(\) \{\s*.*on_image_node/gm);
-  const real = Array.from(onImage, ([, step]) => step);
-  expect(real).toEqual(["processes", "idle", "clients", "connections"]);
-  const jobs: readonly Job[] = parse(read(".github/workflows/ci.yml")).jobs.check.strategy.matrix
-    .include;
-  for (const { steps, node } of jobs)
-    for (const step of steps.split(" "))
-      expect(`${node}`, step).toBe(real.includes(step) ? image : NODE_MAJORS[0]);
+test("the package, the image and the workflows name one version of Node.js", () => {
+  const workflows = ["ci", "nightly", "release"].map((name) => `.github/workflows/${name}.yml`);
+  const named = ["package.json", "deploy/Dockerfile", ...workflows].flatMap((file) => [
+    ...readFileSync(repository + file, "utf8").matchAll(/node(?::|-version: |": ">=)(\d+)/g),
+  ]);
+  expect([...new Set(named.map(([, major]) => major))]).toEqual(NODE_MAJORS);
 });
 
 test("the nightly run has a job for each step that CI leaves out", () => {

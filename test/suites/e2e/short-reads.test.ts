@@ -16,7 +16,7 @@ import { startCluster } from "../../../src/exports/testing.ts";
 const RECORDS = 50_000;
 const BATCH = Array.from({ length: 50 }, () => ({ value: "x".repeat(200) }));
 const BATCH_BYTES = 50 * 200;
-/** More than the resets that a node on Node.js 20 allows a connection. */
+/** More than the resets that Node.js allows a connection by default. */
 const READS = 1500;
 const [, nghttp2Minor = 0] = `${process.versions["nghttp2"]}`.split(".").map(Number);
 

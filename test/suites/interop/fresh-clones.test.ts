@@ -23,17 +23,14 @@ interface Setup {
 type Command = keyof typeof COMMANDS;
 
 const COMBINATIONS: readonly (Setup & { readonly commands: readonly Command[] })[] = [
-  { node: "20", npm: "10", hasCompiler: true, commands: ["sim", "demo", "start", "test"] },
+  { node: "26", npm: "11", hasCompiler: true, commands: ["sim", "demo", "start", "test"] },
   {
-    node: "22",
+    node: "26",
     npm: "12",
     hasCompiler: false,
     variables: ["NODE_ENV=production"],
-    commands: ["test", "demo", "start", "sim"],
+    commands: ["start", "demo", "sim"],
   },
-  { node: "24", npm: "11", hasCompiler: true, commands: ["demo", "start", "sim", "test"] },
-  { node: "26", npm: "12", hasCompiler: true, commands: ["start", "demo", "sim", "test"] },
-  { node: "26", npm: "10", hasCompiler: false, commands: ["demo", "start", "sim"] },
 ];
 
 const COMPILERS = /(^|-)(c\+\+|g\+\+|cc|gcc|clang(\+\+)?|make)(-\d+)?$/;
@@ -154,13 +151,13 @@ for (const { commands, ...setup } of COMBINATIONS) {
   });
 }
 
-const node24 = nodeProgramOf("24");
+const node26 = nodeProgramOf("26");
 
-describe.skipIf(node24 === null)("npm 12, which blocks install scripts,", TIMEOUT, () => {
+describe.skipIf(node26 === null)("npm 12, which blocks install scripts,", TIMEOUT, () => {
   const terminalIn = (name: string) => {
     mkdirSync(path.join(folder, name));
-    const setup = { node: "24", npm: "12", hasCompiler: true };
-    return new Terminal(path.join(folder, name), setup, node24 ?? "");
+    const setup = { node: "26", npm: "12", hasCompiler: true };
+    return new Terminal(path.join(folder, name), setup, node26 ?? "");
   };
 
   async function expectMappedIndex(name: string, ...source: string[]): Promise<void> {

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { repository } from "../e2e/program.ts";
 
 /** The versions that README.md names. */
-export const NODE_MAJORS = ["20", "22", "24", "26"];
+export const NODE_MAJORS = ["26"];
 
 /** The program of a major version, or null if it cannot be installed and need not be. */
 export function nodeProgramOf(major: string): string | null {

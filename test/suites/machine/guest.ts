@@ -115,7 +115,7 @@ export class Guest {
   }
 
   async #output(script: string): Promise<string> {
-    for (let output = ""; ; ) {
+    for (let output = ""; ;) {
       const line: string | undefined = (await this.#boot?.lines.next())?.value;
       if (line === undefined)
         throw new Error(

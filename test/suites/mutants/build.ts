@@ -11,7 +11,6 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { createRequire } from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 
@@ -66,7 +65,7 @@ async function build(
       const editsOfFile = edits.filter((edit) => edit.file === file);
       writeFileSync(copy, rewrite(readFileSync(copy, "utf8"), editsOfFile));
     }
-    await compile(root, folder);
+    compile(root, folder);
     return { dist: path.join(folder, "dist"), remove };
   } catch (error) {
     remove();
@@ -75,7 +74,7 @@ async function build(
 }
 
 /** Compiles each file by itself, without type checks. */
-async function compile(root: string, folder: string): Promise<void> {
+function compile(root: string, folder: string): void {
   writeFileSync(path.join(folder, "package.json"), '{ "type": "module" }\n');
   const options = {
     extends: path.join(root, "tsconfig.base.json"),
@@ -93,17 +92,10 @@ async function compile(root: string, folder: string): Promise<void> {
     exclude: ["src/cli"],
   };
   writeFileSync(path.join(folder, "tsconfig.json"), JSON.stringify(options));
-  const compiler = await findCompiler(root);
-  const run = spawnSync(compiler, ["-p", "tsconfig.json"], { cwd: folder, encoding: "utf8" });
+  const compiler = path.join(root, "node_modules/typescript/bin/tsc");
+  const run = spawnSync(process.execPath, [compiler, "-p", "tsconfig.json"], {
+    cwd: folder,
+    encoding: "utf8",
+  });
   if (run.status !== 0) throw new Error(`the build failed:\n${run.stdout}${run.stderr}`);
-}
-
-/** The native program, found as in scripts/build.mjs. */
-async function findCompiler(root: string): Promise<string> {
-  const typescript = createRequire(path.join(root, "package.json")).resolve(
-    "typescript/package.json",
-  );
-  const locator = path.join(path.dirname(typescript), "lib", "getExePath.js");
-  const found = (await import(pathToFileURL(locator).href)) as { default: () => string };
-  return found.default();
 }

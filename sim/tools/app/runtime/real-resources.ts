@@ -13,7 +13,7 @@ const REAL_IO = /^(FS|FILEHANDLE|TCP|UDP|GETADDRINFO|ZLIB|PROCESS|WORKER|PBKDF2|
 /** Enough to reach from the hook to the function that has set the timer. */
 const STACK_FRAMES = 12;
 
-/** Undocumented fields of Node.js 20 to 24. A timer that lacks them is only reported. */
+/** Undocumented fields of Node.js. A timer that lacks them is only reported. */
 interface RealTimer extends Pick<NodeJS.Timeout, "hasRef"> {
   readonly _onTimeout?: ((...args: unknown[]) => void) | null;
   readonly _onImmediate?: ((...args: unknown[]) => void) | null;

@@ -25,7 +25,7 @@ export function drawOverview(canvas: HTMLCanvasElement, timeline: Timeline, unti
     context.fillText(name, 0, place * (TRACK + 2) + TRACK - 2, NAMES_WIDTH - 4);
   const xOf = (at: number) => NAMES_WIDTH + (at / until) * (width - NAMES_WIDTH);
   for (const [place, states] of timeline.states.entries())
-    for (let nth = 0; nth < states.length; ) {
+    for (let nth = 0; nth < states.length;) {
       const state = states[nth] as NodeState;
       if (state.at > until) break;
       const [colour, part] = lookOf(state);

@@ -83,7 +83,7 @@ export async function withTopicRecords(
 ): Promise<Part> {
   const first = Math.max(part.firstIndex, (archive?.base.at.index ?? 0) + 1) as LogIndex;
   let topicRecords = first > part.firstIndex ? (archive?.topicRecords ?? 0) : 0;
-  for (let next = first; next <= part.lastIndex; ) {
+  for (let next = first; next <= part.lastIndex;) {
     const corrupt = corruptEntries.find(({ index }) => index >= next);
     const heads =
       corrupt?.index === next
@@ -196,7 +196,7 @@ export class PartCopy {
   /** Reads entry by entry; those that no directory has are passed by their headers. */
   async #walk(from: LogIndex, last: LogIndex, to: NewLog | null): Promise<void> {
     const { log, corruptEntries } = this.#source;
-    for (let next = from; next <= last; ) {
+    for (let next = from; next <= last;) {
       const corrupt = corruptEntries.find(({ index }) => index >= next);
       const entries = corrupt?.index === next ? [] : await log.entries(next, before(corrupt, last));
       const filled = this.#filled.get(next)?.entry;

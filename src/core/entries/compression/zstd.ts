@@ -62,7 +62,7 @@ function framesOf(input: Input): Frame[] {
     check(magic === MAGIC);
     const { declared, hasChecksum } = readFrameHeader(input);
     let possible = 0;
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const header = input.uint(3);
       const [type, size] = [(header >> 1) & 3, header >> 3];
       check(++blocks <= BLOCKS_MAX && type <= COMPRESSED && size <= BLOCK_BYTES_MAX);

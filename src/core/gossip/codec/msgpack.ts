@@ -34,9 +34,7 @@ export interface Short {
 }
 
 export type MsgpackReading =
-  | { readonly value: MsgpackValue; readonly end: number }
-  | Short
-  | "malformed";
+  { readonly value: MsgpackValue; readonly end: number } | Short | "malformed";
 
 /** Writes values in the order of the calls. */
 export class MsgpackWriter {

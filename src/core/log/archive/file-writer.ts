@@ -102,7 +102,7 @@ export class FileWriter {
     const run = this.#waiting.sort((a, b) => (listedAs(a) ?? 0) - (listedAs(b) ?? 0));
     const bytes = new Uint8Array(this.#waitingBytes + FRAME_ALIGNMENT);
     let at = 0;
-    for (let first = 0; first < run.length; ) {
+    for (let first = 0; first < run.length;) {
       const salt = packSalt(this.id, position + at);
       const { entries, pack } =
         this.#packer === null

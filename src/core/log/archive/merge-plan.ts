@@ -40,7 +40,7 @@ export function planMerges(
     .filter((usage) => usage.isExpiring && !usage.isDue && isSparse(usage))
     .slice(0, EXPIRING_MAX);
   const groups: Usage[][] = [];
-  for (let first = 0; first < usages.length; ) {
+  for (let first = 0; first < usages.length;) {
     const count = worthMerging(usages, first, bytesMax, waiting);
     if (count > 0) groups.push(usages.slice(first, first + count));
     first += Math.max(count, 1);

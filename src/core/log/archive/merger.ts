@@ -281,7 +281,7 @@ export class Merger implements MergeView {
     const limits = { lastIndex: file.last.index, bytesMax: archive.runBytes };
     const rows = archive.reader.rows(file, extent);
     let bytes = 0;
-    for (let nth = 0; nth < rows.count; ) {
+    for (let nth = 0; nth < rows.count;) {
       const entries = yield* readRows(archive, { file, rows, nth }, limits, options.sizes);
       for (const entry of onlyEntries(entries)) {
         if (isNeeded(entry, startOf, request)) bytes += entry.frame.length;

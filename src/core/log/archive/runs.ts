@@ -98,7 +98,7 @@ export function* framesIn(
   if (bytes.length < run.length) return null;
   const view = viewOf(bytes);
   const frames: FoundFrame[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const position = (run.position + at) as Position;
     const packBytes = packLengthAt(bytes, at);
     if (key !== null && packBytes > 0) {
@@ -150,7 +150,7 @@ export function* scanFrames(
   const isAdopted = runBytes > 0;
   // A pack may be shorter than a header.
   const least = key === null ? FRAME_HEADER_BYTES : PACK_HEADER_BYTES;
-  for (let position = isAdopted ? SEGMENT_HEADER_BYTES : 0; position + least <= end; ) {
+  for (let position = isAdopted ? SEGMENT_HEADER_BYTES : 0; position + least <= end;) {
     const bytes = yield* read(position);
     const view = viewOf(bytes);
     let at = 0;

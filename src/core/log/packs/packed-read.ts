@@ -47,7 +47,7 @@ export class PackedRead {
     const all = yield* this.#choose(rows, first, skipped, ranges);
     const [{ position, length }, ...more] = ranges.ranges;
     const bytes = yield* readOrNone(archiveFile(this.#file.id), position, length, more[0] && more);
-    for (let next = 0, goesOn = true; goesOn && next < all.length; ) {
+    for (let next = 0, goesOn = true; goesOn && next < all.length;) {
       const stored = all[next] as Stored;
       if (isPack(stored)) {
         goesOn = this.#takePack(stored, bytes, ranges.placeOf(next), next === 0 ? skipped : 0);

@@ -222,7 +222,7 @@ export class LogReader {
     work: () => Flow<Result | null>,
     turns: Mutex | null = null,
   ): Flow<Result | Failed> {
-    for (const retried: Segment[] = []; ; ) {
+    for (const retried: Segment[] = []; ;) {
       const changes = this.#changes;
       const { generation } = this.#indexes;
       try {

@@ -110,7 +110,7 @@ export class RowBatch<File> implements FramePlaces {
     let nth = 0;
     let joined: ReadonlyMap<number, FetchedBatch> | undefined;
     // `end` is that of the current run of frames.
-    for (let end = 0; nth < this.count; ) {
+    for (let end = 0; nth < this.count;) {
       if (joins !== undefined && nth >= end) {
         end = runEnd(bytes, view, this, nth);
         if (end - nth >= JOINED_ENTRIES_MIN) joined = joinFrames(bytes, this, nth, end, joins);

@@ -110,7 +110,7 @@ export function* readCheckpoint(file: string, sizes: LogSizes = {}): Flow<Checkp
   if ((yield* readAt(file, length - 1, 1)).length === 0) return null;
   const state = new Uint8Array(header.stateBytes);
   state.set(first.subarray(CHECKPOINT_HEADER_BYTES));
-  for (let at = first.length - CHECKPOINT_HEADER_BYTES; at < state.length; ) {
+  for (let at = first.length - CHECKPOINT_HEADER_BYTES; at < state.length;) {
     const piece = yield* readState(file, at, Math.min(checkpointPieceBytes, state.length - at));
     if (piece.length === 0) return null;
     state.set(piece, at);
@@ -130,7 +130,7 @@ export function* verifyCheckpoint(
   if (header === null || header.at.index !== indexOfName(file)) return null;
   const begin = first.subarray(CHECKPOINT_HEADER_BYTES).subarray(0, header.stateBytes);
   let crc = crc32c(begin);
-  for (let at = begin.length; at < header.stateBytes; ) {
+  for (let at = begin.length; at < header.stateBytes;) {
     const length = Math.min(checkpointPieceBytes, header.stateBytes - at);
     const piece = yield* readState(file, at, length);
     if (piece.length < length) return null;

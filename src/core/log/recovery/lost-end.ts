@@ -27,7 +27,7 @@ export function* findCut(facts: RecoveryFacts, lost: LostEnd): Flow<LostEnd | nu
   if (facts.options.mayRepair === undefined) return null;
   const again = yield* lossIn(facts);
   if (again === null || !isSame(again, lost)) return null;
-  for (let cut = lost; ; ) {
+  for (let cut = lost; ;) {
     const left = yield* lookBefore(facts, cut);
     if (typeof left === "boolean") return left ? cut : null;
     if (left.from >= cut.from) return null;

@@ -166,7 +166,7 @@ export function* openDirectory(
  */
 function* recoverOrCut(facts: RecoveryFacts): Flow<RecoveredSegments | LostEnd> {
   let first: LostEnd | null = null;
-  for (let durableThrough = NO_INDEX; ; ) {
+  for (let durableThrough = NO_INDEX; ;) {
     const seen = { ...facts, durableThrough };
     try {
       return yield* recoverSegments(seen);
@@ -194,7 +194,7 @@ function* recoverOrCut(facts: RecoveryFacts): Flow<RecoveredSegments | LostEnd> 
 function* recoverAfter(facts: RecoveryFacts, lost: LostEnd): Flow<RecoveredSegments | null> {
   if (facts.options.mayRepair === undefined) return null;
   let { durableThrough = NO_INDEX } = facts;
-  for (let loss = lost; ; ) {
+  for (let loss = lost; ;) {
     const beginsWith = segmentAfter(facts, loss);
     if (beginsWith === null) return null;
     try {

@@ -596,7 +596,7 @@ function* repairTail(
 /** Verifies the bytes on the way: a single misread must not be written to the disk. */
 function* writeAgain(file: string, start: number, end: number, chunkBytes: number): Flow<void> {
   let wanted = chunkBytes;
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const bytes = yield* readAt(file, at, Math.min(wanted, end - at));
     const { length, needs } = at === 0 ? wholeHeader(bytes) : wholeFrames(bytes);
     if (length === 0 && needs <= wanted) throw damaged(file, at, READS_DIFFERENTLY);

@@ -105,7 +105,7 @@ export class Refill {
   *#work(through: LogPoint): Flow<void> {
     let begin = (yield* this.#exclusively(() => this.#findStart(through))) ?? through;
     let found: WholeSegment[] = [];
-    for (let point = begin; point.index < through.index; ) {
+    for (let point = begin; point.index < through.index;) {
       const whole = yield* this.#wholeAfter(point, through);
       if (!this.#bounds.lacksStart) break;
       if (whole === null) {
@@ -268,7 +268,7 @@ export class Refill {
     const header = encodeSegmentHeader({ ...options.identity, before: begin });
     yield* space.retryUntilRoom(() => this.#exclusively(() => makeFile(file, header)));
     let point = begin;
-    for (let end = SEGMENT_HEADER_BYTES; !this.#isEnough(begin, point, last, end); ) {
+    for (let end = SEGMENT_HEADER_BYTES; !this.#isEnough(begin, point, last, end);) {
       const supply = yield* this.#ask(point, last);
       if (supply === null) return null;
       if (supply.begins !== undefined) {

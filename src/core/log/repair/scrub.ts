@@ -189,7 +189,7 @@ export class Scrub {
   }
 
   *#advance(bytesMax: number): Flow<void> {
-    for (let left = bytesMax; left > 0; ) {
+    for (let left = bytesMax; left > 0;) {
       if (this.#isInArchive) {
         const read = yield* this.#archived.advance();
         if (read === null) {

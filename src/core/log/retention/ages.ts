@@ -38,7 +38,7 @@ export function* logExpiry(
   // Only the last entry of a segment can set log time back, so the times before it ascend.
   let last = extent.before.index;
   let low = Math.max(last, start.index);
-  for (let high = Math.min(extent.last.index, end.index); low + 1 < high; ) {
+  for (let high = Math.min(extent.last.index, end.index); low + 1 < high;) {
     const index = Math.floor((low + high) / 2) as LogIndex;
     // An installation may remove the segment meanwhile.
     if (index < segments.first.baseIndex) return upTo(extent.before.index);

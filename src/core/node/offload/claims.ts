@@ -33,7 +33,7 @@ export function graceOf(nonce: string): number {
 export function* listClaims(steps: Steps, writer: string): Task<ListedClaim[]> {
   const prefix = claimsFolderOf(writer);
   const claims: ListedClaim[] = [];
-  for (let token: string | null = null; ; ) {
+  for (let token: string | null = null; ;) {
     const page: Page = yield* steps.perform({ kind: "list", prefix, token });
     for (const object of page.objects)
       claims.push({ ...object, nonce: object.name.slice(prefix.length).split("-")[0] as string });

@@ -234,7 +234,7 @@ export class ObjectComparison {
       const local = firstOffset > gapFrom ? yield* steps.readLocal(id, gapFrom) : undefined;
       if (local && local.entries[0]?.partition?.offset !== firstOffset) throw differs(before);
       ends.set(id, endOffset);
-      for (let nth = 0; nth < stored.entries.length; ) {
+      for (let nth = 0; nth < stored.entries.length;) {
         const { offset, count } = (stored.entries[nth] as Entry).partition as PartitionSpan;
         const from = Math.max(offset, localStart()) as Offset;
         const local = from < offset + count ? yield* steps.readLocal(id, from) : null;

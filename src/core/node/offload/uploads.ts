@@ -202,7 +202,7 @@ export class ObjectUploads {
     for (const { id, endOffset } of partitions.toSorted((a, b) => a.since - b.since)) {
       const offloadedEnd = this.#topics.offload.partition(id)?.endOffset ?? 0;
       let next = Math.max(offloadedEnd, this.#topics.committedRecords(id).startOffset) as Offset;
-      for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax; ) {
+      for (let end: number = endOffset; next < end && builder.bytes < this.#objectBytesMax;) {
         const read = yield* this.#steps.readLocal(id, next, reads.bytes);
         // A recovery leaves gaps, also at the end of a partition.
         if (read === null || read.entries.length === 0) break;

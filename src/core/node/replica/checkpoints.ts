@@ -121,7 +121,7 @@ export class Checkpoints {
 
   #step(steps: Steps<void>): void {
     this.#paused = null;
-    for (let bytes = 0; bytes < STEP_BYTES; ) {
+    for (let bytes = 0; bytes < STEP_BYTES;) {
       const step = steps.next();
       if (step.done) return;
       bytes += step.value;

@@ -62,7 +62,7 @@ export class AbortLists implements Duty {
   #sweep(now: Instant, leadership: Leadership): boolean {
     const { replica, options } = this.#context;
     const { listRangesMax = LIST_RANGES_MAX } = options.logSizes ?? {};
-    for (let work = 0; work < TURN_RANGES; ) {
+    for (let work = 0; work < TURN_RANGES;) {
       const id = this.#left.at(-1);
       if (id === undefined) break;
       if (!leadership.takesMany) return false;

@@ -53,7 +53,7 @@ export function decodeCopy(
 
 function decodeVoters(bytes: Uint8Array): MemberId[] | null {
   const voters: MemberId[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 1 + (bytes[at] as number);
     const id = end > bytes.length ? null : decodeUtf8(bytes.subarray(at + 1, end));
     if (!id || voters.length === MEMBERS_MAX) return null;

@@ -92,7 +92,7 @@ interface Found {
 /** All records of a partition from an offset on, read a little at a time. */
 function recordsFrom(driver: LogDriver, partition: number, from: number): Found[] {
   const found: Found[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const entries = driver.entriesOf(partition, next, 300);
     const last = entries.at(-1)?.partition;
     if (last === undefined) return found;

@@ -10,7 +10,7 @@ test.each([
 ])("a file of %i bytes is overwritten with %j", (bytes, expected) => {
   const flow = overwrite("archive-0", [new Uint8Array(9)]);
   const kinds: string[] = [];
-  for (let step = flow.next(); !step.done && !(step.value instanceof Gate); ) {
+  for (let step = flow.next(); !step.done && !(step.value instanceof Gate);) {
     kinds.push(...step.value.map(({ kind }) => kind));
     step = flow.next([{ kind: "sized", bytes }] as never);
   }

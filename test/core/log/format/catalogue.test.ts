@@ -67,7 +67,7 @@ function cutShort(image: DiskImage, file: string): DiskImage {
 /** Reads until something refuses; what was read, and why no more. */
 function readOn(driver: LogDriver) {
   const entries = [];
-  for (let index = driver.log.status().startIndex as number; ; ) {
+  for (let index = driver.log.status().startIndex as number; ;) {
     const read = driver.read({ kind: "index", index: index as LogIndex }, 1);
     if (read.kind === "failed" || read.entries.length === 0) return { entries, read };
     entries.push(...read.entries);

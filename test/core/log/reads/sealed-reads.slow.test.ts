@@ -158,7 +158,7 @@ describe("a read of a sealed segment", () => {
     driver.checkpoint(driver.log.status().end).run();
     for (const bytesMax of [5000, 5032, 5064, 5096]) {
       readsOf(() => {
-        for (let offset = 0; offset < 400; ) {
+        for (let offset = 0; offset < 400;) {
           offset = pointAfter(driver.entriesAt(offset, bytesMax).at(-1) as Entry).endOffset;
         }
       }, driver);

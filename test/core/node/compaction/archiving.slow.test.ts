@@ -319,7 +319,7 @@ function startChangelog(more: Partial<NodeOptions> = {}) {
     /** What the partition's entries are, from its start to its end. */
     entries() {
       const kinds: string[] = [];
-      for (let from = 0; ; ) {
+      for (let from = 0; ;) {
         const answer = node.read({
           topic,
           from,

@@ -10,7 +10,7 @@ function report() {
   collect();
   collect();
   const { heapUsed, external, rss } = process.memoryUsage();
-  // With bytecode and the data of optimized functions, which Node.js 20 keeps among other objects.
+  // With bytecode and the data of optimized functions.
   const sizes = v8.getHeapCodeStatistics();
   const code = sizes.code_and_metadata_size + sizes.bytecode_and_metadata_size;
   console.log(`memory ${JSON.stringify({ heapUsed, code, external, rss })}`);

@@ -264,7 +264,7 @@ test("a reader at the local start misses nothing while that start moves", async 
   await cluster.client.createTopic("edge", { settings: { localRetentionBytes: 100_000 } });
   let isFilled = false;
   const filling = fill("edge", 0, 5000).finally(() => (isFilled = true));
-  for (let from = 0; !isFilled || from === 0; ) {
+  for (let from = 0; !isFilled || from === 0;) {
     const [bounds] = (await cluster.client.describeTopic("edge")).partitions;
     from = bounds?.localStartOffset ?? 0;
     const numbers = await numbersIn("edge", { from, limit: 300 });

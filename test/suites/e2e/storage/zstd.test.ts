@@ -1,4 +1,4 @@
-// Before Node.js 22.15, each process and thread loads its own decoder for zstd.
+// Batches in zstd pass through a real agent, its thread for checks, and a dump.
 
 import { randomBytes } from "node:crypto";
 import kafkajs from "kafkajs";

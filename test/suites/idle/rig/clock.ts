@@ -78,7 +78,7 @@ export class ShiftedClock {
    */
   async jump(wallMs: number, monotonicMs = wallMs): Promise<void> {
     if (monotonicMs < 0) throw new Error("a monotonic clock cannot go back");
-    for (let isMoved = false; !isMoved; ) {
+    for (let isMoved = false; !isMoved;) {
       await this.#notBusy();
       await this.#order("h");
       // A process may have begun a request just before it was held.

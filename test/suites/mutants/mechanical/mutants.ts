@@ -50,7 +50,7 @@ export async function changesIn(file: string, text: string): Promise<Change[]> {
   const ignorers = [{ shouldIgnore: () => "only listed" }];
   const { mutants } = await new Instrumenter(SILENT as never).instrument(
     [{ name: file, content: text, mutate: true }],
-    { plugins: null, excludedMutations: [], ignorers },
+    { plugins: null, excludedMutations: [], ignorers, legacyDecorators: false },
   );
   const changes = mutants.flatMap(({ location: { start, end }, mutatorName, replacement }) => {
     const node = sites.get(`${start.line}:${start.column}-${end.line}:${end.column}`);

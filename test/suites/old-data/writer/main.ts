@@ -1,5 +1,5 @@
 // Lets an earlier build write its folder of test/suites/old-data: `node test/suites/old-data/writer/main.ts 0.7`.
-// It needs Node.js 24 and the history of the repository.
+// It needs the history of the repository.
 
 import { once } from "node:events";
 import { cpSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";

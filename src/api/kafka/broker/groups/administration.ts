@@ -151,7 +151,7 @@ async function list(
 ): Promise<ResponseOf<typeof ListGroups> | number> {
   const [hasState, hasType] = [filterOf(statesFilter), filterOf(typesFilter)];
   const groups: Item<ResponseOf<typeof ListGroups>["groups"]>[] = [];
-  for (let from: string | undefined = ""; from !== undefined; ) {
+  for (let from: string | undefined = ""; from !== undefined;) {
     const page: GroupPage | number = await readGroups(call, { from });
     if (typeof page === "number") return page;
     for (const { name, type } of page.groups) {

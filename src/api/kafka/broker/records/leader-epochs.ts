@@ -29,7 +29,7 @@ export async function endOfEpoch(
   const part = { topic, partition, bytesMax: 1, isolation: "uncommitted", wait: false } as const;
   let end: number = endOffset;
   // Records before `low` are of this epoch or earlier. The first one from `high` on is at `end`.
-  for (let [low, high]: [number, number] = [startOffset, endOffset]; low < high; ) {
+  for (let [low, high]: [number, number] = [startOffset, endOffset]; low < high;) {
     const from = Math.floor((low + high) / 2) as Offset;
     const answer = await service.node.read(caller, { ...part, from });
     if (!("code" in answer)) {
