@@ -46,10 +46,8 @@ export class TransactionOutcomes {
     if (index > committed.index || !topics.isKept(partition)) return "unknown";
     if (topics.ranges.abortedRangeOf(head) !== null) return "aborted";
     if (topics.ranges.isListed(partition)) return this.#listed(partition, producerId);
-    const isOpen = topics.ranges
-      .openIn(partition.id)
-      .some((open) => open.producerId === producerId && open.index <= index);
-    return isOpen ? "open" : "committed";
+    const open = topics.ranges.findOpen(partition.id, producerId);
+    return open !== null && open.index <= index ? "open" : "committed";
   }
 
   async #listed(span: PartitionSpan, producerId: number): Promise<TransactionLabel> {

@@ -22,7 +22,7 @@ import {
 import type { GroupChange } from "../../../core/entries/groups.ts";
 import type { PendingOffsets, TransactionChange } from "../../../core/entries/transactions.ts";
 import type { State } from "../../../core/state/state.ts";
-import type { OpenRange } from "../../../core/state/transactions/ranges.ts";
+import type { OpenRange } from "../../../core/state/transactions/open-ranges.ts";
 import type { Found, LogEnd } from "./log-walk.ts";
 
 /** Even a compressed batch has fewer records than this in each byte. */
@@ -218,8 +218,8 @@ export class Replay {
     const { ranges } = this.#state.topics;
     const { producerId } = change.by;
     for (const id of this.#partitions) {
-      const own = ranges.openIn(id).find((range) => range.producerId === producerId);
-      if (own !== undefined && own.index > this.#lostIndex) this.#committed.add(own);
+      const own = ranges.findOpen(id, producerId);
+      if (own !== null && own.index > this.#lostIndex) this.#committed.add(own);
     }
     for (const { group, offsets } of [...pending, ...change.commits])
       this.#changeGroup({ kind: "commit", group, by: null, offsets }, head);

@@ -32,7 +32,7 @@ export function transactionsAnswer(
 function infoOf(state: State, producer: TransactionalProducer): TransactionInfo {
   const { id, producerId, epoch, phase, timeoutMs, timestamp, offsets } = producer;
   const partitions = placesOf(state, producer.partitions).map((place) => {
-    const own = state.topics.ranges.openIn(place.id).find((each) => each.producerId === producerId);
+    const own = state.topics.ranges.findOpen(place.id, producerId);
     return { ...place, firstOffset: own?.firstOffset ?? null };
   });
   return { id, producerId, epoch, phase, timeoutMs, timestamp, partitions, offsets };

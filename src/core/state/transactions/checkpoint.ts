@@ -22,7 +22,8 @@ import {
   type TransactionPhase,
 } from "../../entries/transactions.ts";
 import type { Steps } from "../steps.ts";
-import type { DecidedRange, OpenRange, PartitionRanges } from "./ranges.ts";
+import type { OpenRange } from "./open-ranges.ts";
+import type { DecidedRange, PartitionRanges } from "./ranges.ts";
 
 /** The holder of a transactional id, with its last transaction. */
 export interface TransactionalProducer extends ProducerEpoch {

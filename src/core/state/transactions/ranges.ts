@@ -22,6 +22,7 @@ import type { AbortedRange } from "../../entries/transactions.ts";
 import { assertFits } from "../contradiction.ts";
 import { type History, Versioned, VersionedMap } from "../history.ts";
 import type { Partition } from "../topic.ts";
+import { type OpenRange, OpenRanges } from "./open-ranges.ts";
 
 export interface DecidedRange extends AbortedRange {
   /** The entry that decided it. */
@@ -29,13 +30,6 @@ export interface DecidedRange extends AbortedRange {
 }
 
 type Bounds = Pick<Partition, "startOffset" | "endOffset">;
-
-/** The first batch of an open transaction in a partition. */
-export interface OpenRange {
-  readonly producerId: number;
-  readonly firstOffset: Offset;
-  readonly index: LogIndex;
-}
 
 export interface PartitionRanges {
   readonly partition: PartitionId;
@@ -47,7 +41,8 @@ export interface PartitionRanges {
   readonly listedTo?: Offset;
 }
 
-interface Stored extends Omit<PartitionRanges, "aborted"> {
+interface Stored extends Omit<PartitionRanges, "open" | "aborted"> {
+  readonly open: OpenRanges;
   /** By producer. The ranges of one producer ascend and do not overlap. */
   readonly aborted: VersionedMap<number, readonly DecidedRange[]>;
 }
@@ -70,7 +65,9 @@ export class TransactionRanges {
         own.push(range);
         aborted.set(range.producerId, own);
       }
-      this.#partitions.set(each.partition, { ...each, aborted });
+      const open = new OpenRanges(history);
+      for (const range of each.open) open.add(range);
+      this.#partitions.set(each.partition, { ...each, open, aborted });
       this.#count(each.aborted.length);
     }
   }
@@ -79,12 +76,16 @@ export class TransactionRanges {
 
   /** Oldest first. */
   openIn(id: PartitionId): readonly OpenRange[] {
-    return this.#partitions.committed(id)?.open ?? [];
+    return this.#partitions.committed(id)?.open.all(this.#history.committed) ?? [];
+  }
+
+  findOpen(id: PartitionId, producerId: number): OpenRange | null {
+    return this.#partitions.committed(id)?.open.find(producerId, this.#history.committed) ?? null;
   }
 
   /** Readers of committed transactions stop here. */
   firstOpen(id: PartitionId, index = this.#history.committed): OpenRange | null {
-    return this.#partitions.get(id, index)?.open[0] ?? null;
+    return this.#partitions.get(id, index)?.open.oldest(index) ?? null;
   }
 
   listedTo(id: PartitionId): Offset {
@@ -126,7 +127,7 @@ export class TransactionRanges {
 
   /** Whether the producer has undecided records in the partition, committed or not. */
   isOpen(id: PartitionId, producerId: number): boolean {
-    return this.#partitions.get(id)?.open.some((range) => range.producerId === producerId) === true;
+    return (this.#partitions.get(id)?.open.find(producerId) ?? null) !== null;
   }
 
   /** The partitions with aborted ranges, ascending. */
@@ -165,22 +166,19 @@ export class TransactionRanges {
   open(partition: PartitionId, range: OpenRange): void {
     const stored: Stored = this.#partitions.get(partition) ?? {
       partition,
-      open: [],
+      open: new OpenRanges(this.#history),
       aborted: new VersionedMap(this.#history),
     };
     if (this.isOpen(partition, range.producerId)) return;
-    const newest = stored.open.at(-1)?.firstOffset ?? -1;
-    assert(newest < range.firstOffset, "the stable offset never falls", partition, newest);
-    this.#partitions.set(partition, { ...stored, open: [...stored.open, range] });
+    this.#partitions.set(partition, stored);
+    stored.open.add(range);
   }
 
   /** The producer's transaction is decided. Its records before `abortedTo` are aborted. */
   close(id: PartitionId, producerId: number, abortedTo: Offset | null): void {
     const stored = this.#partitions.get(id);
-    const own = stored?.open.find((range) => range.producerId === producerId);
-    if (stored === undefined || own === undefined) return;
-    this.#partitions.set(id, { ...stored, open: stored.open.filter((range) => range !== own) });
-    if (abortedTo === null) return;
+    const own = stored?.open.remove(producerId) ?? null;
+    if (stored === undefined || own === null || abortedTo === null) return;
     const { firstOffset } = own;
     const range = { producerId, firstOffset, endOffset: abortedTo, index: this.#history.end };
     const earlier = stored.aborted.get(producerId) ?? [];
@@ -232,7 +230,8 @@ export class TransactionRanges {
     const partitions = this.#partitions.values(index).sort((a, b) => a.partition - b.partition);
     return partitions.map((stored) => {
       const aborted = stored.aborted.values(index).flat();
-      return { ...stored, aborted: aborted.sort((a, b) => a.producerId - b.producerId) };
+      aborted.sort((a, b) => a.producerId - b.producerId);
+      return { ...stored, open: stored.open.all(index), aborted };
     });
   }
 }
@@ -263,5 +262,5 @@ function unlistedOf(
   { startOffset, endOffset }: Bounds,
 ): { readonly offset: Offset; readonly endMax: Offset } {
   const offset = Math.max(listedTo, startOffset) as Offset;
-  return { offset, endMax: open[0]?.firstOffset ?? endOffset };
+  return { offset, endMax: open.oldest()?.firstOffset ?? endOffset };
 }

@@ -1,0 +1,53 @@
+// The open transactions of a partition, against a list that is copied for each entry.
+
+import fc from "fast-check";
+import { expect, test, vi } from "vitest";
+import { History } from "../../../src/core/state/history.ts";
+import { OpenRanges } from "../../../src/core/state/transactions/open-ranges.ts";
+
+function nextEntry(history) {
+  history.begin(history.end + 1);
+  return history.end;
+}
+
+test("after any changes and truncations, each entry has its open transactions in order", () => {
+  const step = fc.record({ producerId: fc.nat(5), cut: fc.nat(12), commits: fc.nat(5) });
+  fc.assert(
+    fc.property(fc.array(step, { size: "large" }), (steps) => {
+      const history = new History();
+      const open = new OpenRanges(history);
+      const lists = [[]];
+      for (const { producerId, cut, commits } of steps) {
+        const index = nextEntry(history);
+        const before = lists.at(-1);
+        const own = before.find((range) => range.producerId === producerId) ?? null;
+        expect(open.remove(producerId)).toBe(own);
+        const range = { producerId, firstOffset: index, index };
+        if (own === null) open.add(range);
+        lists.push(own === null ? [...before, range] : before.filter((each) => each !== own));
+        if (cut < 4) history.truncate(Math.max(index - cut, history.committed + 1));
+        lists.length = history.end + 1;
+        if (commits === 0) {
+          history.commit(history.end);
+          history.release(history.end);
+        }
+        for (let at = history.committed; at <= history.end; at++) {
+          expect(open.all(at)).toEqual(lists[at]);
+          expect(open.oldest(at)).toBe(lists[at][0] ?? null);
+        }
+      }
+    }),
+  );
+});
+
+test("a change leaves three small values in the history, however many transactions are open", () => {
+  const history = new History();
+  const open = new OpenRanges(history);
+  for (let producerId = 0; producerId < 10_000; producerId++)
+    open.add({ producerId, firstOffset: producerId, index: nextEntry(history) });
+  const record = vi.spyOn(history, "record");
+  open.remove(5000);
+  open.add({ producerId: 5000, firstOffset: 10_000, index: history.end });
+  expect(record).toHaveBeenCalledTimes(6);
+  expect(JSON.stringify(record.mock.calls.map(([, value]) => value)).length).toBeLessThan(1000);
+});
