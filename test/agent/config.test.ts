@@ -334,6 +334,18 @@ describe("mistakes", () => {
     expect(lines[0]).toMatch(/^config-file: not YAML: .* \(.*broken\.yaml:\d+\)$/);
   });
 
+  test.for([
+    ["*missing", "alias"],
+    ["&own [*own]", "alias"],
+    [`[&a [x], &b [${"*a,".repeat(20)}], [${"*b,".repeat(20)}]]`, "alias"],
+    ["[".repeat(50_000), "nested"],
+    [`\n  ${"- ".repeat(50_000)}`, "nested"],
+  ])("a value that cannot be built is refused with its line: %#", ([value, cause]) => {
+    const name = file("unbuilt.yaml", `node-name: n1\ntags: ${value}\n`);
+    const line = value.startsWith("\n") ? 3 : 2;
+    expect(refusal({ "config-file": name })).toEqual([naming(cause, `${name}:${line}`)]);
+  });
+
   test("a key that stands twice in the file is refused", () => {
     const name = file("twice.yaml", "rpc-port: 1\nrpc-port: 2\n");
     expect(refusal({ "config-file": name })[0]).toMatch(/not YAML: .*unique.*twice\.yaml:2\)$/);

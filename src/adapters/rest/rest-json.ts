@@ -14,6 +14,10 @@ import { isFault, malformed } from "./rest-requests.ts";
 const RECORD_FIELDS = ["value", "key", "headers", "isNull", "createdMs", "offset", "timestampMs"];
 const QUOTED_NAME_MAX = 100;
 const HEADER_FIELDS = ["name", "value", "isNull"];
+/** A valid body has one array, and an object for each header. A few more get a more exact message. */
+const ARRAYS_MAX = 1000;
+const OBJECTS_MAX = APPEND_RECORDS_MAX + 1000;
+const [QUOTE, BACKSLASH, BRACKET, BRACE] = Buffer.from('"\\[{');
 
 /** `{"record":{"value":"<base64>"}}`, optionally with a key and headers. */
 export function produceBodyOf(body: Buffer): NewRecord | Fault {
@@ -86,6 +90,8 @@ function validateFields(fields: Fields, known: readonly string[], path = ""): Fa
 }
 
 function objectOf(body: Buffer, known: readonly string[]): { readonly fields: Fields } | Fault {
+  if (hasTooManyContainers(body))
+    return malformed("the body has more arrays and objects than any request");
   try {
     const parsed: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
     if (isObject(parsed)) return validateFields(parsed, known) ?? { fields: parsed };
@@ -93,6 +99,19 @@ function objectOf(body: Buffer, known: readonly string[]): { readonly fields: Fi
     // Reported below.
   }
   return malformed("the body is not a JSON object");
+}
+
+/** JSON.parse would build them all in one step, at some fifty times the size of their text. */
+function hasTooManyContainers(body: Buffer): boolean {
+  let [arrays, objects, isInText] = [0, 0, false];
+  for (let at = 0; at < body.length; at++) {
+    const byte = body[at];
+    if (byte === QUOTE) isInText = !isInText;
+    else if (isInText) at += byte === BACKSLASH ? 1 : 0;
+    else if (byte === BRACKET && ++arrays > ARRAYS_MAX) return true;
+    else if (byte === BRACE && ++objects > OBJECTS_MAX) return true;
+  }
+  return false;
 }
 
 function isObject(value: unknown): value is Fields {

@@ -23,10 +23,18 @@ export interface ConfigFile {
   readonly problems: readonly { readonly what: string; readonly line: number }[];
 }
 
+/** No setting comes near it. The library needs kilobytes for each level. */
+const DEPTH_MAX = 32;
+
 export function parseConfigFile(content: string): ConfigFile {
   const { isMap, isScalar, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   const text = withPlainSpaces(content.replace(/\r\n?/g, "\n"));
+  const deepLine = findTooDeepLine(text);
+  if (deepLine !== null) {
+    const what = `lists and maps are nested more than ${DEPTH_MAX} deep`;
+    return { settings: [], problems: [{ what, line: deepLine }] };
+  }
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const lineAt = (offset: number | undefined) => lines.linePos(offset ?? 0).line;
   const problems = document.errors.map(({ message, pos }) => {
@@ -43,12 +51,30 @@ export function parseConfigFile(content: string): ConfigFile {
     const what = "expected a map of settings, as `name: value`";
     return { settings: [], problems: [{ what, line: 1 }] };
   }
-  const settings = contents.items.map((pair): FileSetting => {
+  const settings = contents.items.flatMap((pair): FileSetting[] => {
+    const key = textOf(pair.key);
     const line = lineAt(isScalar(pair.key) ? pair.key.range?.[0] : 0);
-    const value = nodeToValue(pair.value, document);
-    return { key: textOf(pair.key), typed: typedOf(pair.value, document), value, line };
+    try {
+      const value = nodeToValue(pair.value, document);
+      return [{ key, typed: typedOf(pair.value, document), value, line }];
+    } catch {
+      const what = `${key} has an alias (*name) that has no anchor, contains itself or is repeated too often: quote a text that begins with *`;
+      problems.push({ what, line });
+      return [];
+    }
   });
   return { settings, problems };
+}
+
+function findTooDeepLine(text: string): number | null {
+  const { Lexer, Parser } = yaml();
+  let line = 1;
+  const parser = new Parser(() => line++);
+  for (const lexeme of new Lexer().lex(text)) {
+    parser.next(lexeme).toArray();
+    if (parser.stack.length > DEPTH_MAX) return line;
+  }
+  return null;
 }
 
 /** Text that was copied from a web page often has spaces that do not break, which YAML refuses. */
