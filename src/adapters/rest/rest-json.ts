@@ -1,7 +1,6 @@
-// Parses the JSON bodies of REST requests, and encodes records as JSON.
+// Parses the JSON bodies of REST requests.
 
 import { APPEND_RECORDS_MAX } from "../../api/proto/cairn-append.ts";
-import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import { isCount } from "../../core/base/ids.ts";
 import { type NewRecord, type RecordHeader, withExtras } from "../../core/entries/record-batch.ts";
@@ -125,17 +124,4 @@ function isAbsent(value: unknown): value is undefined | null {
 /** Node's decoder ignores invalid characters, which would change the bytes. */
 function isBase64(text: string): boolean {
   return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
-}
-
-export function jsonOfRecord(record: ConsumedRecord): string {
-  const { offset, timestampMs, value, key, headers, isNull, createdMs } = record;
-  const base64 = (bytes: Uint8Array) =>
-    Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
-  const more = {
-    ...(key === undefined ? {} : { key: base64(key) }),
-    ...(headers === undefined || headers.length === 0
-      ? {}
-      : { headers: headers.map((header) => ({ ...header, value: base64(header.value) })) }),
-  };
-  return JSON.stringify({ value: base64(value), offset, timestampMs, ...more, isNull, createdMs });
 }

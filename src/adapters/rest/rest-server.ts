@@ -7,9 +7,8 @@ import type { TLSSocket } from "node:tls";
 import type { TopicTarget } from "../../api/proto/rpc-messages.ts";
 import { CLUSTER_METADATA } from "../../api/proto/rpc-messages.ts";
 import { Caller, type CallOrigin, type Login } from "../../api/service/caller.ts";
-import type { ConsumeSink, LogService } from "../../api/service/log-service.ts";
+import type { LogService } from "../../api/service/log-service.ts";
 import { Responses } from "../../api/service/memory/responses.ts";
-import type { ConsumedRecord } from "../../api/service/reads/records.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Fault } from "../../core/base/faults.ts";
 import type { Telemetry } from "../../core/ports/telemetry.ts";
@@ -26,6 +25,7 @@ import { closeIfUnread, endWith } from "../sockets/stalled-clients.ts";
 import { subjectOf } from "../tls/subject.ts";
 import { type ServerTls, TlsAcceptor, tcpOf } from "../tls/tls-acceptor.ts";
 import { PASSWORD_OF_PAGE, refusalOfPage } from "./foreign-pages.ts";
+import { RecordWriter } from "./record-writer.ts";
 import {
   answerError,
   answerJson,
@@ -37,7 +37,7 @@ import {
   UNIMPLEMENTED,
 } from "./rest-answers.ts";
 import { type BodyLimits, BodyReader } from "./rest-bodies.ts";
-import { consumeBodyOf, jsonOfRecord, produceBodyOf } from "./rest-json.ts";
+import { consumeBodyOf, produceBodyOf } from "./rest-json.ts";
 import {
   isFault,
   methodsOf,
@@ -325,7 +325,7 @@ export class RestServer {
         if (isFault(query)) return query;
         const status = preconditionOf(request, null);
         if (status !== null) return answerPrecondition(response, status);
-        const lines = new RecordLines(response, caller);
+        const lines = new RecordWriter(response, caller);
         const from = query.from ?? this.#service.status()?.startOffset ?? 0;
         // One record shows whether the answer to GET would begin with an error.
         const limit = request.method === "HEAD" ? Math.min(query.limit, 1) : query.limit;
@@ -377,7 +377,7 @@ export class RestServer {
       return this.#consume(caller, offset, request, response, target);
     }
     if (status !== null) return answerPrecondition(response, status);
-    const lines = new RecordLines(response, caller);
+    const lines = new RecordWriter(response, caller);
     const limit = request.method === "HEAD" ? Math.min(span.limit, 1) : span.limit;
     const from = span.from ?? startOffset;
     const fault = await this.#service.consumeStream(caller, from, lines, limit, target);
@@ -402,7 +402,7 @@ export class RestServer {
     if (tag !== null) response.setHeader("etag", tag);
     const status = preconditionOf(request, tag);
     if (status !== null) return answerPrecondition(response, status);
-    answerJson(response, `{"record":${jsonOfRecord(answer.record)}}`);
+    await new RecordWriter(response, caller).answer(answer.record);
     return null;
   }
 
@@ -474,42 +474,4 @@ function callerOf(
   const caller = new Caller(login?.user ?? subjectOf(certificate), origin);
   caller.login = login;
   return caller;
-}
-
-/** Writes records as lines of JSON, as fast as the client reads. */
-class RecordLines implements ConsumeSink {
-  readonly #response: ServerResponse;
-  readonly #responses: Responses | null;
-
-  constructor(response: ServerResponse, { responses }: Caller) {
-    this.#responses = responses;
-    this.#response = response;
-  }
-
-  write(records: readonly ConsumedRecord[]): Promise<void> | null {
-    this.#begin();
-    const text = records.map((record) => `${jsonOfRecord(record)}\n`).join("");
-    this.#responses?.writing();
-    if (this.#response.write(text, this.#responses?.sent) || this.#response.destroyed) return null;
-    return new Promise((resolve) => {
-      const go = () => {
-        this.#response.off("drain", go);
-        this.#response.off("close", go);
-        resolve();
-      };
-      this.#response.on("drain", go);
-      this.#response.on("close", go);
-    });
-  }
-
-  end(): void {
-    this.#begin();
-    this.#response.end();
-  }
-
-  #begin(): void {
-    if (!this.#response.headersSent) {
-      this.#response.setHeader("content-type", "application/x-ndjson");
-    }
-  }
 }

@@ -1,0 +1,76 @@
+// Records leave as the JSON that JSON.stringify would give, in pieces of a bounded size.
+
+import { Writable } from "node:stream";
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { RecordWriter } from "../../../src/adapters/rest/record-writer.ts";
+
+/** A response whose client takes one piece in each turn of the event loop. */
+function slowResponse() {
+  const [pieces, headers] = [[], {}];
+  const response = new Writable({
+    write(piece, _, done) {
+      pieces.push(piece);
+      response.heldMax = Math.max(response.heldMax, response.writableLength);
+      setImmediate(done);
+    },
+  });
+  const setHeader = (name, value) => Object.assign(headers, { [name]: value });
+  Object.assign(response, { setHeader, heldMax: 0 });
+  const text = async () => {
+    if (!response.writableFinished) await new Promise((resolve) => response.on("finish", resolve));
+    return Buffer.concat(pieces).toString();
+  };
+  return { writer: new RecordWriter(response, { responses: null }), response, headers, text };
+}
+
+const asJson = (record) =>
+  JSON.parse(
+    JSON.stringify(record, (_, value) => (value instanceof Uint8Array ? value.toBase64() : value)),
+  );
+
+test("any record has the same JSON alone and as a line", async () => {
+  const [value, isNull] = [fc.uint8Array(), fc.boolean()];
+  const header = fc.record(
+    { name: fc.string({ unit: "binary" }), value, isNull },
+    { requiredKeys: ["name", "value"] },
+  );
+  const [offset, headers] = [fc.maxSafeNat(), fc.array(header, { minLength: 1 })];
+  const record = fc.record(
+    { value, offset, timestampMs: offset, key: value, headers, isNull, createdMs: offset },
+    { requiredKeys: ["value", "offset", "timestampMs"] },
+  );
+  await fc.assert(
+    fc.asyncProperty(record, async (record) => {
+      const [alone, lines] = [slowResponse(), slowResponse()];
+      await alone.writer.answer(record);
+      expect(JSON.parse(await alone.text())).toEqual({ record: asJson(record) });
+      expect(alone.headers["content-length"]).toBe(Buffer.byteLength(await alone.text()));
+      await lines.writer.write([record, record]);
+      lines.writer.end();
+      const parsed = (await lines.text()).split("\n").map((line) => line && JSON.parse(line));
+      expect(parsed).toEqual([asJson(record), asJson(record), ""]);
+    }),
+  );
+});
+
+const large = {
+  value: new Uint8Array(5_000_001).map((_, at) => at % 251),
+  offset: 0,
+  timestampMs: 0,
+};
+
+test("a large record waits for its client piece by piece", async () => {
+  const { writer, response, headers, text } = slowResponse();
+  await writer.answer(large);
+  expect((await text()) === `${JSON.stringify({ record: asJson(large) })}\n`).toBe(true);
+  expect(headers["content-length"]).toBe((await text()).length);
+  expect(response.heldMax).toBeLessThan(600_000);
+});
+
+test("the writing ends when the client has gone", async () => {
+  const { writer, response } = slowResponse();
+  const writing = writer.write([large]);
+  response.destroy();
+  await expect(writing).resolves.toBeUndefined();
+});
