@@ -155,8 +155,9 @@ async function ofGroups(
   if (leader === undefined) return [];
   const client = connectTo({ ...target, addresses: [leader.address] }, { timeoutMs: GROUPS_MS });
   try {
-    const groups = await client.listGroups();
-    const names = groups.flatMap(({ name, positions }) => (positions.some(expiredOf) ? name : []));
+    const names: string[] = [];
+    for await (const { name, positions } of client.iterateGroups())
+      if (positions.some(expiredOf)) names.push(name);
     const more = names.splice(GROUPS_NAMED_MAX).length;
     if (more > 0) names.push(`${more} more`);
     return names.length === 0 ? [] : [findingOf("offsets-expired", [], names.join(", "))];

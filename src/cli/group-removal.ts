@@ -20,15 +20,28 @@ interface Helpers {
   readonly counters: string[];
 }
 
+interface GroupSummary {
+  readonly name: string;
+  readonly hasMembers: boolean;
+  readonly topics: ReadonlySet<string>;
+}
+
+function summarizeGroup({ name, members, positions }: GroupDescription): GroupSummary {
+  return {
+    name,
+    hasMembers: members.length > 0,
+    topics: new Set(positions.map(({ topic }) => topic)),
+  };
+}
+
 export async function runGroupRemoval(
   name: string,
   flags: OutputFlags & ConfirmFlags,
 ): Promise<void> {
   const deleted = await withClient(findTarget(flags), {}, async (client) => {
-    const groups = await client.listGroups();
+    const groups = await Array.fromAsync(client.iterateGroups(), summarizeGroup);
     const group = groups.find((each) => each.name === name);
-    if (group?.members.length)
-      throw new CommandError(`the group ${name} has members: stop them first`);
+    if (group?.hasMembers) throw new CommandError(`the group ${name} has members: stop them first`);
     const { topics, counters } = await helpersOfGroup(client, name, groups);
     // An interrupted run may have deleted the group already.
     const hasGroup = group !== undefined || topics.length === 0;
@@ -55,13 +68,11 @@ export async function runGroupRemoval(
 async function helpersOfGroup(
   client: CairnClient,
   name: string,
-  groups: readonly GroupDescription[],
+  groups: readonly GroupSummary[],
 ): Promise<Helpers> {
   const all = await client.listTopics();
   const readersOf = (topic: string): string[] =>
-    groups
-      .filter(({ positions }) => positions.some((at) => at.topic === topic))
-      .map((each) => each.name);
+    groups.filter(({ topics }) => topics.has(topic)).map((each) => each.name);
   const found: Helpers = { topics: [], counters: [] };
   const isFree = (topic: string): boolean => {
     const others = readersOf(topic).filter(

@@ -8,7 +8,7 @@ import { type ConfirmFlags, confirm } from "../terminal/confirm.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
 import { type Place, placeOf } from "../terminal/notation/place.ts";
 import { drawTable } from "../terminal/table.ts";
-import { grouped, printNote, printResult } from "../terminal/terminal.ts";
+import { grouped, printLines, printNote, printResult } from "../terminal/terminal.ts";
 import { findTarget, withClient } from "./connect.ts";
 import { printEffects } from "./effects.ts";
 import {
@@ -21,9 +21,14 @@ import {
 } from "./hints.ts";
 
 export async function runGroupList(flags: OutputFlags): Promise<void> {
-  const groups = await withClient(findTarget(flags), {}, (client) => client.listGroups());
-  const lines = groups.length === 0 ? ["there are no consumer groups"] : drawGroups(groups);
-  await printResult(flags, groups, lines);
+  await withClient(findTarget(flags), {}, async (client) => {
+    const groups = client.iterateGroups();
+    await printLines(flags.json === true ? formatAsJson(groups) : await drawGroups(groups));
+  });
+}
+
+async function* formatAsJson(groups: AsyncIterable<GroupDescription>): AsyncGenerator<string> {
+  for await (const group of groups) yield JSON.stringify(group);
 }
 
 export async function runGroupDescribe(name: string, flags: OutputFlags): Promise<void> {
@@ -100,13 +105,16 @@ function placeText(place: Place): string {
   return place instanceof Date ? place.toISOString() : `offset ${place}`;
 }
 
-export function drawGroups(groups: readonly GroupDescription[]): readonly string[] {
-  const rows = groups.map(({ name, members, positions }) => {
+export async function drawGroups(
+  groups: AsyncIterable<GroupDescription>,
+): Promise<readonly string[]> {
+  const rows = await Array.fromAsync(groups, ({ name, members, positions }) => {
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);
     const expired = positions.reduce((sum, position) => sum + expiredOf(position), 0);
     const ending = expired === 0 ? "" : `, and ${grouped(expired)} deleted unread`;
     return [name, members.length, positions.length, `${grouped(behind)}${ending}`];
   });
+  if (rows.length === 0) return ["there are no consumer groups"];
   return drawTable(["group", "members", "partitions", "behind"], rows);
 }
 

@@ -162,7 +162,7 @@ export class Monitor {
   async #groups(): Promise<readonly GroupRow[]> {
     const letters: LettersRow[] = [];
     const rows: GroupRow[] = [];
-    for (const { name, members, positions } of await this.client.listGroups()) {
+    for await (const { name, members, positions } of this.client.iterateGroups()) {
       const only = (kind: ReturnType<typeof kindOfLag>) =>
         positions.filter(({ topic }) => kindOfLag(name, topic) === kind);
       const retries = sum(only("retries"), lagOf);

@@ -26,8 +26,8 @@ test("a group is shown with its partitions, and how many records it is behind in
   ]);
 });
 
-test("the list has one line for each group", () => {
-  expect(drawGroups([group, { ...group, name: "a", positions: [], members: [] }])).toEqual([
+test("the list has one line for each group", async () => {
+  expect(await drawGroups([group, { ...group, name: "a", positions: [], members: [] }])).toEqual([
     "group    members  partitions  behind",
     "billing  1        3           3,200, and 50 deleted unread",
     "a        0        0           0",

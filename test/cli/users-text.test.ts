@@ -78,7 +78,7 @@ test("the command that resets a group has its name as one argument, and the same
   expect(commandFor("--yes")).toContain(`groups reset ${place} -- --yes\``);
 });
 
-test("escapes do not shift the columns of a table", () => {
-  const [, first = "", second = ""] = drawGroups([groupNamed(HOSTILE), groupNamed("b")]);
+test("escapes do not shift the columns of a table", async () => {
+  const [, first = "", second = ""] = await drawGroups([groupNamed(HOSTILE), groupNamed("b")]);
   expect(renderLine(first)).toHaveLength(second.length);
 });

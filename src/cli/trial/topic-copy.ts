@@ -80,11 +80,12 @@ export async function fillCopy(
 }
 
 async function placesIn(source: CairnClient, name: string): Promise<GroupPlace[]> {
-  return (await source.listGroups()).flatMap(({ name: group, positions }) =>
+  const places = await Array.fromAsync(source.iterateGroups(), ({ name: group, positions }) =>
     positions.flatMap(({ topic, partition, offset: oldOffset }) =>
       topic === name && oldOffset !== null ? { group, partition, oldOffset, offset: 0 } : [],
     ),
   );
+  return places.flat();
 }
 
 async function configure(

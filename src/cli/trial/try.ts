@@ -32,7 +32,8 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     warnOf(restored);
     return trial.serve(restored, async (client) => {
       const topics = await readAll(client);
-      return { restored, topics, groups: (await client.listGroups()).length };
+      const groups = await Array.fromAsync(client.iterateGroups(), ({ name }) => name);
+      return { restored, topics, groups: groups.length };
     });
   });
   const { manifest, suspended, check } = restored;

@@ -44,7 +44,7 @@ import type { MemberClock } from "./member-ports.ts";
 import {
   type GroupClient,
   leaveGroupCall,
-  listGroups,
+  listGroupPages,
   listGroupsCall,
   memberClock,
   offsetsIn,
@@ -232,7 +232,7 @@ export class ConsumerGroup {
    */
   async describe(options: { readonly signal?: AbortSignal } = {}): Promise<GroupDescription> {
     const { signal } = callOptions("describe", options);
-    const [group] = await describeGroups(this.#client, this.name, signal);
+    const [group] = await Array.fromAsync(describeGroups(this.#client, this.name, signal));
     return group ?? { name: this.name, members: [], positions: [] };
   }
 
@@ -422,26 +422,50 @@ export interface GroupDescription {
   readonly positions: readonly GroupPosition[];
 }
 
-/** One group, or all if `name` is empty. */
-export async function describeGroups(
+type BoundsByTopic = Map<string, readonly LogBounds[]>;
+
+/** One group, or all if `name` is empty. It holds one page of them at a time. */
+export async function* describeGroups(
   client: Pick<GroupClient, "call">,
   name: string,
   signal?: AbortSignal,
-): Promise<readonly GroupDescription[]> {
-  const groups = await listGroups(client, name, signal);
-  if (groups.length === 0) return [];
-  const { topics } = await client.call(listTopicsCall("", signal));
-  const bounds = new Map(topics.map((topic) => [topic.name, topic.partitions]));
-  return groups.map((group) => ({
-    name: group.name,
-    members: group.members.map(({ id, instance, topics }) => ({ id, instance, topics })),
-    positions: positionsOf(group, bounds),
-  }));
+): AsyncGenerator<GroupDescription, void, undefined> {
+  const bounds: BoundsByTopic = new Map();
+  const lookUp = async (topicName: string): Promise<void> => {
+    const { topics } = await client.call(listTopicsCall(topicName, signal));
+    for (const topic of topics) bounds.set(topic.name, topic.partitions);
+  };
+  let isFirst = true;
+  for await (const groups of listGroupPages(client, name, signal)) {
+    if (groups.length === 0) continue;
+    if (isFirst) await lookUp("");
+    else for (const topic of findGrownTopics(groups, bounds)) await lookUp(topic).catch(ifDeleted);
+    isFirst = false;
+    for (const group of groups) {
+      const members = group.members.map(({ id, instance, topics }) => ({ id, instance, topics }));
+      yield { name: group.name, members, positions: positionsOf(group, bounds) };
+    }
+  }
+}
+
+/** The topics in which a group has passed the end that was looked up for an earlier page. */
+function findGrownTopics(groups: readonly ListedGroup[], bounds: BoundsByTopic): Set<string> {
+  const grown = new Set<string>();
+  for (const { partition: place, offset } of groups.flatMap(({ offsets }) => offsets)) {
+    if (place === null) continue;
+    if (offset > (bounds.get(place.topic)?.[place.partition]?.endOffset ?? offset))
+      grown.add(place.topic);
+  }
+  return grown;
+}
+
+function ifDeleted(error: unknown): void {
+  if (!(error instanceof CairnError && error.code === "unknown-topic")) throw error;
 }
 
 function positionsOf(
   { topics, members, offsets }: ListedGroup,
-  bounds: ReadonlyMap<string, readonly LogBounds[]>,
+  bounds: BoundsByTopic,
 ): GroupPosition[] {
   const keyOf = (place: { topic: string; partition: number } | null) =>
     `${place?.topic}/${place?.partition}`;

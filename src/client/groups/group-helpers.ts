@@ -18,7 +18,7 @@ import { isRetry, ownerOf, trimFinished } from "../workers/retry-topics.ts";
 import {
   findGroup,
   type GroupClient,
-  listGroups,
+  listGroupPages,
   offsetsIn,
   setOffsetsCall,
 } from "./remote-group.ts";
@@ -299,10 +299,13 @@ export class GroupHelpers {
   /** Finds the group of a retry topic, whose name may have only a hash of the group's. */
   async #ownerOf(topic: string, { signal }: Until): Promise<Group | undefined> {
     const owner = parseRetryTopic(topic)?.owner ?? "";
-    return (
-      (await orElse(findGroup(this.client, owner, signal), undefined)) ??
-      (await listGroups(this.client, "", signal)).find(({ name }) => ownerOf(name) === owner)
-    );
+    const named = await orElse(findGroup(this.client, owner, signal), undefined);
+    if (named !== undefined) return named;
+    for await (const page of listGroupPages(this.client, "", signal)) {
+      const hashed = page.find(({ name }) => ownerOf(name) === owner);
+      if (hashed !== undefined) return hashed;
+    }
+    return undefined;
   }
 }
 

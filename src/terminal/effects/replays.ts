@@ -7,14 +7,14 @@ export async function predictReplay(
   client: CairnClient,
   targets: () => Promise<readonly string[]>,
 ): Promise<string[]> {
-  const groups = await client.listGroups().catch((error: unknown) => {
-    if (error instanceof CairnError && error.code === "permission-denied") return [];
-    throw error;
-  });
   const readers = new Map<string, Set<string>>();
-  for (const { name, positions } of groups)
-    for (const { topic } of positions)
-      readers.set(topic, (readers.get(topic) ?? new Set()).add(name));
+  try {
+    for await (const { name, positions } of client.iterateGroups())
+      for (const { topic } of positions)
+        readers.getOrInsertComputed(topic, () => new Set()).add(name);
+  } catch (error) {
+    if (!(error instanceof CairnError && error.code === "permission-denied")) throw error;
+  }
   if ([...readers.values()].every(({ size }) => size < 2)) return [];
   return (await targets()).flatMap((topic) => {
     const names = [...(readers.get(topic) ?? [])].sort();
