@@ -117,6 +117,7 @@ export const PROPERTIES = {
   "symptom-caused":
     "A node warns, blames itself, answers late or replaces a leader only after a fault that can cause that.",
   "refusal-due": "A request that breaks a limit or a condition is refused.",
+  "topic-whole": "A restored topic is absent for clients, or has all records of one run for good.",
   "response-true": "A response of Kafka's protocol was true at some moment since its request.",
   "full-refuses": "A leader takes no records while it knows that no majority has room for them.",
   "reader-hears": "A node returns new records to waiting readers as soon as it has them.",

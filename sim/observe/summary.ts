@@ -82,6 +82,7 @@ const ACTIVITIES: Readonly<Record<string, readonly WorkKind[]>> = {
   "fences and cursors": ["fence", "topic-fence", "commit-cursor", "fenced-writer"],
   "deletion of old records": ["trim", "topic-trim"],
   backups: ["backup"],
+  "restores of topics": ["topic-restorer"],
   "leadership transfers": ["transfer"],
   "membership changes": [
     "add-member",

@@ -141,6 +141,8 @@ export const program = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("kafka-logins"), ...common }),
   /** Each time it fences FENCED_TOPIC, appends, and moves a cursor. The plan must declare that topic. */
   z.strictObject({ kind: z.literal("fenced-writer"), ...common }),
+  /** Each time it restores a topic, in runs that are killed or overlap, while a client tries to use it. */
+  z.strictObject({ kind: z.literal("topic-restorer"), ...common }),
   /** Each time it calls Produce a few times at every member, and cancels some of the calls. */
   z.strictObject({ kind: z.literal("single-records"), ...common }),
   /** Each time they hold all memory for responses at every node, for up to half a second. */

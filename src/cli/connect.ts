@@ -115,7 +115,7 @@ const HINTS: Partial<Readonly<Record<CairnErrorCode, (program: string) => string
 
 export function describeCairnError(error: CairnError, target: Target): CommandError {
   const { code, message } = error;
-  const hint = HINTS[code];
+  const hint = "isUnfinished" in error.facts ? undefined : HINTS[code];
   const advice = hint === undefined ? "" : `: ${hint(programName())}`;
   if (code !== "unreachable") return new CommandError(`${message}${advice} [${code}]`);
   const what = `no member answers at ${target.addresses.join(", ")} ${target.from}`;

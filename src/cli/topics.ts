@@ -1,7 +1,7 @@
 // `cairn topics`: creates, lists, describes, configures and deletes topics.
 
 import type { TopicDescription } from "../client/client.ts";
-import { COMPRESSION_NAME, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
+import { COMPRESSION_NAME, isUnfinished, kafkaNamesIn, UNLIMITED } from "../core/entries/topics.ts";
 import { type ConfirmFlags, confirm, warnAndAsk } from "../terminal/confirm.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { CommandError, EXIT } from "../terminal/exit.ts";
@@ -46,7 +46,9 @@ export async function runTopicCreate(
 
 export async function runTopicList(flags: OutputFlags & { sizes?: boolean }): Promise<void> {
   const sizes = flags.sizes === true;
-  const topics = await withClient(findTarget(flags), {}, (client) => client.listTopics({ sizes }));
+  const topics = await withClient(findTarget(flags), {}, (client) =>
+    client.listTopics({ sizes, unfinished: true }),
+  );
   await printResult(flags, topics, drawTopics(topics, sizes));
 }
 
@@ -84,7 +86,7 @@ export interface DeleteFlags extends OutputFlags, ConfirmFlags {}
 
 export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<void> {
   await withClient(findTarget(flags), {}, async (client) => {
-    const topic = await client.describeTopic(name);
+    const topic = await client.describeTopic(name, { unfinished: true });
     const what = titleOf(topic);
     await printEffects(client, (helpers) => helpers.predictTopicDeletion(name));
     await confirm(`Delete ${what}?`, `this deletes ${what}`, flags);
@@ -95,7 +97,7 @@ export async function runTopicDelete(name: string, flags: DeleteFlags): Promise<
 
 /** The topic and the most records that it can have, for the question whether to delete it. */
 export function titleOf(topic: TopicDescription): string {
-  return `the topic ${topic.name} with up to ${counted(offsetsIn(topic), "record")}`;
+  return `the ${isUnfinished(topic) ? "unfinished " : ""}topic ${topic.name} with up to ${counted(offsetsIn(topic), "record")}`;
 }
 
 export function counted(count: number, one: string): string {
@@ -123,7 +125,8 @@ export function drawTopics(topics: readonly TopicDescription[], sizes = false): 
   const rows = topics.map((topic) => {
     const { name, partitions, offloadSizes: stored } = topic;
     const rest = stored ? [stored.offloadedBytes, stored.waitingBytes].map(grouped) : [];
-    return [name, partitions.length, grouped(offsetsIn(topic)), spaceOf(topic), ...rest];
+    const title = isUnfinished(topic) ? `${name} (restore unfinished)` : name;
+    return [title, partitions.length, grouped(offsetsIn(topic)), spaceOf(topic), ...rest];
   });
   return drawTable(head, rows);
 }

@@ -5,8 +5,14 @@ import type { CairnClient } from "../client/client.ts";
 import { ConsumerGroup } from "../client/groups/group-calls.ts";
 import { helpersOf } from "../client/groups/group-helpers.ts";
 import { parseRetryTopic } from "../core/base/dead-letters.ts";
+import { describeUnfinished } from "../core/base/faults.ts";
 import { objectOfRule, subjectOfRule } from "../core/entries/access.ts";
-import { MESSAGE_BYTES_MAX, TOPIC_SETTINGS, warningsOfSettings } from "../core/entries/topics.ts";
+import {
+  isUnfinished,
+  MESSAGE_BYTES_MAX,
+  TOPIC_SETTINGS,
+  warningsOfSettings,
+} from "../core/entries/topics.ts";
 import { predictConfiguring } from "../terminal/effects/deletions.ts";
 import { predictReplay } from "../terminal/effects/replays.ts";
 import { placeOf } from "../terminal/notation/place.ts";
@@ -89,7 +95,11 @@ function questionsOf(monitor: Monitor) {
     groups: async ({ search }) => matching(await monitor.groups(), search),
     deadLetters: () => monitor.groups().then(() => listing(monitor.letters)),
     async topic({ name }) {
-      const { id, partitions, settings: given } = await client.describeTopic(name);
+      const {
+        id,
+        partitions,
+        settings: given,
+      } = await client.describeTopic(name, { unfinished: true });
       const settings = { ...TOPIC_SETTINGS, ...given };
       return {
         name,
@@ -99,7 +109,9 @@ function questionsOf(monitor: Monitor) {
         sizes: monitor.sizesOf(id),
         recordSizes: monitor.recordSizesOf(id),
         settings: textsOf(settings, partitions.length),
-        warnings: warningsOfSettings(settings, MESSAGE_BYTES_MAX),
+        warnings: isUnfinished({ settings })
+          ? [describeUnfinished(name)]
+          : warningsOfSettings(settings, MESSAGE_BYTES_MAX),
       };
     },
     records: (query) => readPage(client, query),
@@ -127,7 +139,7 @@ function questionsOf(monitor: Monitor) {
 
 function changesOf(client: CairnClient) {
   const checkSame = async ({ name, id }: KnownTopic): Promise<void> => {
-    if ((await client.describeTopic(name)).id === id) return;
+    if ((await client.describeTopic(name, { unfinished: true })).id === id) return;
     throw new Error(
       `The topic ${name} was deleted and created again meanwhile. Nothing was changed.`,
     );

@@ -14,6 +14,7 @@ import { Channel } from "../client/connection/channel.ts";
 import { helpersOf, type WaitingTest } from "../client/groups/group-helpers.ts";
 import { kindOfLag } from "../core/base/dead-letters.ts";
 import { type ClusterFinding, mergeFindings } from "../core/base/problems.ts";
+import { isUnfinished } from "../core/entries/topics.ts";
 import { problemsOfMember } from "../terminal/notation/member-problems.ts";
 import type {
   ClusterDetails,
@@ -102,7 +103,7 @@ export class Monitor {
   }
 
   async #takeSizes(): Promise<void> {
-    const topics = await this.client.listTopics({ sizes: true }).catch(() => []);
+    const topics = await this.client.listTopics({ sizes: true, unfinished: true }).catch(() => []);
     this.#sized = new Map(topics.map((topic) => [topic.id, topic]));
   }
 
@@ -136,12 +137,12 @@ export class Monitor {
   }
 
   async #topics(): Promise<readonly (TopicRow & { readonly id: number })[]> {
-    const topics = await this.client.listTopics();
+    const topics = await this.client.listTopics({ unfinished: true });
     const before = this.#ends;
     const ends = { atMs: performance.now(), byId: new Map<number, number>() };
     this.#ends = ends;
     let total = 0;
-    const rows = topics.map(({ id, name, partitions }) => {
+    const rows = topics.map(({ id, name, partitions, settings }) => {
       const end = sum(partitions, ({ endOffset }) => endOffset);
       ends.byId.set(id, end);
       const added = Math.max(0, end - (before?.byId.get(id) ?? 0));
@@ -153,6 +154,7 @@ export class Monitor {
         partitions: partitions.length,
         records: end - sum(partitions, ({ startOffset }) => startOffset),
         recordsPerSecond: Math.round(rate),
+        ...(isUnfinished({ settings }) && { isUnfinished: true }),
       };
     });
     if (before !== null) this.throughput = extended(this.throughput, Math.round(total));

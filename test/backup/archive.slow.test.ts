@@ -13,6 +13,7 @@ import { recover } from "../../src/cli/storage/recover.ts";
 import { type RestoreFlags, restore, verifyBackup } from "../../src/cli/storage/restore.ts";
 import type { NodeId, Offset, PartitionId } from "../../src/core/base/ids.ts";
 import type { Founding } from "../../src/core/entries/founding.ts";
+import { RESTORE_MARK } from "../../src/core/entries/topics.ts";
 import type { StateMachine } from "../../src/core/state/state-machine.ts";
 import { temporaryFolder } from "../cli/temporary.ts";
 import { runAlone } from "../core/node/lone-node.ts";
@@ -485,4 +486,28 @@ describe.each([
     const records = await recordsOf(await clientOf(into, home));
     expect(records).toEqual({ ...FIRST, orders: [...FIRST.orders, ...MANY, "z=final"] });
   });
+});
+
+test("a restore to a time before the end of a topic's restore does not show that topic", async () => {
+  // Without older records, the log does not keep the topic's creation.
+  node = new ArchivedNode(home);
+  await serveS3(node.store);
+  node.create("orders", { [RESTORE_MARK]: "orders" });
+  const answer = node.node.ask({ kind: "read-topics", names: ["orders"] });
+  const id = (answer.kind === "topics" && answer.topics[0]?.id) || expect.unreachable();
+  const put = (record: string) => node.put({ name: "orders", partition: 0, id }, record);
+  node.churn();
+  put("a=1");
+  const halfway = node.time();
+  put("b=2");
+  const settings = { [RESTORE_MARK]: null };
+  const change = { kind: "configure", name: "orders", id, partitions: null, settings } as const;
+  node.control({ kind: "topic", change });
+  node.churn();
+  await node.backUp();
+  expect((await restored()).records).toEqual({ orders: ["a=1", "b=2"] });
+  const { client, records } = await restored({ until: halfway });
+  expect(records).toEqual({});
+  const { settings: then } = await client.describeTopic("orders", { unfinished: true });
+  expect(then[RESTORE_MARK]).toBe("orders");
 });

@@ -25,7 +25,11 @@ import {
 import { controlDraft } from "../../src/core/entries/control.ts";
 import type { Control, Draft } from "../../src/core/entries/entry.ts";
 import { draftOf } from "../../src/core/entries/record-batch.ts";
-import { TOPIC_SETTINGS, type TopicSettings } from "../../src/core/entries/topics.ts";
+import {
+  TOPIC_SETTINGS,
+  type TopicPlace,
+  type TopicSettings,
+} from "../../src/core/entries/topics.ts";
 import type { ProducerEpoch } from "../../src/core/entries/transactions.ts";
 import type { Answer } from "../../src/core/ports/client-requests.ts";
 import { killNode, startNode } from "../../src/testing/test-node.ts";
@@ -88,7 +92,7 @@ export class ArchivedNode {
   }
 
   /** Appends each `key=value` as an entry. */
-  put(topic: string, ...records: readonly string[]): void {
+  put(topic: string | TopicPlace, ...records: readonly string[]): void {
     for (const record of records) {
       const [key, value] = record.split("=").map((text) => encodeUtf8(text)) as [
         Uint8Array,
@@ -184,8 +188,9 @@ export class ArchivedNode {
     return directory;
   }
 
-  #append(draft: Draft, name?: string, conditions = {}): number {
-    const place = name === undefined || name === "default" ? {} : { topic: { name, partition: 0 } };
+  #append(draft: Draft, to: string | TopicPlace = "default", conditions = {}): number {
+    const topic = typeof to === "string" ? { name: to, partition: 0 } : to;
+    const place = to === "default" ? {} : { topic };
     const send = () => {
       this.node.wait(5);
       return this.node.ask({

@@ -833,6 +833,11 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
     expect(counts.leaders).toBeGreaterThan(1);
     expect(library.faults).toContain("not-leader");
   },
+  "topic-restores-are-killed": ({ library }, { counts }) => {
+    expect(counts.leaders).toBeGreaterThan(1);
+    for (const code of ["unknown-topic", "topic-deleted", "topic-exists"])
+      expect(library.faults).toContain(code);
+  },
   "late-end-of-a-transaction": ({ library }) => {
     expect(new Set(library.fencedEnds.map((id) => id.slice(0, 5)))).toEqual(
       new Set(["cairn", "kafka"]),

@@ -7,7 +7,7 @@ import type { Fault } from "../../../src/core/base/faults.ts";
 import type { Instant, LogIndex, NodeId, Offset } from "../../../src/core/base/ids.ts";
 import type { Entry, EntryHead } from "../../../src/core/entries/entry.ts";
 import { KAFKA_PRODUCER_MIN } from "../../../src/core/entries/record-batch.ts";
-import type { TopicInfo, TopicPlace } from "../../../src/core/entries/topics.ts";
+import { RESTORE_MARK, type TopicInfo, type TopicPlace } from "../../../src/core/entries/topics.ts";
 import { BACKLOG_FULL } from "../../../src/core/node/offload/offloading.ts";
 import { needsKeys } from "../../../src/core/state/topic-state.ts";
 import type { Call } from "../../clients/history.ts";
@@ -362,7 +362,11 @@ export class TopicAnswers {
     const model = this.#model;
     switch (fault.code) {
       case "unknown-topic":
-        return (index) => model.topicAt(fault.topic, index) === null;
+        return (index) => {
+          const version = model.topicAt(fault.topic, index);
+          if (fault.isUnfinished !== true) return version === null;
+          return topic?.id === undefined && typeof version?.given[RESTORE_MARK] === "string";
+        };
       case "topic-deleted":
         return topic?.id === undefined
           ? null

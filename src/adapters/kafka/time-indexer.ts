@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type SearchContext, TimeSearch } from "../../api/kafka/broker/records/time-search.ts";
 import { Caller } from "../../api/service/caller.ts";
+import { isUnfinished } from "../../core/entries/topics.ts";
 import { replaceFiles } from "../disk/durable-files.ts";
 
 const OPENING_POLL_MS = 200;
@@ -65,7 +66,7 @@ export class TimeIndexer {
     const topics = await service.topics.read(caller, null, () => this.#pause(0));
     if ("code" in topics) return;
     times.keepOnly(topics.flatMap(({ partitions }) => partitions));
-    for (const { name, partitions } of topics) {
+    for (const { name, partitions } of topics.filter((topic) => !isUnfinished(topic))) {
       for (const [partition, info] of partitions.entries()) {
         if (info.endOffset - times.nextOffsetOf(info) >= RECORDS_MIN)
           await this.#index(new TimeSearch(this.#context, { name, partition }, info));

@@ -35,6 +35,7 @@ export interface ClusterView
     | "logTimeMs"
     | "missingTopics"
     | "declaredTopics"
+    | "unfinishedTopics"
     | "strays"
     | "outsiders"
     | "diskError"
@@ -258,6 +259,7 @@ function* ofTopics({
   heldRetention,
   missingTopics,
   declaredTopics,
+  unfinishedTopics,
   allows,
 }: ClusterView): Findings {
   const maySee = (name: string): boolean => allows(topicNeed(name, "describe"));
@@ -272,6 +274,11 @@ function* ofTopics({
   yield* naming("topics-missing", missingTopics, maySee);
   const withOtherPolicy = declaredTopics.flatMap(({ name, ofPolicy }) => (ofPolicy ? name : []));
   yield* naming("topic-policy-differs", withOtherPolicy, maySee);
+  const hidden = unfinishedTopics.flatMap(({ name }) => (maySee(name) ? [] : name));
+  const restores = unfinishedTopics.flatMap(({ name, restore }) =>
+    maySee(name) ? `${name} (restore-topic ${restore})` : [],
+  );
+  yield* naming("restore-unfinished", [...restores, ...hidden], (each) => restores.includes(each));
 }
 
 function* ofVersions({ setups, members, featureLevel }: ClusterView): Findings {

@@ -103,6 +103,8 @@ export interface TopicRequest {
   readonly partitions: number;
   /** Settings that are left out have their default, or stay as they are. */
   readonly settings: Partial<TopicSettings>;
+  /** In a change: only the topic with this id. */
+  readonly id?: number;
 }
 
 /** Identifies one transaction of a session. */

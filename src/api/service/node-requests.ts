@@ -7,7 +7,7 @@ import type { Fault } from "../../core/base/faults.ts";
 import { after, type Instant, type Micros, millis, type RequestId } from "../../core/base/ids.ts";
 import { controlDraft } from "../../core/entries/control.ts";
 import type { Control, Draft, Entry } from "../../core/entries/entry.ts";
-import type { PartitionInfo, TopicPlace } from "../../core/entries/topics.ts";
+import type { PartitionInfo, TopicPlace, TopicSettings } from "../../core/entries/topics.ts";
 import {
   type ProducerChange,
   type ProducerEpoch,
@@ -200,10 +200,17 @@ export class NodeRequests {
     control: Control,
     conditions: AppendConditions = {},
   ): Promise<Done | Faulted> {
+    return doneIf(await this.appendControl(caller, control, conditions), "appended");
+  }
+
+  /** The same with the node's answer, which has the entry's index. */
+  appendControl(
+    caller: Caller,
+    control: Control,
+    conditions: AppendConditions = {},
+  ): Promise<Answer> {
     const draft = controlDraft(control, this.#clock.wall());
-    const request = { kind: "append", draft, expectedEndOffset: null, ...conditions } as const;
-    const answer = await this.ask(caller, request);
-    return doneIf(answer, "appended");
+    return this.ask(caller, { kind: "append", draft, expectedEndOffset: null, ...conditions });
   }
 
   /** Changes a transaction. Returns the epoch that its producer uses from now on. */
@@ -308,6 +315,13 @@ export class NodeRequests {
     return this.#host?.partition(place) ?? OPENING;
   }
 
+  /** The settings of the topic with this name. Those of an unfinished one need its id. */
+  settingsOf({ name, id }: Pick<TopicPlace, "name" | "id">): TopicSettings | undefined {
+    let found = this.partition({ name, partition: 0 });
+    if ("code" in found && id !== undefined) found = this.partition({ name, partition: 0, id });
+    return "code" in found ? undefined : found.settings;
+  }
+
   /** The last batches of a producer in a partition, committed or not. */
   producer(id: number, place: TopicPlace): Producer | undefined {
     return this.#host?.producer?.(id, place);
@@ -336,11 +350,11 @@ export class NodeRequests {
    * Null if the settings that this leader has now for a topic and the cluster are current. A new or
    * a deposed leader may lack a change, so it must not refuse records by them without this check.
    */
-  async confirmSettings(caller: Caller | null, name: string): Promise<Fault | null> {
-    const read = () => {
-      const found = this.partition({ name, partition: 0 });
-      return JSON.stringify(["code" in found ? null : found.settings, this.status()?.settings]);
-    };
+  async confirmSettings(
+    caller: Caller | null,
+    topic: Pick<TopicPlace, "name" | "id">,
+  ): Promise<Fault | null> {
+    const read = () => JSON.stringify([this.settingsOf(topic), this.status()?.settings]);
     const before = read();
     const answer = await this.ask(caller, { kind: "check-tail" });
     if (answer.kind !== "tail") return faultOf(answer);

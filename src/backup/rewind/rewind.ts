@@ -28,7 +28,7 @@ import {
   pointAfter,
   spanOf,
 } from "../../core/entries/entry.ts";
-import type { TopicSettings } from "../../core/entries/topics.ts";
+import { RESTORE_MARK, type TopicSettings } from "../../core/entries/topics.ts";
 import type { Checkpoint } from "../../core/log/format/checkpoint.ts";
 import { decodeEarlierMachine, encodeEarlierMachine } from "../../core/state/earlier-machine.ts";
 import { PRODUCERS_MAX } from "../../core/state/producers.ts";
@@ -318,9 +318,20 @@ export class Rewind {
       const then = topics.get(topic.name);
       const isChanged = topic.changedIndex > index && then?.createdIndex === topic.createdIndex;
       const partitions = topic.partitions.slice(0, then?.partitions.length);
-      topics.set(topic.name, isChanged ? { ...then, partitions } : topic);
+      topics.set(topic.name, isChanged ? { ...then, partitions } : this.#markedAsThen(topic));
     }
     return { topics: [...topics.values()], nextPartition: Math.max(nextId, endId) };
+  }
+
+  /** Marks a topic of the later state as unfinished again, if its restore ended after the cut. */
+  #markedAsThen(topic: Topic): Topic {
+    const end = this.#changes.find(({ control }) => {
+      const change = control?.kind === "topic" ? control.change : null;
+      const isOwn = change?.kind === "configure" && change.id === topic.createdIndex;
+      return isOwn && change.settings[RESTORE_MARK] === null;
+    });
+    if (end === undefined || end.index <= this.#point.index) return topic;
+    return { ...topic, settings: { ...topic.settings, [RESTORE_MARK]: topic.name } };
   }
 
   /** Names the topics that were created before the origin, and changed after the cut. */

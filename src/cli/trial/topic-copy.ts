@@ -2,6 +2,8 @@
 // offsets at which its groups stood.
 
 import type { CairnClient, TopicDescription, TopicSettings } from "../../client/client.ts";
+import { helpersOf } from "../../client/groups/group-helpers.ts";
+import type { UnfinishedTopic } from "../../client/unfinished-topic.ts";
 import { kafkaBytesMaxOf, MESSAGE_BYTES_MAX } from "../../core/entries/topics.ts";
 import { batchesOf } from "../../mirror/batches.ts";
 import { grouped, Progress } from "../../terminal/terminal.ts";
@@ -30,25 +32,27 @@ export interface CopiedTopic {
   readonly groups: readonly GroupPlace[];
 }
 
+/** Clients cannot use the copy until it is filled. `restore` is the arguments that repeat this run. */
 export function createCopy(
   { partitions, settings }: TopicDescription,
   target: CairnClient,
   into: string,
-): Promise<void> {
+  restore: string,
+): Promise<UnfinishedTopic> {
   // The copy may need offloading to fit on the disks.
   const own = Object.entries(settings).filter(([name]) => !name.startsWith("kafka."));
-  return target.createTopic(into, {
+  const options = {
     partitions: partitions.length,
     settings: { ...Object.fromEntries(own), ...KEEP_ALL },
-  });
+  };
+  return helpersOf(target).client.topics.beginRestore(into, options, restore);
 }
 
 /** Each record keeps its partition, its order and its time. */
 export async function fillCopy(
   source: CairnClient,
   topic: TopicDescription,
-  target: CairnClient,
-  into: string,
+  copy: UnfinishedTopic,
 ): Promise<CopiedTopic> {
   const groups = await placesIn(source, topic.name);
   const progress = new Progress("copied", null);
@@ -62,11 +66,11 @@ export async function fillCopy(
           ...each,
           createdMs: each.createdMs ?? each.timestampMs,
         }));
-        const [appended] = await target.topic(into).append(timed, { partition });
+        const appended = await copy.append(partition, timed);
         // Compaction and transactions leave gaps between the old offsets, so the records are counted.
         for (const place of places) {
           const done = batch.findLastIndex(({ offset }) => offset < place.oldOffset) + 1;
-          if (done > 0) place.offset = (appended?.offset ?? 0) + done;
+          if (done > 0) place.offset = appended.offset + done;
         }
         records += batch.length;
         progress.update(records, `${grouped(records)} records`);
@@ -75,7 +79,7 @@ export async function fillCopy(
   } finally {
     progress.stop();
   }
-  await configure(target, into, topic.settings);
+  await copy.finish(finalSettings(topic.settings));
   return { records, groups };
 }
 
@@ -88,14 +92,10 @@ async function placesIn(source: CairnClient, name: string): Promise<GroupPlace[]
   return places.flat();
 }
 
-async function configure(
-  target: CairnClient,
-  into: string,
-  old: Partial<TopicSettings>,
-): Promise<void> {
+function finalSettings(old: Partial<TopicSettings>): TopicSettings {
   // The retention of that time becomes the topic's own, because the cluster's may be the mistake.
   const settings: TopicSettings = { ...KEEP_ALL, recordBytesMax: null, ...old } as TopicSettings;
   // A description shows Kafka's limit under both names.
   const limit = kafkaBytesMaxOf(settings) === null ? {} : { recordBytesMax: null };
-  await target.configureTopic(into, { settings: { ...settings, ...limit } });
+  return { ...settings, ...limit };
 }

@@ -2,6 +2,7 @@
 
 import { untilOf } from "../../backup/bucket/source.ts";
 import { type CairnClient, CairnError, type TopicDescription } from "../../client/client.ts";
+import { isUnfinished } from "../../core/entries/topics.ts";
 import { CommandError } from "../../terminal/exit.ts";
 import { roundedSize } from "../../terminal/notation/topic-settings.ts";
 import { drawTable } from "../../terminal/table.ts";
@@ -27,13 +28,15 @@ interface TopicFound {
 export async function runTry(typed: string | undefined, given: TrialFlags): Promise<void> {
   const flags = await withConfigFile(given);
   const from = backupOf(typed, flags);
-  const { restored, topics, groups } = await Trial.run(flags, async (trial) => {
+  const { restored, topics, unfinished, groups } = await Trial.run(flags, async (trial) => {
     const restored = await trial.restore(from, flags.until);
     warnOf(restored);
     return trial.serve(restored, async (client) => {
       const topics = await readAll(client);
       const groups = await Array.fromAsync(client.iterateGroups(), ({ name }) => name);
-      return { restored, topics, groups: groups.length };
+      const all = await client.listTopics({ unfinished: true });
+      const unfinished = all.filter(isUnfinished).map(({ name }) => name);
+      return { restored, topics, unfinished, groups: groups.length };
     });
   });
   const { manifest, suspended, check } = restored;
@@ -58,12 +61,14 @@ export async function runTry(typed: string | undefined, given: TrialFlags): Prom
     groups,
     users,
     topics,
+    ...(unfinished.length > 0 && { unfinished }),
   };
   const asOf = flags.until === undefined ? "" : ` as of ${until}`;
   await printResult(flags, facts, [
     ...drawTopics(shown),
     `the backup of ${manifest.time}, ${ageText(manifest.time)} old, has ${summary.join(", ")}${asOf}`,
     ...(problems.length === 0 ? ["it was restored, and every record was read"] : []),
+    ...unfinished.map((name) => `it lacks the topic ${name}, whose restore had not finished then`),
     ...remindOfLosses(shortfall.mayBeLost),
   ]);
   if (problems.length > 0) throw new CommandError(["the backup is not whole:", ...problems]);

@@ -99,7 +99,7 @@ function Topics(): VNode {
         columns={{
           Name: ({ name }) => <Link to="topics" name={name} />,
           Partitions: ({ partitions }) => partitions,
-          Offsets: ({ records }) => records,
+          Offsets: ({ records, isUnfinished }) => (isUnfinished ? "restore unfinished" : records),
           Size: ({ recordBytes }) => <Size bytes={recordBytes} />,
           "On disk": ({ sizeBytes }) => <Size bytes={sizeBytes} />,
           ...(topics?.rows.some(({ offloadSizes }) => offloadSizes !== null) && {

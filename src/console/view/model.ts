@@ -49,6 +49,8 @@ export interface TopicRow {
   /** Both count offsets, and are labelled so. `cairn top --json` has these names. */
   readonly records: number;
   readonly recordsPerSecond: number;
+  /** A restore has not filled it yet. */
+  readonly isUnfinished?: boolean;
 }
 
 export interface SizedTopicRow extends TopicRow {

@@ -246,6 +246,10 @@ export const AGENT_PROBLEMS = {
     "topics have another cleanup policy than the setting topics declares, and may lose records by it",
     "change it with `cairn topics configure NAME --cleanup POLICY`, or correct the setting",
   ),
+  "restore-unfinished": fault(
+    "clients cannot use topics whose restore has not finished",
+    "unless `cairn backup restore-topic` still runs, repeat it with these arguments, or give up with `cairn topics delete NAME`",
+  ),
   "topics-differ": warning(
     "members declare different topics, and only the leader's list counts",
     "give every member the same setting topics, and compare it with `cairn topics list`",

@@ -6,7 +6,7 @@ import { crc32c } from "../../../core/base/encoding/crc32c.ts";
 import { encodeUtf8 } from "../../../core/base/encoding/utf8.ts";
 import { type Micros, millis } from "../../../core/base/ids.ts";
 import { type Founding, inheritedDigits } from "../../../core/entries/founding.ts";
-import type { TopicInfo } from "../../../core/entries/topics.ts";
+import { isUnfinished, type TopicInfo } from "../../../core/entries/topics.ts";
 import type { NodeStatus } from "../../../core/ports/client-requests.ts";
 import { inSlices } from "../../service/requests/topics.ts";
 import { followersOfFranz, isLibrdkafka } from "./client-kinds.ts";
@@ -186,6 +186,8 @@ export interface Catalogue {
   readonly cluster: Cluster;
   /** By name, whatever the client's rights. */
   readonly topics: ReadonlyMap<string, TopicInfo>;
+  /** Those that a restore has not filled yet. They are not among `topics`. */
+  readonly unfinished: ReadonlyMap<string, TopicInfo>;
 }
 
 /** The current cluster with the topics that have these names or ids; with all for null. */
@@ -202,10 +204,11 @@ export async function currentTopics(
   );
   if ("code" in found) return new Disconnect("this member cannot list its topics");
   const topics = new Map<string, TopicInfo>();
+  const unfinished = new Map<string, TopicInfo>();
   await inSlices(found, pauseOf(call), (slice) => {
-    for (const topic of slice) topics.set(topic.name, topic);
+    for (const topic of slice) (isUnfinished(topic) ? unfinished : topics).set(topic.name, topic);
   });
-  return { cluster, topics };
+  return { cluster, topics, unfinished };
 }
 
 export function topicsById({ cluster, topics }: Catalogue): ReadonlyMap<string, TopicInfo> {

@@ -85,7 +85,7 @@ async function metadata(
     catalogue = await currentTopics(call, names);
     if (catalogue instanceof Disconnect) return catalogue;
   }
-  const { cluster, topics: known } = catalogue;
+  const { cluster, topics: known, unfinished } = catalogue;
   const describe = (topic: TopicInfo): Visible => ({
     topic,
     partitions: topic.partitions,
@@ -97,7 +97,9 @@ async function metadata(
     if (denialOfTopic(call, name, "describe") !== null)
       return { name, errorCode: ERROR.topicAuthorizationFailed };
     if (validateTopicName(name) !== null) return { name, errorCode: ERROR.invalidTopic };
-    const errorCode = coming.has(name) ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
+    // Clients wait for a topic without a leader, but many give up on an unknown one.
+    const isComing = coming.has(name) || unfinished.has(name);
+    const errorCode = isComing ? ERROR.leaderNotAvailable : ERROR.unknownTopicOrPartition;
     const topic = known.get(name);
     return topic ? describe(topic) : { name, errorCode };
   };
@@ -146,12 +148,13 @@ async function metadata(
 /** Resolves with the topics that were missing and that the client may create, now or at a retry. */
 async function createMissing(
   names: readonly string[],
-  { topics }: Catalogue,
+  { topics, unfinished }: Catalogue,
   call: Call,
 ): Promise<Set<string>> {
   const missing: string[] = [];
   await inTurns(call, names, (name) => {
-    if (topics.has(name) || isReserved(name) || validateTopicName(name) !== null) return;
+    if (topics.has(name) || unfinished.has(name)) return;
+    if (isReserved(name) || validateTopicName(name) !== null) return;
     if (denialOfTopic(call, name, "create") === null) missing.push(name);
   });
   await Promise.all(

@@ -188,6 +188,9 @@ export class Replay {
     }
     if (control.kind !== "topic" || control.change.kind === "delete") return true;
     const { name, partitions } = control.change;
+    // The end of a later restore would make an earlier, unfinished one pass for whole.
+    const id = control.change.kind === "configure" ? control.change.id : undefined;
+    if (id !== undefined && id !== topics.get(name)?.createdIndex) return false;
     if (!this.#mayLack("topic") || (partitions === null && topics.get(name) !== null)) return true;
     // Partitions are numbered in order, so the numbers of later ones are not known.
     this.notes.add(`entry ${head.index}: the new partitions of ${name}, with their records`);

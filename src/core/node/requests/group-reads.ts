@@ -58,7 +58,7 @@ export function partitionsAnswer(
   const partitions = request.partitions.map((named) => {
     if (typeof named === "number") {
       const place = topics.placeOf(named);
-      if (place === null)
+      if (place === null || topics.usablePartitionsOf(place.topic).length === 0)
         return { code: "unknown-partition", topic: "", partition: named, partitions: 0 } as const;
       return { ...place, ...topics.infoOf(named) };
     }
@@ -84,7 +84,7 @@ export function topicsOf({ topics }: State, { group, offsets }: GroupView): stri
   for (const list of new Set(members.map((member) => member.topics)))
     for (const name of list) names.add(name);
   for (const { partition } of offsets) names.add(topics.placeOf(partition)?.topic ?? "");
-  return [...names].filter((name) => topics.partitionsOf(name).length > 0).sort();
+  return [...names].filter((name) => topics.usablePartitionsOf(name).length > 0).sort();
 }
 
 /** Without those of deleted topics. */

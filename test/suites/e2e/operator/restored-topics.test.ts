@@ -2,7 +2,7 @@
 
 import { mkdirSync, readdirSync } from "node:fs";
 import path from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../../../src/client/client.ts";
 import { BUCKET, serveS3 } from "../../../backup/s3-server.ts";
@@ -105,6 +105,57 @@ test("a restored topic has its settings, its groups' places, and the time that w
   for (const _ of ["first", "repeated"]) expect((await attempt(ofChart)).code).toBe(1);
   expect((await run(`${ofChart} --allow-missing`)).stdout).toContain("is a cluster of one");
 }, 240_000);
+
+test("nobody gets half a topic from a killed restore, and the doctor's advice finishes it", async () => {
+  const { client, at } = await startNode("killed");
+  const COUNT = 200;
+  // Each partition is copied by an append of its own, which leaves time for the kill.
+  await client.createTopic("orders", { partitions: COUNT, settings: { cleanup: "compact" } });
+  await Promise.all(
+    records(COUNT).map((record, partition) =>
+      client.topic("orders").append([record], { partition }),
+    ),
+  );
+  const time = new Date(Date.now() + 1).toISOString();
+  await run(`backup --to before-kill ${at}`);
+  await client.deleteTopic("orders");
+  const rest = `--from before-kill --dir . ${at}`;
+  const killed = start(`backup restore-topic orders --until ${time} ${rest}`.split(" "), { cwd });
+  await vi.waitFor(
+    async () => {
+      const { partitions } = await client.describeTopic("orders", { unfinished: true });
+      expect(partitions[0]?.endOffset).toBe(1);
+    },
+    { timeout: 90_000, interval: 5 },
+  );
+  killed.child.kill("SIGKILL");
+  await killed.ended;
+
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const keys = new Set<string>();
+  const options = { from: "latest", signal: stop.signal } as const;
+  const working = client.group("late").work("orders", (got) => void keys.add(got.text()), options);
+  await vi.waitFor(() => client.group("late").describe(), 30_000);
+  const consumed = await attempt(`consume --topic orders ${at}`);
+  expect([consumed.code, consumed.stdout]).toEqual([1, ""]);
+  expect(consumed.stderr).toContain("until its restore has finished");
+  expect((await run(`topics list ${at}`)).stdout).toContain("orders (restore unfinished)");
+  await run(`backup --to after-kill ${at}`);
+  const tried = JSON.parse((await run("backup try after-kill --dir . --json")).stdout);
+  expect(tried).toMatchObject({ records: 0, unfinished: ["orders"] });
+  const doctor = await attempt(`doctor ${at}`);
+  const [, advice] = /\((restore-topic .*?)\)/.exec(doctor.stdout) ?? [];
+  expect([doctor.code, advice], doctor.stdout).toEqual([1, `restore-topic orders --until ${time}`]);
+  expect(keys.size).toBe(0);
+
+  await run(`backup ${advice} ${rest}`);
+  await vi.waitFor(() => expect(keys.size).toBe(COUNT), 60_000);
+  stop.abort();
+  await working;
+  expect((await client.describeTopic("orders")).settings.cleanup).toBe("compact");
+  expect((await attempt(`doctor ${at}`)).stdout).not.toContain("restore-topic");
+}, 300_000);
 
 test("for a time after the newest backup, restore-topic names a time that works", async () => {
   await serveS3();

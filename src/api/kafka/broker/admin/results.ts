@@ -1,6 +1,6 @@
 // What administrative requests share: they act on current topics, and have a result for each.
 
-import type { Fault } from "../../../../core/base/faults.ts";
+import { type Fault, unfinishedTopic } from "../../../../core/base/faults.ts";
 import {
   type TopicChange,
   type TopicInfo,
@@ -59,6 +59,7 @@ export function refusalOfName(name: string): Result | null {
 }
 
 export function topicToChange(name: string, known: Catalogue): TopicInfo | Result {
+  if (known.unfinished.has(name)) return resultOfChange(unfinishedTopic(name));
   return known.topics.get(name) ?? unknownTopic(name);
 }
 

@@ -7,6 +7,8 @@ import {
   kafkaNamesIn,
   MESSAGE_BYTES_MAX,
   NEW_TOPIC_SETTINGS,
+  RESTORE_MARK,
+  TOPIC_NAME_MAX,
   TOPIC_SETTINGS,
   type TopicSettings,
   UNLIMITED,
@@ -218,6 +220,9 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, Config> = new Map(
 /** Kafka 4 has removed these. MirrorMaker copies them from older clusters, so they are ignored. */
 const RETIRED = ["message.format.version", "message.downconversion.enable"];
 
+/** Room for two names, a time and their flags. */
+const RESTORE_MARK_MAX = 2 * TOPIC_NAME_MAX + 100;
+
 /** Null returns a setting to its default. */
 export type ConfigValues = readonly { readonly name: string; readonly value: string | null }[];
 
@@ -261,6 +266,7 @@ export function validateKafkaSettings(settings: Partial<TopicSettings>): string 
     value: settings[key] ?? null,
   }));
   for (const { name, value } of values) {
+    if (`kafka.${name}` === RESTORE_MARK && (value ?? "").length <= RESTORE_MARK_MAX) continue;
     const config = TOPIC_CONFIGS.get(name);
     if (config === undefined) return `kafka.${name}: Kafka has no such setting`;
     if (config.native) return `kafka.${name}: set ${config.native.name} instead`;

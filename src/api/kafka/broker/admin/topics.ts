@@ -96,7 +96,7 @@ async function createTopics(
       return refused(ERROR.policyViolation, "too many topics in one request");
     const refusal = refusalOfName(name);
     if (refusal !== null) return refusal;
-    if (known.topics.has(name))
+    if (known.topics.has(name) || known.unfinished.has(name))
       return resultOfChange({ code: "topic-exists", topic: name, existing: name });
     const given = topic.configs.some(({ value }) => value === null)
       ? "a value is null"
@@ -201,7 +201,10 @@ async function deleteTopics(
         return refused(ERROR.invalidRequest, "expected either a name or an id");
       const name = given ?? byId.get(topicId)?.name;
       if (name === undefined) return UNKNOWN_ID;
-      const topic = denialOfTopic(call, name, "delete") ?? topicToChange(name, known);
+      const topic =
+        denialOfTopic(call, name, "delete") ??
+        known.unfinished.get(name) ??
+        topicToChange(name, known);
       // The message would reveal the name that belongs to an id.
       if ("errorCode" in topic) return given === null ? { ...topic, errorMessage: null } : topic;
       const only = given === null && { id: topic.id };

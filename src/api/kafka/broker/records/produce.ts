@@ -221,7 +221,8 @@ class BatchAppends {
     if (this.#call.service.status()?.role !== "leader") return [ERROR.notLeaderOrFollower, null];
     const { service, caller } = this.#call;
     this.#confirmations ??= new Map();
-    const confirmed = this.#confirmations.get(name) ?? service.node.confirmSettings(caller, name);
+    const confirmed =
+      this.#confirmations.get(name) ?? service.node.confirmSettings(caller, { name });
     this.#confirmations.set(name, confirmed);
     this.#open++;
     void confirmed.then((fault) => {
