@@ -492,13 +492,18 @@ test("a restore to a time before the end of a topic's restore does not show that
   // Without older records, the log does not keep the topic's creation.
   node = new ArchivedNode(home);
   await serveS3(node.store);
+  node.create("old");
+  node.put("old", "a=0");
+  node.churn();
+  await node.backUp();
+  node.delete("old");
   node.create("orders", { [RESTORE_MARK]: "orders" });
   const answer = node.node.ask({ kind: "read-topics", names: ["orders"] });
   const id = (answer.kind === "topics" && answer.topics[0]?.id) || expect.unreachable();
   const put = (record: string) => node.put({ name: "orders", partition: 0, id }, record);
-  node.churn();
-  put("a=1");
   const halfway = node.time();
+  for (const _ of MANY) node.churn();
+  put("a=1");
   put("b=2");
   const settings = { [RESTORE_MARK]: null };
   const change = { kind: "configure", name: "orders", id, partitions: null, settings } as const;
@@ -506,8 +511,8 @@ test("a restore to a time before the end of a topic's restore does not show that
   node.churn();
   await node.backUp();
   expect((await restored()).records).toEqual({ orders: ["a=1", "b=2"] });
-  const { client, records } = await restored({ until: halfway });
-  expect(records).toEqual({});
-  const { settings: then } = await client.describeTopic("orders", { unfinished: true });
-  expect(then[RESTORE_MARK]).toBe("orders");
+  const { client } = await restored({ until: halfway });
+  await expect(client.describeTopic("orders")).rejects.toMatchObject({
+    facts: { isUnfinished: "true" },
+  });
 });

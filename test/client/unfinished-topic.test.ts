@@ -32,7 +32,6 @@ test("every use is refused with the reason, until the restore finishes", async (
     () => client.describeTopic(name),
     () => topic.append([{ value: "x" }]),
     () => topic.trim(1),
-    () => client.group("shop").commit(name, 1),
     () => client.configureTopic(name, { settings: { [RESTORE_MARK]: null } }),
     // As other gRPC clients, which do not describe the topic first.
     () => call(checkTailCall(undefined, place)),

@@ -2,7 +2,7 @@
 
 import { brokerIdsOf, numberOfTopicId } from "../../../src/api/kafka/broker/cluster.ts";
 import type { LogIndex, Term } from "../../../src/core/base/ids.ts";
-import { DEFAULT_TOPIC } from "../../../src/core/entries/topics.ts";
+import { DEFAULT_TOPIC, RESTORE_MARK } from "../../../src/core/entries/topics.ts";
 import type { GroundTruth } from "../ground-truth.ts";
 import type { GroupVersion } from "../state/group-model.ts";
 import { boundsAt, type PartitionModel, stableOffsetAt } from "../state/topic-model.ts";
@@ -19,6 +19,11 @@ export interface Bounds {
   readonly start: number;
   readonly stable: number;
   readonly end: number;
+}
+
+/** Kafka's clients must not see a topic whose restore is unfinished. */
+function isShown({ given }: TopicView): boolean {
+  return typeof given?.[RESTORE_MARK] !== "string";
 }
 
 export class LogView {
@@ -58,13 +63,15 @@ export class LogView {
   }
 
   get topics(): TopicView[] {
-    return [this.topic(DEFAULT_TOPIC) as TopicView, ...this.#truth.topics.topicsAt(this.index)];
+    const named = this.#truth.topics.topicsAt(this.index).filter(isShown);
+    return [this.topic(DEFAULT_TOPIC) as TopicView, ...named];
   }
 
   topic(name: string | null | undefined): TopicView | null {
     const { topics } = this.#truth;
     if (name === DEFAULT_TOPIC) return { name, id: 0, partitions: [topics.default] };
-    return topics.topicAt(name ?? "", this.index);
+    const topic = topics.topicAt(name ?? "", this.index);
+    return topic !== null && isShown(topic) ? topic : null;
   }
 
   topicWithId(topicId: string): TopicView | null {

@@ -137,6 +137,9 @@ test("nobody gets half a topic from a killed restore, and the doctor's advice fi
   const options = { from: "latest", signal: stop.signal } as const;
   const working = client.group("late").work("orders", (got) => void keys.add(got.text()), options);
   await vi.waitFor(() => client.group("late").describe(), 30_000);
+  await expect(client.group("shop").commit("orders", [1])).rejects.toMatchObject({
+    code: "unknown-topic",
+  });
   const consumed = await attempt(`consume --topic orders ${at}`);
   expect([consumed.code, consumed.stdout]).toEqual([1, ""]);
   expect(consumed.stderr).toContain("until its restore has finished");
