@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { runMirror } from "../../src/cli/mirror.ts";
 import { type CairnClient, connect } from "../../src/client/client.ts";
+import { helpersOf } from "../../src/client/groups/group-helpers.ts";
 import { Mirror } from "../../src/mirror/mirror.ts";
 import type { Mirrored, MirrorOptions } from "../../src/mirror/session.ts";
 import { TestServer, type TestServerOptions } from "../api/service/grpc-harness.ts";
@@ -480,4 +481,17 @@ test("finished retries may be trimmed before they are copied", async () => {
   await source.client.topic(retries).trim(2);
   await runTopics("*");
   expect(await keysOf(target, retries)).toBe("ac");
+});
+
+test("a topic is copied only when its restore has finished", async () => {
+  const { topics } = helpersOf(source.client).client;
+  const restore = await topics.beginRestore("orders", { partitions: 1 }, "orders");
+  await restore.append(0, [{ value: "a" }]);
+  await start({ topics: ["*"] }).ended;
+  expect(await target.client.listTopics({ unfinished: true })).toMatchObject([{ name: "default" }]);
+  await restore.append(0, [{ value: "b" }]);
+  await restore.finish({});
+  await start({ topics: ["*"] }).ended;
+  const copied = target.client.topic("orders").read();
+  expect(await Array.fromAsync(copied, (record) => record.text())).toEqual(["a", "b"]);
 });

@@ -386,6 +386,15 @@ export const SCENES = {
       s.send(1200, { ...topicRead(s, s.node(), topic), partition: partitions - 1 });
     s.forMs = 1400;
   },
+  /** An operator kills, overlaps and repeats restores of topics. */
+  "topic-restorer"(s) {
+    s.require(s.settings.bounded !== false);
+    s.require(s.has("topics"));
+    s.claim("client library");
+    s.tune({ producersMax: 1024 });
+    s.forMs = 1500;
+    s.programs.push({ kind: "topic-restorer", atMs: 0, topic: null, times: 2, everyMs: 100 });
+  },
   ...ARCHIVE_SCENES,
   ...COPY_SCENES,
   "rack-cut-off": rackCutOff,
