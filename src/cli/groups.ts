@@ -106,7 +106,7 @@ function placeText(place: Place): string {
 }
 
 export async function drawGroups(
-  groups: AsyncIterable<GroupDescription>,
+  groups: Iterable<GroupDescription> | AsyncIterable<GroupDescription>,
 ): Promise<readonly string[]> {
   const rows = await Array.fromAsync(groups, ({ name, members, positions }) => {
     const behind = positions.reduce((sum, position) => sum + behindOf(position), 0);

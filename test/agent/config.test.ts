@@ -340,7 +340,7 @@ describe("mistakes", () => {
     [`[&a [x], &b [${"*a,".repeat(20)}], [${"*b,".repeat(20)}]]`, "alias"],
     ["[".repeat(50_000), "nested"],
     [`\n  ${"- ".repeat(50_000)}`, "nested"],
-  ])("a value that cannot be built is refused with its line: %#", ([value, cause]) => {
+  ] as const)("a value that cannot be built is refused with its line: %#", ([value, cause]) => {
     const name = file("unbuilt.yaml", `node-name: n1\ntags: ${value}\n`);
     const line = value.startsWith("\n") ? 3 : 2;
     expect(refusal({ "config-file": name })).toEqual([naming(cause, `${name}:${line}`)]);

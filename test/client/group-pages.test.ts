@@ -1,14 +1,16 @@
 // A long list of groups is described a page at a time.
 
 import { expect, test } from "vitest";
+import type { Call } from "../../src/client/calls.ts";
 import { describeGroups } from "../../src/client/groups/group-calls.ts";
 
 /** Each page has one group, which has just read all 10 new records of the topic. */
-function busyCluster(pages) {
+function busyCluster(pages: number) {
   const cluster = {
     asked: 0,
-    call: (call) => call.attempt({ call: cluster.answer }),
-    async answer(path) {
+    call: <Result>(call: Call<Result>): Promise<Result> =>
+      call.attempt({ call: cluster.answer } as never, 0),
+    async answer(path: string): Promise<object> {
       const isTopics = path.endsWith("ListTopics");
       const offset = 10 * (isTopics ? cluster.asked : ++cluster.asked);
       if (isTopics)
@@ -29,7 +31,7 @@ test("the next page is asked for only when the last one is used up", async () =>
 
 test("a group on a later page is not beyond the end of a topic that has grown", async () => {
   const groups = await Array.fromAsync(describeGroups(busyCluster(3), ""));
-  expect(groups.map(({ positions: [{ offset, endOffset }] }) => [offset, endOffset])).toEqual([
+  expect(groups.map(({ positions: [first] }) => [first?.offset, first?.endOffset])).toEqual([
     [10, 10],
     [20, 20],
     [30, 30],

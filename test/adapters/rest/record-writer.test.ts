@@ -7,24 +7,26 @@ import { RecordWriter } from "../../../src/adapters/rest/record-writer.ts";
 
 /** A response whose client takes one piece in each turn of the event loop. */
 function slowResponse() {
-  const [pieces, headers] = [[], {}];
+  const pieces: Buffer[] = [];
+  const headers = new Map<string, unknown>();
+  const held: number[] = [];
   const response = new Writable({
     write(piece, _, done) {
       pieces.push(piece);
-      response.heldMax = Math.max(response.heldMax, response.writableLength);
+      held.push(this.writableLength);
       setImmediate(done);
     },
   });
-  const setHeader = (name, value) => Object.assign(headers, { [name]: value });
-  Object.assign(response, { setHeader, heldMax: 0 });
+  Object.assign(response, { setHeader: headers.set.bind(headers) });
   const text = async () => {
     if (!response.writableFinished) await new Promise((resolve) => response.on("finish", resolve));
     return Buffer.concat(pieces).toString();
   };
-  return { writer: new RecordWriter(response, { responses: null }), response, headers, text };
+  const writer = new RecordWriter(response as never, { responses: null } as never);
+  return { writer, response, headers, held, text };
 }
 
-const asJson = (record) =>
+const asJson = (record: object) =>
   JSON.parse(
     JSON.stringify(record, (_, value) => (value instanceof Uint8Array ? value.toBase64() : value)),
   );
@@ -45,7 +47,7 @@ test("any record has the same JSON alone and as a line", async () => {
       const [alone, lines] = [slowResponse(), slowResponse()];
       await alone.writer.answer(record);
       expect(JSON.parse(await alone.text())).toEqual({ record: asJson(record) });
-      expect(alone.headers["content-length"]).toBe(Buffer.byteLength(await alone.text()));
+      expect(alone.headers.get("content-length")).toBe(Buffer.byteLength(await alone.text()));
       await lines.writer.write([record, record]);
       lines.writer.end();
       const parsed = (await lines.text()).split("\n").map((line) => line && JSON.parse(line));
@@ -61,11 +63,11 @@ const large = {
 };
 
 test("a large record waits for its client piece by piece", async () => {
-  const { writer, response, headers, text } = slowResponse();
+  const { writer, held, headers, text } = slowResponse();
   await writer.answer(large);
   expect((await text()) === `${JSON.stringify({ record: asJson(large) })}\n`).toBe(true);
-  expect(headers["content-length"]).toBe((await text()).length);
-  expect(response.heldMax).toBeLessThan(600_000);
+  expect(headers.get("content-length")).toBe((await text()).length);
+  expect(Math.max(...held)).toBeLessThan(600_000);
 });
 
 test("the writing ends when the client has gone", async () => {

@@ -4,7 +4,8 @@ import { expect, test, vi } from "vitest";
 import { produceBodyOf } from "../../../src/adapters/rest/rest-json.ts";
 import { APPEND_RECORDS_MAX } from "../../../src/api/proto/cairn-append.ts";
 
-const parseHeaders = (headers) => produceBodyOf(Buffer.from(`{"record":{"headers":${headers}}}`));
+const parseHeaders = (headers: string) =>
+  produceBodyOf(Buffer.from(`{"record":{"headers":${headers}}}`));
 
 test.for([
   "[".repeat(100_000) + "]".repeat(100_000),
@@ -18,5 +19,8 @@ test.for([
 
 test("a record may have the most headers, and brackets and quotes in their names", () => {
   const headers = Array(APPEND_RECORDS_MAX).fill({ name: '\\"[{' });
-  expect(parseHeaders(JSON.stringify(headers)).headers).toHaveLength(APPEND_RECORDS_MAX);
+  expect(parseHeaders(JSON.stringify(headers))).toHaveProperty(
+    "headers.length",
+    APPEND_RECORDS_MAX,
+  );
 });

@@ -2,11 +2,12 @@
 
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
+import type { LogIndex, Offset } from "../../../src/core/base/ids.ts";
 import { History } from "../../../src/core/state/history.ts";
-import { OpenRanges } from "../../../src/core/state/transactions/open-ranges.ts";
+import { type OpenRange, OpenRanges } from "../../../src/core/state/transactions/open-ranges.ts";
 
-function nextEntry(history) {
-  history.begin(history.end + 1);
+function nextEntry(history: History) {
+  history.begin((history.end + 1) as LogIndex);
   return history.end;
 }
 
@@ -16,16 +17,16 @@ test("after any changes and truncations, each entry has its open transactions in
     fc.property(fc.array(step, { size: "large" }), (steps) => {
       const history = new History();
       const open = new OpenRanges(history);
-      const lists = [[]];
+      const lists: OpenRange[][] = [[]];
       for (const { producerId, cut, commits } of steps) {
         const index = nextEntry(history);
-        const before = lists.at(-1);
+        const before = lists.at(-1) ?? [];
         const own = before.find((range) => range.producerId === producerId) ?? null;
         expect(open.remove(producerId)).toBe(own);
-        const range = { producerId, firstOffset: index, index };
+        const range = { producerId, firstOffset: Number(index) as Offset, index };
         if (own === null) open.add(range);
         lists.push(own === null ? [...before, range] : before.filter((each) => each !== own));
-        if (cut < 4) history.truncate(Math.max(index - cut, history.committed + 1));
+        if (cut < 4) history.truncate(Math.max(index - cut, history.committed + 1) as LogIndex);
         lists.length = history.end + 1;
         if (commits === 0) {
           history.commit(history.end);
@@ -33,7 +34,7 @@ test("after any changes and truncations, each entry has its open transactions in
         }
         for (let at = history.committed; at <= history.end; at++) {
           expect(open.all(at)).toEqual(lists[at]);
-          expect(open.oldest(at)).toBe(lists[at][0] ?? null);
+          expect(open.oldest(at)).toBe(lists[at]?.[0] ?? null);
         }
       }
     }),
@@ -44,10 +45,10 @@ test("a change leaves three small values in the history, however many transactio
   const history = new History();
   const open = new OpenRanges(history);
   for (let producerId = 0; producerId < 10_000; producerId++)
-    open.add({ producerId, firstOffset: producerId, index: nextEntry(history) });
+    open.add({ producerId, firstOffset: producerId as Offset, index: nextEntry(history) });
   const record = vi.spyOn(history, "record");
   open.remove(5000);
-  open.add({ producerId: 5000, firstOffset: 10_000, index: history.end });
+  open.add({ producerId: 5000, firstOffset: 10_000 as Offset, index: history.end });
   expect(record).toHaveBeenCalledTimes(6);
   expect(JSON.stringify(record.mock.calls.map(([, value]) => value)).length).toBeLessThan(1000);
 });
