@@ -170,6 +170,8 @@ export const PROPERTIES = {
   "read-last": "A read of the last n records begins where n records are left, or earlier.",
   "restore-to-a-time":
     "A restore to a time shows only what was committed then, and reports every record that it lacks.",
+  "removal-can-be-undone":
+    "With scheduled backups, the next one brings back all records that were removed by hand.",
   "backup-whole":
     "A backup contains the committed log, with every record acknowledged before it began.",
   "cursor-lost": "An acknowledged commit of a cursor is in the log, at the acknowledged index.",

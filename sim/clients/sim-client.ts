@@ -130,9 +130,14 @@ export class SimClient {
       case "check-tail":
         this.#checkTail(planned, then);
         return;
-      case "backup":
-        new ClientBackups(this.#caller).take(planned, then);
+      case "backup": {
+        const call = new ClientBackups(this.#caller).take(planned, () => {
+          const { facts } = call;
+          if (planned.scheduled !== true || facts?.kind !== "backup") then();
+          else this.#topics.markBackup(facts.cut.index, then);
+        });
         return;
+      }
       case "commit-cursor":
         this.#controls.commit(planned, then);
         return;

@@ -127,6 +127,8 @@ export const operation = z.discriminatedUnion("kind", [
     kind: z.literal("backup"),
     /** The backup leaves out the base and the first half of the entries, which an earlier backup has. */
     incremental: z.boolean().optional(),
+    /** Afterwards the client tells the cluster how far the backup reaches, as an agent's schedule does. */
+    scheduled: z.boolean().optional(),
     client,
     atMs: count,
     times: z.int().min(1).default(1),

@@ -21,6 +21,8 @@ import { type Until, Waits } from "./waits.ts";
 export interface ScriptTools {
   readonly cluster: SimulatedCluster;
   readonly until: Until;
+  /** Lets virtual time pass, to show that something does not happen. */
+  sleep(ms: number): Promise<void>;
   /** Everything that an observer sees of a node. Requests and faults name a node by its `place`. */
   node(name: string): Computer;
   /** The real client library. Its appends would be in no history, so use it only to read. */
@@ -99,6 +101,10 @@ function toolsOf(world: World, until: Until, notices: Notices): Omit<ScriptTools
   return {
     cluster: new ScriptedCluster(world.datacenter, until, () => undefined),
     until,
+    async sleep(ms) {
+      const endMs = nowMs() + ms;
+      await until(() => nowMs() >= endMs, { what: `${ms} ms to pass` });
+    },
     node(name) {
       const node = world.nodes.find((each) => each.name === name);
       assert(node !== undefined, "the node is in the plan", name);

@@ -10,7 +10,11 @@ import { BackupKeys } from "../backup/bucket/keys.ts";
 import { isLogEmpty, loadBackup } from "../backup/bucket/load.ts";
 import { openBackupPath, randomSuffix } from "../backup/bucket/open.ts";
 import { BackupPath } from "../backup/bucket/path.ts";
-import { type Promotion, ScheduledBackups } from "../backup/bucket/schedule.ts";
+import {
+  type Promotion,
+  ScheduledBackups,
+  type ScheduledParts,
+} from "../backup/bucket/schedule.ts";
 import { takeBackup } from "../backup/bucket/upload.ts";
 import { productionMarkIn } from "../backup/offline/new-cluster.ts";
 import type { Fault } from "../core/base/faults.ts";
@@ -28,6 +32,7 @@ export interface ScheduleParts {
   /** Copies this node's log without an access check. */
   readonly requests: BackupRequests;
   readonly status: () => NodeStatus;
+  readonly markBackup: ScheduledParts["markBackup"];
 }
 
 /** How long the start of an empty node waits for the place of its backups. */
@@ -138,7 +143,7 @@ export class AgentBackups {
   }
 
   /** Begins the schedule. */
-  async schedule({ version, requests, status }: ScheduleParts): Promise<void> {
+  async schedule({ version, requests, status, markBackup }: ScheduleParts): Promise<void> {
     const { signal } = this.#stopped;
     const schedule = new ScheduledBackups(this.#place, {
       path: await this.#open(),
@@ -163,6 +168,8 @@ export class AgentBackups {
         if (state !== "serving" || leader === null) return null;
         return role === "leader" ? "leader" : "other";
       },
+      awaited: () => status().awaitedBackup ?? null,
+      markBackup,
       notice: (notice) => this.#telemetry.notice(notice),
       time: {
         now: Date.now,

@@ -30,10 +30,10 @@ export async function* readBackup(
   channel: Channel,
   connectMs: number,
   signal: AbortSignal,
-  known: KnownBackup,
+  asked: KnownBackup & { readonly isScheduled: boolean },
 ): AsyncGenerator<BackupEvent, void, undefined> {
   const { path, request, response } = RPC.Backup;
-  const bytes = request.encode({ framesIndex: 0, framesBytes: 0, ...known, version: 2 });
+  const bytes = request.encode({ framesIndex: 0, framesBytes: 0, ...asked, version: 2 });
   const call = await channel.stream(path, bytes, connectMs, signal);
   const check = new BackupCheck(channel.address);
   for await (const message of channel.messages(call, response.decode, signal)) {

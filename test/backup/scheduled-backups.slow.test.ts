@@ -7,6 +7,7 @@ import { BackupBucket } from "../../src/backup/bucket/bucket.ts";
 import { BackupPath } from "../../src/backup/bucket/path.ts";
 import { type Promotion, ScheduledBackups } from "../../src/backup/bucket/schedule.ts";
 import { takeBackup } from "../../src/backup/bucket/upload.ts";
+import type { LogIndex } from "../../src/core/base/ids.ts";
 import type { Notice } from "../../src/core/base/notice.ts";
 import { BackedUpLog, SEGMENT_BYTES } from "./backed-up-log.ts";
 import { MemoryStore } from "./memory-store.ts";
@@ -20,6 +21,10 @@ let store: MemoryStore;
 let first: BackedUpLog;
 let sleepers: { atMs: number; wake: () => void; stop: (why: Error) => void }[];
 let serial: number;
+/** The entry that marks a removal which waits for a backup, and the last entries of those that ended a wait. */
+let removal: LogIndex | null;
+let marks: number[];
+let takesMarks: boolean;
 
 beforeEach(() => {
   store = new MemoryStore();
@@ -27,12 +32,14 @@ beforeEach(() => {
   first.append(30);
   sleepers = [];
   serial = 0;
+  [removal, marks, takesMarks] = [null, [], true];
 });
 
 interface Member {
   readonly notices: Notice[];
   newestMs?: () => number | null;
   role: "leader" | "other" | null;
+  mayLackRecords?: boolean;
 }
 
 function start(
@@ -68,6 +75,13 @@ function start(
       },
       isBusy: (error) => error === BUSY,
       role: () => member.role,
+      awaited: () => removal && { index: removal, mayLackRecords: member.mayLackRecords === true },
+      markBackup: async (lastIndex) => {
+        if (!takesMarks) return false;
+        marks.push(lastIndex);
+        removal = null;
+        return true;
+      },
       notice: (notice) => member.notices.push(notice),
       time: {
         now,
@@ -477,4 +491,51 @@ test("after a disk was rolled back, the schedule holds, and a restore does not t
   first.append(2);
   await runFor(2 * HOUR_MS, node);
   expect(await restored()).toBe(first.founding);
+});
+
+/** Appends an entry that stands for a removal by hand. As in a node, it shares the mark of one that waits. */
+async function remove(): Promise<void> {
+  first.append(1);
+  removal ??= (((await backups()).at(-1)?.lastIndex ?? 0) + 1) as LogIndex;
+}
+
+test("a removal by hand makes one backup due, which ends its wait", async () => {
+  for (const name of ["n1", "n2", "n3"]) start(name);
+  await pass(20 * MINUTE_MS);
+  await remove();
+  await pass(2 * MINUTE_MS);
+  const [, taken] = await backups();
+  expect(marks).toEqual([taken?.lastIndex]);
+  await pass(50 * MINUTE_MS);
+  expect(await backups()).toHaveLength(2);
+});
+
+test("a program that trims twice a minute causes four backups an hour", async () => {
+  for (const name of ["n1", "n2", "n3"]) start(name);
+  await pass(MINUTE_MS);
+  for (let nth = 0; nth < 130; nth++) {
+    await remove();
+    await pass(MINUTE_MS / 2);
+  }
+  expect([(await backups()).length, marks.length]).toEqual([5, 4]);
+});
+
+test("a wait that could not be ended is ended later, without another backup", async () => {
+  start("n1");
+  await pass(20 * MINUTE_MS);
+  takesMarks = false;
+  await remove();
+  await pass(3 * MINUTE_MS);
+  takesMarks = true;
+  await pass(MINUTE_MS);
+  expect([(await backups()).length, marks.length]).toEqual([2, 1]);
+});
+
+test("a member that may lack the removed records lets another take their backup", async () => {
+  const [early, late] = [start("n2"), start("n3")];
+  await pass(20 * MINUTE_MS);
+  early.mayLackRecords = true;
+  await remove();
+  await pass(10 * MINUTE_MS);
+  expect([said(early), said(late)]).toEqual([["backup-stored"], ["backup-stored"]]);
 });

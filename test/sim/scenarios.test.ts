@@ -651,6 +651,15 @@ const OCCURRED: Readonly<Record<string, Assertions>> = {
   "restored-topics-skip-lost-offsets": (_, { counts }) => {
     expect(counts.disksReplaced).toBe(2);
   },
+  "deleted-topic-waits-for-a-backup": ({ archives }, { counts }) => {
+    expect([archives.count("backup-began"), counts.crashes]).toEqual([3, 3]);
+  },
+  "only-topic-waits-for-a-backup": ({ archives }) => {
+    archives.expectInOrder("n0 adopts", "n0 starts", "n0 backup-ended");
+  },
+  "trims-overtake-their-backups": ({ archives }) => {
+    archives.expectInOrder("n1 backup-began", "n1 backup-ended", "n2 backup-ended");
+  },
   "restored-under-its-clients": ({ misdirectedCalls }, { counts }) => {
     expect(counts.disksReplaced).toBe(3);
     expect(misdirectedCalls).toBeGreaterThan(4);

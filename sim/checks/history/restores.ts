@@ -80,6 +80,63 @@ export function checkRestores(calls: readonly Call[], context: RestoreContext): 
   return null;
 }
 
+/**
+ * Says which records of that time do not come back from the first backup after it, together with the one
+ * before; null if all do, or if there is no such backup. Compacted topics and transactions are left out.
+ */
+export function findUnrestored(
+  calls: readonly Call[],
+  untilMs: number,
+  context: RestoreContext,
+): string | null {
+  const backups = calls
+    .flatMap(({ facts }) => (facts?.kind === "backup" && facts.files.length > 0 ? facts : []))
+    .sort((a, b) => a.cut.index - b.cut.index);
+  const backup = backups.find(({ cut }) => cut.timestamp > untilMs);
+  if (backup === undefined) return null;
+  const older = backups.findLast(({ cut }) => cut.timestamp <= untilMs);
+  const then = context.committed.filter(({ timestamp }) => timestamp <= untilMs);
+  const state = State.empty(Number.MAX_SAFE_INTEGER);
+  for (const head of then) state.append(head);
+  state.commit(then.length as LogIndex, () => undefined);
+  // Without an archive, a bucket continues the older backup's files with the newer one's entries.
+  const isContinued =
+    backup.frames === undefined && (backup.base?.at.index ?? 0) <= (older?.cut.index ?? -1);
+  const restored = isContinued ? [...(older?.frames ?? []), ...(older?.heads ?? [])] : [];
+  const says = `the next backup, of ${backup.node} up to entry ${backup.cut.index},`;
+  try {
+    const { image } = restoreTo(untilMs, backup, backups, context);
+    restored.push(...batchesIn(image, context.producersMax, context.store).visible);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    if (!isContinued) return `${says} cannot be restored to the moment before: ${error.message}`;
+    restored.push(...backup.heads);
+  }
+  const indexes = new Set(restored.map(({ index }) => index));
+  const lost = then.find((head) => {
+    const span = spanOf(head);
+    if (span === null || head.transaction !== undefined || state.isTrimmed(head)) return false;
+    const topic = state.topics.get(state.topics.placeOf(span.id)?.topic ?? "");
+    return topic?.settings.cleanup === "delete" && !indexes.has(head.index);
+  });
+  return lost === undefined ? null : `${says} does not bring back ${printOf(lost)}`;
+}
+
+/** `others` are complete backups, of which the last one before that time is used too. */
+function restoreTo(
+  untilMs: number,
+  backup: BackupFacts,
+  others: readonly BackupFacts[],
+  { producersMax, store: sim }: RestoreContext,
+): ReturnType<typeof restoredDisk> {
+  const baseIndex = backup.frames === undefined ? 0 : (backup.base?.at.index ?? 0);
+  const earlier = others.findLast(({ cut }) => cut.timestamp <= untilMs && cut.index < baseIndex);
+  // The run is over, and the cluster may have deleted objects of the backup by now.
+  const store = sim && { perform: (get: StoreOperation) => sim.perform(get, sim.versions) };
+  const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, store, untilMs, earlier };
+  return restoredDisk(backup, as);
+}
+
 /** A random time, and times at which an archived batch has just outlived its transaction's timeout. */
 function timesOf({ cut, frames = [] }: BackupFacts, committed: readonly EntryHead[]): number[] {
   const all = committed.slice(0, cut.index);
@@ -110,16 +167,12 @@ function validateRestore(
   backup: BackupFacts,
   untilMs: number,
   others: readonly BackupFacts[],
-  { committed, producersMax, store: sim }: RestoreContext,
+  context: RestoreContext,
 ): string | null {
+  const { committed, producersMax, store: sim } = context;
   const all = committed.slice(0, backup.cut.index);
-  const baseIndex = backup.frames === undefined ? 0 : (backup.base?.at.index ?? 0);
-  const earlier = others.findLast(({ cut }) => cut.timestamp <= untilMs && cut.index < baseIndex);
-  // The run is over, and the cluster may have deleted objects of the backup by now.
-  const store = sim && { perform: (get: StoreOperation) => sim.perform(get, sim.versions) };
-  const as = { identity: IDENTITY, address: "", nowMs: 0, producersMax, store, untilMs, earlier };
   try {
-    const { image, result } = restoredDisk(backup, as);
+    const { image, result } = restoreTo(untilMs, backup, others, context);
     if (result.damaged.length > 0) return `a restore needs ${describeValue(result.damaged)}`;
     const then = all.filter(({ timestamp }) => timestamp <= untilMs);
     const what = difference(batchesIn(image, producersMax, sim), then, all, result, untilMs);

@@ -414,7 +414,8 @@ function adminMethods(service: LogService): Methods<Of<"cairn.v1.Admin">> {
     Backup: serverStream(RPC.Backup.request.decode, (caller, request, call) => {
       const writer = new StreamWriter(call, frameOne(RPC.Backup.response.encode));
       const sink = { write: (message: BackupResponse) => writer.write([message]) };
-      return backups.stream(caller, sink, request as KnownBackup);
+      const { isScheduled, ...known } = request;
+      return backups.stream(caller, sink, known as KnownBackup, isScheduled);
     }),
   };
 }

@@ -1,9 +1,13 @@
 // Takes a backup into object storage each time the newest one there is old enough. All members of a
 // cluster do so: each checks the bucket first, where an object says whether another member is
 // taking one. This only saves work: two backups at once do no harm.
+//
+// A backup is due sooner while records that were removed by hand wait for it
+// (src/core/node/settings/removal-wait.ts).
 
 import { describeError } from "../../core/base/failure.ts";
 import type { Notice } from "../../core/base/notice.ts";
+import type { AwaitedBackup } from "../../core/ports/client-requests.ts";
 import { afterRollback, type BackupBucket } from "./bucket.ts";
 import type { Successor } from "./manifest.ts";
 import type { BackupPath } from "./path.ts";
@@ -42,6 +46,10 @@ export interface ScheduledParts {
   readonly isBusy?: (error: unknown) => boolean;
   /** Null while this node cannot be copied. A leader lets the others go first. */
   readonly role: () => "leader" | "other" | null;
+  /** Null unless removed records wait for a backup. */
+  readonly awaited: () => AwaitedBackup | null;
+  /** Tells the members that a stored backup has the log up to this entry. False if that has failed. */
+  readonly markBackup: (lastIndex: number) => Promise<boolean>;
   readonly notice: (notice: Notice) => void;
   readonly time: ScheduleTime;
 }
@@ -57,7 +65,11 @@ const ROLE_MS = 10_000;
 /** The longest time between two checks of the bucket, and the same while a promotion fails. */
 const POLL_MS = 3_600_000;
 const PROMOTING_POLL_MS = 600_000;
-/** How often a wait looks at the wall clock. */
+/** The time between backups while removed records wait. Kafka Streams trims twice a minute. */
+const AWAITED_EVERY_MS = 15 * 60_000;
+/** A member that may lack those records lets the others go first for this long. */
+const LACKING_DELAY_MS = 2 * 60_000;
+/** How often a wait looks at the wall clock, and for new removals. */
 const WAKE_MS = 60_000;
 /** Backups are deleted this much later than `keepMs` says, so that pruning runs once a day. */
 const PRUNE_SLACK_MS = 24 * 3_600_000;
@@ -111,31 +123,36 @@ export class ScheduledBackups {
   }
 
   async #waitUntilDue(): Promise<void> {
-    const { role, time } = this.#parts;
+    const { role, awaited, time } = this.#parts;
     const { everyMs } = this.#schedule;
     for (let isOwnTurn = false; ;) {
       for (; role() === null; isOwnTurn = false) await time.sleep(ROLE_MS);
+      const awaitedIndex = awaited()?.index;
       const dueInMs = await this.#dueInMs();
       if (dueInMs <= 0 && isOwnTurn) return;
       // Members that check the bucket at the same time begin at different times.
       const apartMs = Math.min(everyMs / 10, 10_000);
       const laterMs = (time.random() + (role() === "leader" ? 1 : 0)) * apartMs;
-      await this.#wait(Math.min(dueInMs, this.#pollMs));
+      const hasNewRemoval = () => (awaited()?.index ?? awaitedIndex) !== awaitedIndex;
+      await this.#wait(Math.min(dueInMs, this.#pollMs), hasNewRemoval);
       await time.sleep(laterMs);
+      if (awaited()?.mayLackRecords === true) await time.sleep(Math.min(everyMs, LACKING_DELAY_MS));
       isOwnTurn = dueInMs <= this.#pollMs;
     }
   }
 
   /** Ends when either clock says so. Timers stand still while the machine sleeps, and the wall clock may be set back. */
-  async #wait(ms: number): Promise<void> {
+  async #wait(ms: number, endsEarly = (): boolean => false): Promise<void> {
     const { time } = this.#parts;
     const endMs = time.now() + ms;
-    for (let leftMs = ms; leftMs > 0; leftMs = Math.min(leftMs - WAKE_MS, endMs - time.now()))
+    for (let leftMs = ms; leftMs > 0; leftMs = Math.min(leftMs - WAKE_MS, endMs - time.now())) {
+      if (endsEarly()) return;
       await time.sleep(Math.min(leftMs, WAKE_MS));
+    }
   }
 
   async #dueInMs(): Promise<number> {
-    const { path, time, nodeName, founding } = this.#parts;
+    const { path, time, nodeName, founding, awaited } = this.#parts;
     const nowMs = time.now();
     const bucket = await path.bucketOf(founding());
     this.#bucket = bucket;
@@ -144,11 +161,20 @@ export class ScheduledBackups {
     if (backups.length > 0 && Math.abs(nowMs - this.#demandedMs) >= DEMAND_EVERY_MS)
       await this.#demand(nowMs);
     const inOrder = [...backups, afterRollback(backups) ?? []].flat();
-    this.#newestMs = inOrder.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS)?.timeMs ?? null;
-    const dueInMs = (this.#newestMs ?? 0) + this.#schedule.everyMs - nowMs;
-    if (dueInMs > 0) return dueInMs;
+    const newest = inOrder.findLast(({ timeMs }) => timeMs < nowMs + CLOCKS_MS);
+    this.#newestMs = newest?.timeMs ?? null;
+    const isMarked = await this.#maybeMark(newest?.lastIndex ?? 0);
+    const everyMs = Math.min(this.#schedule.everyMs, awaited() ? AWAITED_EVERY_MS : Infinity);
+    const dueInMs = (this.#newestMs ?? 0) + everyMs - nowMs;
+    if (dueInMs > 0) return isMarked ? dueInMs : Math.min(dueInMs, RETRY_MS);
     const { node, atMs } = runningOf(await bucket.store.get(RUNNING_KEY));
     return node === nodeName || atMs > nowMs + CLOCKS_MS ? 0 : atMs + RUNNING_MS - nowMs;
+  }
+
+  /** Ends the wait of removed records if the newest backup has them, whoever took it. False if that has failed. */
+  async #maybeMark(lastIndex: number): Promise<boolean> {
+    const { awaited, markBackup } = this.#parts;
+    return lastIndex < (awaited()?.index ?? Infinity) || markBackup(lastIndex);
   }
 
   /** A failure does not hold up the backup. The doctor reports it, and the next check tries again. */

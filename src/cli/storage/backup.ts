@@ -76,7 +76,11 @@ export async function backUpToBucket(
   to: string,
   flags: BackupFlags,
   cluster: Target,
-  { version, rate }: Omit<CopyOptions, "signal">,
+  {
+    version,
+    rate,
+    isScheduled = false,
+  }: Omit<CopyOptions, "signal"> & { readonly isScheduled?: boolean },
 ): Promise<{
   readonly bucket: BackupBucket;
   readonly backup: TakenBackup;
@@ -89,7 +93,7 @@ export async function backUpToBucket(
       await pace.add(bytes);
     };
     try {
-      const parts = { version, received, signal };
+      const parts = { version, received, signal, isScheduled };
       return await withClient(cluster, {}, async (client) => {
         const founding = await foundingOf(client);
         const bucket = founding === null ? path.first : await path.bucketOf(founding);

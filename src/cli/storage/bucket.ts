@@ -66,17 +66,19 @@ export interface BucketBackupParts {
   /** Called with the bytes that were received; resolves when more may come. */
   readonly received: (bytes: number, head: BackupHead) => Promise<void>;
   readonly signal: AbortSignal;
+  /** The bucket is the members' backup-to, so their settings already keep what the backup refers to. */
+  readonly isScheduled?: boolean;
 }
 
 export function backUpTo(
   bucket: BackupBucket,
   client: CairnClient,
-  { version, received, signal }: BucketBackupParts,
+  { version, received, signal, isScheduled = false }: BucketBackupParts,
 ): Promise<TakenBackup> {
   return takeBackup({
     bucket,
     version,
-    open: (known) => client.backup({ signal, known }) as AsyncIterable<BackupMessage>,
+    open: (known) => client.backup({ signal, known, isScheduled }) as AsyncIterable<BackupMessage>,
     // The node closes the stream of a client that waits too long for the bucket. The next stream
     // continues.
     mayContinue: (error) => {

@@ -533,6 +533,14 @@ export interface DiskStatus {
   readonly damage: string | null;
 }
 
+/** The backup for which records wait that were removed by hand. */
+export interface AwaitedBackup {
+  /** It must reach this entry. */
+  readonly index: LogIndex;
+  /** This member has freed space or taken a snapshot since, so another should take the backup. */
+  readonly mayLackRecords: boolean;
+}
+
 /** The status of a node, for people, probes and GetServers. */
 export interface NodeStatus {
   readonly name: NodeId;
@@ -562,6 +570,7 @@ export interface NodeStatus {
   readonly isDiskHung?: boolean;
   /** Topics in its settings are about to be created. */
   readonly awaitsTopics?: true;
+  readonly awaitedBackup?: AwaitedBackup;
   /** What is wrong with this member; empty if it is healthy. */
   readonly conditions: readonly Condition[];
   readonly members: readonly MemberInfo[];

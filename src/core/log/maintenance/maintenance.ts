@@ -110,6 +110,12 @@ export class Maintenance {
     if (isTrimmed(this.#bounds.trimmed)) this.wake();
   }
 
+  /** Delays trims that would remove entries after `index`. */
+  keep(index: LogIndex | null): void {
+    this.#trims.keptAfter = index;
+    if (isTrimmed(this.#trims.removable)) this.wake();
+  }
+
   /** An installation at `at` was requested: work that has not begun is dropped. */
   beginInstall(at: LogPoint): void {
     this.#parts.incoming.claim(at);

@@ -6,6 +6,7 @@
 // with the directory synced after each, so that what is left is always a log.
 
 import { assert } from "../../base/assert.ts";
+import { type LogIndex, NO_INDEX } from "../../base/ids.ts";
 import type { LogPoint } from "../../entries/entry.ts";
 import type { Bounds } from "../bounds.ts";
 import { isFull } from "../disk-space.ts";
@@ -42,6 +43,8 @@ export interface Found {
 export class Trims {
   /** What is trimmed according to the newest durable checkpoint and the hard state. */
   known: Trimmed;
+  /** The host wants the entries after this one kept, although they are trimmed; or null. */
+  keptAfter: LogIndex | null;
   readonly #parts: MaintenanceParts;
   readonly #bounds: Bounds;
   /** The trim that was last written to the hard state. */
@@ -52,6 +55,7 @@ export class Trims {
     this.#parts = parts;
     this.#bounds = parts.bounds;
     this.known = found.trimmed;
+    this.keptAfter = parts.options.keepsAtFirst === true ? NO_INDEX : null;
     this.#oldSegments = found.oldSegments;
   }
 
@@ -89,9 +93,15 @@ export class Trims {
     return segments.count > 1 && segments.first.lastIndex <= at.index;
   }
 
-  /** The part of the trim that the next opening will know of. */
+  /** The part of the trim that the next opening will know of, and that the host does not want kept. */
   get removable(): Trimmed {
-    return lesser(this.#bounds.trimmed, this.known);
+    const { trimmed, start } = this.#bounds;
+    const known = lesser(trimmed, this.known);
+    if (this.keptAfter === null || !isTrimmed(known)) return known;
+    // A log without a base gives no backup, so it may always begin at its next checkpoint.
+    const bases = this.hasBase ? [] : this.#parts.checkpoints.list();
+    const last = later(this.keptAfter, bases.find((index) => index > start.index) ?? NO_INDEX);
+    return lesser(known, { ...known, keptFrom: (last + 1) as LogIndex });
   }
 
   /**

@@ -53,9 +53,15 @@ const FOLLOWER_ROUNDS = 15;
 
 type Ways = Pick<Links, "routeTo" | "send">;
 
+/** No record after `keptAfter` may leave the disk yet; null if any may. */
+interface Kept {
+  readonly keptAfter: LogIndex | null;
+}
+
 export class Archiving implements Duty {
   readonly #context: NodeContext;
   readonly #links: Ways;
+  readonly #kept: Kept;
   readonly #compacting: Compacting;
   readonly #round: Micros;
   readonly #runner: TaskRunner;
@@ -86,10 +92,11 @@ export class Archiving implements Duty {
   /** The same for the last FREEING_ROUNDS rounds that no pin has held up, newest first. */
   #freedTrimIndexes: readonly number[] = [];
 
-  constructor(context: NodeContext, links: Ways) {
+  constructor(context: NodeContext, links: Ways, kept: Kept) {
     const { replica, options, output, packing } = context;
     this.#context = context;
     this.#links = links;
+    this.#kept = kept;
     this.#runner = new TaskRunner(context);
     this.#round = options.cleanAfter ?? ROUND;
     this.#compacting = new Compacting(
@@ -131,7 +138,8 @@ export class Archiving implements Duty {
     const { replica, now } = this.#context;
     this.#followPins();
     // A pinned log adopts nothing, so the round waits for the next pause of the transfers.
-    while (replica.log.merges.isRunning || this.#isHeldUp) yield* this.#poll();
+    while (replica.log.merges.isRunning || this.#isHeldUp || this.#awaitsBackup)
+      yield* this.#poll();
     this.#adopt(now());
     yield* this.#untilLogIsDone();
     this.#compacting.sealed(replica.log.start.index);
@@ -167,7 +175,7 @@ export class Archiving implements Duty {
     const { log, checkpoints } = replica;
     for (const readAt = now(); ; yield* this.#poll()) {
       if (this.#owesSpace(1)) this.#compacting.cancel();
-      if (log.merges.isRunning || replica.isPinned) continue;
+      if (log.merges.isRunning || replica.isPinned || this.#awaitsBackup) continue;
       const decidedBy = this.#compacting.pass?.decidedBy ?? NO_INDEX;
       if (decidedBy <= log.checkpointIndex) return;
       if (checkpoints.index < decidedBy) checkpoints.take();
@@ -243,6 +251,11 @@ export class Archiving implements Duty {
     return this.#context.replica.isPinned && this.#owesSpace(FREEING_ROUNDS);
   }
 
+  /** Whether a merge could free records that wait for a backup. The next backup ends that. */
+  get #awaitsBackup(): boolean {
+    return this.#context.replica.log.start.index > (this.#kept.keptAfter ?? Infinity);
+  }
+
   /** Trims alone keep a log in proportion if it has nothing but records of the default topic. */
   #isNeeded(now: Instant): boolean {
     const { state, log } = this.#context.replica;
@@ -313,7 +326,7 @@ export class Archiving implements Duty {
     this.#matches = new Map(followers.map(({ peer, matchIndex }) => [peer, matchIndex]));
     this.#commits = [...this.#commits, state.committed.index].slice(-FOLLOWER_ROUNDS);
     assert(upTo <= state.committed.index, "only committed entries are archived", upTo);
-    return upTo as LogIndex;
+    return Math.min(upTo, this.#kept.keptAfter ?? upTo) as LogIndex;
   }
 
   /** Nothing leaves the active segment, which a quiet cluster may not fill for years. */

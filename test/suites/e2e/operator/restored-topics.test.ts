@@ -1,7 +1,8 @@
 // `cairn backup restore-topic` and `backup try` say what really happened, and clean up after a kill.
 
-import { mkdirSync, readdirSync } from "node:fs";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { findFreePorts } from "../../../../src/adapters/sockets/free-ports.ts";
 import { connect } from "../../../../src/client/client.ts";
@@ -19,10 +20,10 @@ async function run(line: string) {
   return ended;
 }
 
-async function startNode(dataDir: string) {
+async function startNode(dataDir: string, more = "") {
   const [port] = await findFreePorts(1);
   const flags = `--node-name n1 --data-dir ${dataDir} --rpc-port ${port} --bootstrap --allow-everyone`;
-  const agent = start(`agent ${flags}`.split(" "), { cwd });
+  const agent = start(`agent ${flags} ${more}`.trim().split(" "), { cwd });
   await agent.says(/became-leader/);
   const client = connect({ addresses: [`127.0.0.1:${port}`] });
   onTestFinished(async () => {
@@ -30,7 +31,7 @@ async function startNode(dataDir: string) {
     agent.child.kill();
     await agent.ended;
   });
-  return { client, at: `--addr 127.0.0.1:${port} --plaintext` };
+  return { agent, client, at: `--addr 127.0.0.1:${port} --plaintext` };
 }
 
 const records = (length: number) =>
@@ -173,6 +174,31 @@ test("for a time after the newest backup, restore-topic names a time that works"
   expect(code).toBe(64);
   const [advice] = /--until \S+$/m.exec(stderr) ?? [stderr];
   expect((await run(`${line} ${advice}`)).stdout).toContain("has the 3 records");
+}, 180_000);
+
+test("the only topic comes back whole after its deletion, and then leaves the disk", async () => {
+  await serveS3();
+  writeFileSync(path.join(cwd, "only.yaml"), `backup-to: ${BUCKET}\nbackup-every: 10s\n`);
+  const { agent, client, at } = await startNode(
+    "only",
+    "--config-file only.yaml --segment-bytes 64K",
+  );
+  await client.createTopic("orders");
+  await agent.says(/backup-stored/);
+  for (let nth = 0; nth < 30; nth++)
+    await client.topic("orders").append([{ value: "v".repeat(20_000) }]);
+  const stores = () =>
+    readdirSync(path.join(cwd, "only"), { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".store"),
+    );
+  const [first] = stores().sort();
+  await sleep(5);
+  const until = new Date().toISOString();
+  await sleep(5);
+  await client.deleteTopic("orders");
+  await expect.poll(stores, { timeout: 60_000 }).not.toContain(first);
+  const line = `backup restore-topic orders --until ${until} --config-file only.yaml --dir . ${at}`;
+  expect((await run(line)).stdout).toContain("has the 30 records");
 }, 180_000);
 
 test("a trial removes the copy of a killed one, but not that of one that runs", async () => {

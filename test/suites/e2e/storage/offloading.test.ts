@@ -403,11 +403,15 @@ const doctor = async () => (await cairn(["doctor"], { cwd })).stdout;
 test("a backup by hand keeps its objects, and the doctor says how to end that", async () => {
   await offloadedTopic("kept");
   await cluster.run("settings set offload-keep-ms=default --yes");
+  // As `restore-topic` takes one.
+  await Array.fromAsync(cluster.client.backup({ isScheduled: true }));
+  expect(await cluster.run("settings")).not.toMatch(/offload-keep-ms +unlimited/);
   const { members } = await cluster.client.status();
   const follower = members.find(({ isLeader }) => !isLeader)?.address;
   expect(await cluster.run(`backup --to by-hand --addr ${follower}`)).toContain(
     "never deletes them",
   );
+  expect(await cluster.run("settings")).toMatch(/offload-keep-ms +unlimited/);
   await cluster.client.deleteTopic("kept");
   await expect.poll(doctor, { timeout: 60_000 }).toContain("objects-kept");
   await cluster.run("settings set offload-keep-ms=1s --yes");

@@ -18,6 +18,7 @@ import type { Then } from "../../replica/pending.ts";
 import type { ReadPlace, Replica } from "../../replica.ts";
 import type { Expiry } from "../../retention/expiry.ts";
 import type { DeclaredTopics } from "../../settings/declared-topics.ts";
+import type { RemovalWait } from "../../settings/removal-wait.ts";
 import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export type AppendRequest = Extract<ClientRequest, { kind: "append" }>;
@@ -36,6 +37,7 @@ export interface AppendParts {
   readonly expiry: Pick<Expiry, "makeRoom">;
   readonly offloading: Pick<Offloading, "refusalFor">;
   readonly declared: Pick<DeclaredTopics, "makeWay">;
+  readonly removals: Pick<RemovalWait, "maybeMark">;
   readonly notLeader: () => Fault;
 }
 

@@ -7,7 +7,7 @@ import type { FoundPartition } from "../../../state/topic-state.ts";
 import type { Leadership } from "../../gate.ts";
 import type { Then } from "../../replica/pending.ts";
 import type { Admission, AppendParts, AppendRequest } from "./admission.ts";
-import type { AppendAnswers } from "./answers.ts";
+import { type AppendAnswers, OVERLOADED } from "./answers.ts";
 
 export class ChangeAdmission {
   readonly #parts: AppendParts;
@@ -47,8 +47,10 @@ export class ChangeAdmission {
     const placed = draftIn(stamped, id, endOffset, keptFrom, discards);
     const isRepeated = placed.control?.kind === "trim" && placed.control.startOffset <= localStart;
     const draft = isRepeated ? { ...placed, isRepeated } : placed;
-    if (this.#admission.isNew(now, request, draft, found))
+    if (!this.#admission.isNew(now, request, draft, found)) return;
+    if (this.#parts.removals.maybeMark(now, leadership, draft))
       this.#answers.propose(now, leadership, request.requestId, draft, found);
+    else this.#answers.refuse(request.requestId, OVERLOADED);
   }
 
   /**
