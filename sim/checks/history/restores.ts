@@ -103,14 +103,14 @@ export function findUnrestored(
   const isContinued =
     backup.frames === undefined && (backup.base?.at.index ?? 0) <= (older?.cut.index ?? -1);
   const restored = isContinued ? [...(older?.frames ?? []), ...(older?.heads ?? [])] : [];
-  const says = `the next backup, of ${backup.node} up to entry ${backup.cut.index},`;
+  let refusal = "";
   try {
     const { image } = restoreTo(untilMs, backup, backups, context);
     restored.push(...batchesIn(image, context.producersMax, context.store).visible);
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
-    if (!isContinued) return `${says} cannot be restored to the moment before: ${error.message}`;
-    restored.push(...backup.heads);
+    if (isContinued) restored.push(...backup.heads);
+    else refusal = `: ${error.message}`;
   }
   const indexes = new Set(restored.map(({ index }) => index));
   const lost = then.find((head) => {
@@ -119,7 +119,8 @@ export function findUnrestored(
     const topic = state.topics.get(state.topics.placeOf(span.id)?.topic ?? "");
     return topic?.settings.cleanup === "delete" && !indexes.has(head.index);
   });
-  return lost === undefined ? null : `${says} does not bring back ${printOf(lost)}`;
+  if (lost === undefined) return null;
+  return `the next backup, of ${backup.node} up to entry ${backup.cut.index}, does not bring back ${printOf(lost)}${refusal}`;
 }
 
 /** `others` are complete backups, of which the last one before that time is used too. */

@@ -2,7 +2,9 @@
 // The checker `removal-can-be-undone` restores them; these tests say when their space is freed.
 
 import { expect, test } from "vitest";
+import { readPlan } from "../../../sim/commands/command-line.ts";
 import type { Request } from "../../../sim/plan/script.ts";
+import { runPlanAsync } from "../../../sim/run-async.ts";
 import { runScript, type ScriptTools } from "../../../sim/scripts/run-script.ts";
 
 const OPTIONS = { hasScheduledBackups: true, segmentBytesMax: 4096, preallocateBytes: 512 };
@@ -46,7 +48,7 @@ async function run(seed: string, script: (tools: Tools) => Promise<void>): Promi
       sizes,
       rest: (ms = REST_MS) => tools.sleep(ms),
       async untilFreed() {
-        await tools.until(() => Math.max(...sizes()) < FILLED_BYTES / 2, { what: "free space" });
+        while (Math.max(...sizes()) >= FILLED_BYTES / 2) await tools.sleep(200);
       },
     });
   });
@@ -80,6 +82,13 @@ test("a wait of 0 erases at once, also what is waiting already", () =>
     await send(waitFor(0));
     await untilFreed();
   }));
+
+test("full disks are freed without a backup", async () => {
+  const plan = readPlan("scenarios/full-disks/small-disks-fill-and-are-freed.json");
+  const options = { ...plan.options, hasScheduledBackups: true };
+  const { verdict, violation } = await runPlanAsync({ ...plan, options });
+  expect([verdict, violation]).toEqual(["pass", null]);
+});
 
 test("retention waits for no backup", () =>
   run("retention", async ({ send, node, untilFreed }) => {

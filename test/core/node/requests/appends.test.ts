@@ -48,6 +48,7 @@ function leaderWith(full: Fault | null, startOffset = 0) {
   };
   const output = new OutputDraft();
   const options = { ...SETTINGS, requestsWaitingMax: 2 };
+  const removals = { maybeMark: (): boolean => true };
   const appends = new Appends({
     options,
     replica,
@@ -58,6 +59,7 @@ function leaderWith(full: Fault | null, startOffset = 0) {
     expiry: { makeRoom: () => false },
     offloading: { refusalFor: () => null },
     declared: { makeWay: () => null },
+    removals,
     notLeader: () => NO_LEADER,
   } as never);
   const request = (requestId: number, draft: Draft, place = {}) => {
@@ -65,7 +67,7 @@ function leaderWith(full: Fault | null, startOffset = 0) {
     appends.request(NOW, { ...append, expectedEndOffset: null, ...place });
   };
   const answers = () => output.take()?.answers ?? [];
-  return { appends, request, proposed, log, answers, clocks, state: replica.state };
+  return { appends, request, proposed, log, answers, clocks, removals, state: replica.state };
 }
 
 test("a trim and a deletion of a topic are accepted however many appends wait", () => {
@@ -82,6 +84,13 @@ test("a trim and a deletion of a topic are accepted on a full disk", () => {
   for (const [nth, draft] of [RECORDS, TRIM, DELETION].entries()) request(nth, draft);
   expect(proposed).toEqual(["trim", "topic"]);
   expect(answers()).toMatchObject([{ requestId: 0, fault: { code: "disk-full" } }]);
+});
+
+test("a removal whose mark for the backups is refused must be tried again", () => {
+  const { request, proposed, answers, removals } = leaderWith(null);
+  removals.maybeMark = () => false;
+  request(1, DELETION);
+  expect([proposed, answers()]).toMatchObject([[], [{ fault: { code: "overloaded" } }]]);
 });
 
 test("a trim that goes no further than one in the log is proposed as repeated", () => {
